@@ -4,12 +4,5 @@
 # Usage: temporal.sh DIRECTORY
 set -euo pipefail
 command -v temporal && exit
-if [ ! -x "$1/bin/temporal" ]; then
-  command -v micromamba >/dev/null || {
-    echo "temporal was not found in PATH. Install the Temporal CLI, or install micromamba to have it downloaded." >&2
-    exit 1
-  }
-  echo "Installing the Temporal CLI in $1." >&2
-  micromamba create --quiet --yes --prefix "$1" --override-channels --channel conda-forge temporalio-cli >&2
-fi
+"$(dirname "$0")/conda.sh" "$1" temporalio-cli
 echo "$1/bin/temporal"

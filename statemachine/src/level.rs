@@ -164,8 +164,8 @@ pub enum Feature {
     /// not count as failed attempts.
     FlowWaits,
     /// Replaces `ConsentRequired`: every change to a stateful object needs a permit. Includes the
-    /// rules for missing objects, failures that are not retried, clearing a taint, and abandoning
-    /// an instance whose state is unknown.
+    /// rules for missing objects, failures that are not retried, clearing a taint, abandoning an
+    /// instance whose state is unknown, and `DriftObservation::NewAttributes`.
     Permits,
 }
 

@@ -11,22 +11,33 @@ use anneal_provider::{Companion, Registry};
 use anneal_provisioner::BuiltInProvisioners;
 use anneal_terraform::TerraformProviders;
 
-/// Returns a registry of all built-in providers. Some providers need helper processes, which they
-/// start by re-executing this binary under an internal name.
+/// Returns a registry of all built-in providers, for a single command. Some providers need helper
+/// processes, which they start by re-executing this binary under an internal name.
 pub(crate) fn registry() -> Registry {
-    let registry = built_in();
+    with_all(TerraformProviders::for_command)
+}
+
+/// Like [`registry`], but a restarted member finds its plugins still running.
+pub(crate) fn for_member() -> Registry {
+    with_all(TerraformProviders::with_warning_handler)
+}
+
+/// A constructor of the host of Terraform's plugins.
+type NewPlugins = fn(&Companion, fn(&str)) -> TerraformProviders;
+
+fn with_all(plugins: NewPlugins) -> Registry {
+    let registry = built_in(plugins);
     #[cfg(feature = "openstack")]
     let registry = with_openstack(registry, OpenStackProvider::default());
     registry
 }
 
 /// Returns a registry of the built-in providers except OpenStack.
-fn built_in() -> Registry {
+fn built_in(plugins: NewPlugins) -> Registry {
     let companion = Companion::this_program();
     let mut registry = Registry::built_in(&companion);
     let provisioners = Arc::new(BuiltInProvisioners::new(&companion));
-    let hosts =
-        TerraformProviders::with_warning_handler(&companion, warn).with_provisioners(provisioners);
+    let hosts = plugins(&companion, warn).with_provisioners(provisioners);
     registry.set_hosts(Arc::new(hosts));
     registry
 }
@@ -40,7 +51,8 @@ pub(crate) fn warn(problem: &str) {
 /// The OpenStack provider can then act on behalf of those users.
 #[cfg(feature = "openstack")]
 pub(crate) fn for_tenants_of(keystone: &anneal_openstack::Keystone) -> Registry {
-    with_openstack(built_in(), OpenStackProvider::with_keystone(keystone))
+    let registry = built_in(TerraformProviders::with_warning_handler);
+    with_openstack(registry, OpenStackProvider::with_keystone(keystone))
 }
 
 #[cfg(feature = "openstack")]

@@ -54,7 +54,7 @@ pub struct Settings {
     pub allows_local_directory: bool,
 }
 
-/// Plans Terraform configurations, and keeps provider plugins running between plans.
+/// Plans Terraform configurations, and keeps the plugins of a plan running for its apply.
 pub struct Configurations {
     settings: Settings,
     pool: PluginPool,

@@ -37,7 +37,7 @@ pub(crate) struct RunRecord {
     /// The random seed for the `uuid` and `bcrypt` functions. Also salts the plan id, so that the
     /// id cannot reveal a secret.
     #[prost(bytes = "vec", tag = "5")]
-    seed: Vec<u8>,
+    pub(crate) seed: Vec<u8>,
     /// Whether the plan skips refreshing objects whose configuration is unchanged, and trusts the
     /// last background drift check instead.
     #[prost(bool, tag = "6")]

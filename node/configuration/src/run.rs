@@ -101,6 +101,9 @@ impl Run<'_> {
         let repeated = Record::repeated(self.request);
         let earlier = repeated.as_ref().or(reviewed);
         let mut record = Record::begin(self.request, earlier, is_directory_lost);
+        if let Some(progress) = self.progress() {
+            record.run.seed = progress.seed.to_vec();
+        }
         let root = &self.directory.plan_root;
         let host = self.host(record.run.time);
         let loaded = load::load(root, &self.files, self.configuration, &host, diagnostics);
@@ -114,7 +117,7 @@ impl Run<'_> {
         let ephemeral = late::ephemeral_variables(&loaded);
         record.set_ephemeral_variables(&ephemeral, reviewed)?;
 
-        let (state, plugins, programs) = self.start(&loaded.config, &host, stored)?;
+        let (state, plugins, programs) = self.start(&loaded.config, &host, stored, &record)?;
         diagnostics.extend_from_slice(plugins.warnings());
         diagnostics.extend(stored.unknown_deletions());
         let no_results = Results::new();
@@ -244,12 +247,14 @@ impl Run<'_> {
         config: &Config,
         host: &TrackingHost,
         stored: &Stored<'_>,
+        record: &Record,
     ) -> Result<(State, Plugins, PluginBuilds), Failure> {
         let policy = self.request.policy;
         namespace::check_config(policy, config, self.configuration.destroy)?;
         let mut options = PluginOptions {
             files: self.files.clone(),
             host_dir: self.host_directory.to_owned(),
+            plan: record.seed().into(),
             ..PluginOptions::for_directory(&self.directory.plan_root)
         };
         let parallelism = self.request.header.options.and_then(|it| it.parallelism);

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use anneal_definition::{
     Delegated, ParameterValues,
-    provider::{PLUGIN_KEY, ProviderConfig, RESERVED_KEYS},
+    provider::{DIRECTORY_KEY, PLUGIN_KEY, ProviderConfig, RESERVED_KEYS},
 };
-use anneal_provider::TypeSchema;
+use anneal_provider::{PLUGIN_SCOPE_KEY, TypeSchema};
 use anneal_statemachine::digest::Digest;
 use anneal_store::replica::Rows;
 use serde_json::Value;
@@ -73,9 +73,15 @@ impl ResolvedConfig {
             return None;
         }
         let secrets = declared.secrets(parameters)?;
+        let runs_plugin = secrets.get(DIRECTORY_KEY).is_some() && secrets[PLUGIN_KEY].is_object();
+        let scope = runs_plugin.then(|| serde_json::json!({ "provider": declared.name() }));
+        let mut config = declared.with_secrets(secrets);
+        if let Some(scope) = scope {
+            config[PLUGIN_SCOPE_KEY] = scope;
+        }
         Some(Self {
             secrets: hidden_texts(secrets),
-            config: Arc::new(declared.with_secrets(secrets)),
+            config: Arc::new(config),
         })
     }
 }
@@ -101,13 +107,18 @@ pub fn declared_config(schema: Option<&TypeSchema>, body: &[u8]) -> Option<Provi
     ProviderConfig::of(body).ok().flatten()
 }
 
+/// Returns whether the definition was compiled from a Terraform configuration.
+pub fn is_hcl(body: &[u8]) -> bool {
+    body.starts_with(HCL_BODY_PREFIX)
+}
+
 /// Returns a definition's non-secret provider settings, or null if it has none. The engine compares
 /// these settings to detect that an object must move to another location.
 ///
 /// Always returns null for a resource from a Terraform configuration. Terraform does not replace an
 /// object when its provider configuration changes, so the engine must not do so either.
 pub fn public_config(schema: Option<&TypeSchema>, body: &[u8]) -> Value {
-    if body.starts_with(HCL_BODY_PREFIX) {
+    if is_hcl(body) {
         return Value::Null;
     }
     let open = declared_config(schema, body).map(|declared| declared.public);

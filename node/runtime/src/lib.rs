@@ -5,6 +5,7 @@
 //! This crate reaches the planner only through [`dispatch::AutoReviser`] and
 //! [`execute::CascadeLookup`].
 
+mod affinity;
 mod budget;
 pub mod dispatch;
 pub mod engine;

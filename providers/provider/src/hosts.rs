@@ -21,6 +21,11 @@ pub fn is_hosted(type_name: &str) -> bool {
     !type_name.contains("::")
 }
 
+/// A reserved key in the provider configuration of a call for a `.tf` stack. The value selects the
+/// plugin process: `provider` names the provider configuration, `stack` identifies the stack across
+/// clusters, and `revision` is the stack's current revision.
+pub const PLUGIN_SCOPE_KEY: &str = "$scope";
+
 /// Separates a plugin's object id from the instance id in a physical id. The instance id is
 /// appended because plugins may give several objects the same id.
 const ID_SEPARATOR: &str = "@anneal:";

@@ -70,8 +70,8 @@ pub use heat::{
 pub use hidden_modes::companion_main;
 pub use host_lock::HostLock;
 pub use hosts::{
-    DownloadOutcome, HOSTS, Hosts, PluginDownload, PluginPeers, hosted_id, is_hosted, own_id,
-    shown_id,
+    DownloadOutcome, HOSTS, Hosts, PLUGIN_SCOPE_KEY, PluginDownload, PluginPeers, hosted_id,
+    is_hosted, own_id, shown_id,
 };
 pub use http::{HttpProvider, choose_tls, client_for};
 pub use identity::{Duplicate, IdScope, IdScopeRequest, ObjectClaim, Occupant, OccupantRequest};

@@ -48,6 +48,8 @@ impl ChildPlugin {
             lifetime: Lifetime::default(),
             directory: sandbox.map(|_| directory.to_owned()),
             is_sandboxed: sandbox.is_some(),
+            scope: None,
+            owner: None,
         };
         // The socket's directory is removed when this function returns. An established connection
         // keeps working without the socket file.

@@ -5,8 +5,8 @@ use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, Instant, SystemTime};
 
 use anneal_provider::{Companion, Seals, without_credentials};
 use bytes::Bytes;
@@ -19,6 +19,7 @@ use crate::client::{Client, Version};
 use crate::connection::call;
 use crate::digest::digest;
 use crate::isolation::{PluginSandbox, salt};
+use crate::reserved::Scope;
 use crate::supervisor::LAUNCH_SUBCOMMAND;
 use crate::supervisor::message::{PluginSpec, StartRequest, StartResponse};
 use crate::supervisor::{
@@ -62,6 +63,10 @@ const VOLATILE_VARIABLES: [&str; 22] = [
 /// Prefix of the environment variables that configure the engine and not the provider.
 const ENGINE_VARIABLE_PREFIX: &[u8] = b"ANNEAL_";
 
+/// Identifies this process, unlike a process id, which the kernel reuses.
+static THIS_PROCESS: LazyLock<String> =
+    LazyLock::new(|| format!("{} {:?}", std::process::id(), SystemTime::now()));
+
 /// The executable of a provider plugin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Executable {
@@ -104,6 +109,9 @@ pub struct Host {
     lifetime: Lifetime,
     working_directory: Option<WorkingDirectory>,
     sandbox: Option<PluginSandbox>,
+    scope: Option<Scope>,
+    is_private: bool,
+    requests_schemas: bool,
 }
 
 impl Host {
@@ -121,6 +129,9 @@ impl Host {
             lifetime: Lifetime::default(),
             working_directory: None,
             sandbox: None,
+            scope: None,
+            is_private: false,
+            requests_schemas: false,
         }
     }
 
@@ -148,6 +159,28 @@ impl Host {
     #[must_use]
     pub fn in_sandbox(self, sandbox: Option<PluginSandbox>) -> Self {
         Self { sandbox, ..self }
+    }
+
+    /// Sets the stack and provider configuration to serve. Each scope has its own plugin process.
+    pub(crate) fn in_scope(self, scope: Option<Scope>) -> Self {
+        Self { scope, ..self }
+    }
+
+    /// Makes plugins serve only this process, and end once this process and their calls have ended.
+    pub(crate) fn private(self) -> Self {
+        Self {
+            is_private: true,
+            ..self
+        }
+    }
+
+    /// Sets whether every plugin process is asked for its schemas before any other call.
+    #[must_use]
+    pub fn with_schema_request(self, requests_schemas: bool) -> Self {
+        Self {
+            requests_schemas,
+            ..self
+        }
     }
 
     /// Connects to a provider plugin, starting it if necessary.
@@ -217,6 +250,8 @@ impl Host {
         let request = StartRequest {
             sandbox: sandbox.unwrap_or_default().into(),
             write_key: write_key.unwrap_or_default().into(),
+            revision: self.scope.as_ref().map_or(0, |scope| scope.revision),
+            requests_schemas: self.requests_schemas,
         };
         let request = Request::new(Bytes::from(request.encode_to_vec()));
         let response = call(channel, START, request).await;
@@ -237,6 +272,8 @@ impl Host {
             lifetime: self.lifetime,
             directory: self.working_directory.as_ref().map(|it| it.path.clone()),
             is_sandboxed: self.sandbox.is_some(),
+            scope: self.scope.as_ref().map(|scope| scope.name.clone()),
+            owner: self.is_private.then(std::process::id),
         };
         let launch_error = |error: io::Error| supervisor_error(executable, &error.to_string());
         let spec = serde_json::to_string(&spec).map_err(|error| launch_error(error.into()))?;
@@ -259,7 +296,7 @@ impl Host {
     }
 
     /// Returns the supervisor directory for this combination of executable, configuration,
-    /// environment, working directory and sandbox.
+    /// environment, working directory, scope, owner and sandbox.
     fn supervisor_dir(
         &self,
         executable: &Executable,
@@ -276,7 +313,9 @@ impl Host {
         // earlier releases. Supervisors started before an upgrade may still be running calls under
         // that name.
         let directory = self.working_directory.iter().map(|it| it.digest.as_bytes());
-        let mut name = digest(parts.into_iter().chain(directory));
+        let scope = self.scope.iter().map(|scope| scope.name.as_bytes());
+        let owner = self.is_private.then(|| THIS_PROCESS.as_bytes());
+        let mut name = digest(parts.into_iter().chain(directory).chain(scope).chain(owner));
         // Include the sandbox in the directory name, so that changing the namespace's user or
         // secrets starts a new supervisor. Calls that started under the previous supervisor can
         // still be found, because all supervisors on a host share their call records.

@@ -158,6 +158,11 @@ impl InstalledPlugin {
             .map_err(|error| invalid(error.to_string()))
     }
 
+    /// Returns whether each process of this plugin sets itself up only when asked for its schemas.
+    pub(crate) fn needs_schema_request(&self) -> bool {
+        !self.schemas.capabilities().get_provider_schema_optional
+    }
+
     /// Returns the schema for a template type name, or `None` if the provider has no such type.
     pub(crate) fn schema(&self, type_name: &str) -> Result<Option<Arc<Schema>>, Failure> {
         match split_type_name(type_name) {

@@ -4,9 +4,10 @@
 
 use std::path::Path;
 
-use anneal_provider::Values;
+use anneal_provider::{PLUGIN_SCOPE_KEY, Values};
 use serde_json::Value as Json;
 
+use crate::digest::digest;
 use crate::value::{Type, TypeExt as _, Value};
 
 /// The reserved property `$terraform`. Holds the data of a Terraform resource that is not in the
@@ -25,14 +26,30 @@ pub const DIRECTORY: &str = "$directory";
 /// A reserved provider configuration key. The value lists the `resource` blocks with a `when =
 /// destroy` provisioner.
 pub const DESTROY_PROVISIONERS: &str = "$destroy_provisioners";
-/// A reserved key that gives a provider configuration a stable name across credential renewals. Set
-/// only if the credentials are renewed regularly.
+/// A reserved provider configuration key. Present if the credentials are renewed regularly.
 const LATE: &str = "$late";
 
-/// Some provider configurations change regularly because their credentials are renewed. Returns the
-/// name that identifies such a configuration across renewals, or `None` for other configurations.
-pub(crate) fn renewed_name(config: &Json) -> Option<&str> {
-    config[LATE].as_str()
+/// Returns whether the configuration changes regularly, because its credentials are renewed.
+pub(crate) fn is_renewed(config: &Json) -> bool {
+    config.get(LATE).is_some()
+}
+
+/// A provider configuration of a `.tf` stack, which only one plugin process may serve at a time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Scope {
+    /// Identifies the stack and the provider configuration, whatever its current arguments are.
+    pub(crate) name: String,
+    pub(crate) revision: u64,
+}
+
+/// Returns the scope of a call, or `None` if the call is for a template.
+pub(crate) fn scope(config: &Json) -> Option<Scope> {
+    let scope = config.get(PLUGIN_SCOPE_KEY)?;
+    let parts = [&scope["stack"], &scope["provider"]].map(Json::to_string);
+    Some(Scope {
+        name: digest(parts.iter().map(String::as_bytes)),
+        revision: scope["revision"].as_u64().unwrap_or_default(),
+    })
 }
 
 /// Returns the entry `name` of the [`METADATA`] property, unless the entry is missing or null.
@@ -64,7 +81,13 @@ pub(crate) fn is_hcl(config: &Json, properties: Option<&Values>) -> bool {
 /// remaining entries are the arguments for the plugin.
 pub(crate) fn provider_arguments(config: &Json) -> Values {
     let mut arguments = config.as_object().cloned().unwrap_or_default();
-    for key in [PROGRAM, DIRECTORY, DESTROY_PROVISIONERS, LATE] {
+    for key in [
+        PROGRAM,
+        DIRECTORY,
+        DESTROY_PROVISIONERS,
+        LATE,
+        PLUGIN_SCOPE_KEY,
+    ] {
         arguments.remove(key);
     }
     arguments

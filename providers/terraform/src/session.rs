@@ -57,21 +57,19 @@ pub(crate) struct Session {
     acknowledge: Mutex<HashSet<String>>,
     /// Whether the session has been used since the last idle check.
     is_used: AtomicBool,
-    /// Identifies the provider configuration across credential renewals; see
-    /// [`reserved::renewed_name`]. After a renewal, the new session replaces the cached session
-    /// that has the same name.
-    renewed_name: Option<String>,
+    /// The [name](reserved::Scope::name) of the stack's provider configuration, in a `.tf` stack.
+    scope: Option<String>,
     sandbox: Option<PluginSandbox>,
 }
 
 impl Session {
     /// Returns whether this session makes the session `older` obsolete.
     ///
-    /// This happens in two cases: the credentials of the same provider configuration were renewed,
-    /// or the user or environment of the same namespace has changed.
+    /// This happens in two cases: the same provider configuration has new arguments or belongs to a
+    /// new revision, or the user or environment of the same namespace has changed.
     fn supersedes(&self, older: &Self) -> bool {
         let sandboxes = self.sandbox.as_ref().zip(older.sandbox.as_ref());
-        (self.renewed_name.is_some() && self.renewed_name == older.renewed_name)
+        (self.scope.is_some() && self.scope == older.scope)
             || sandboxes.is_some_and(|(new, old)| new.namespace == old.namespace && new != old)
     }
 
@@ -99,6 +97,8 @@ impl Session {
 /// The plugins and sessions that this engine uses.
 pub(crate) struct Sessions {
     companion: Companion,
+    /// Whether plugins serve only this process, and end with it.
+    is_private: bool,
     warn: fn(&str),
     /// Ensures that a warning about Terraform's CLI configuration is reported only once, although
     /// the configuration is reread for every submission.
@@ -147,9 +147,10 @@ impl CallEnvironment {
 }
 
 impl Sessions {
-    pub(crate) fn new(companion: Companion, warn: fn(&str)) -> Self {
+    pub(crate) fn new(companion: Companion, is_private: bool, warn: fn(&str)) -> Self {
         Self {
             companion,
+            is_private,
             warn,
             warned: Once::new(),
             lenders: OnceLock::new(),
@@ -161,6 +162,11 @@ impl Sessions {
     fn host(&self, place: &CallEnvironment) -> Result<Host, Failure> {
         let dir = Arc::clone(&place.host_dir);
         let host = Host::new(self.companion.clone(), dir, place.seals.clone());
+        let host = if self.is_private {
+            host.private()
+        } else {
+            host
+        };
         Ok(host.in_sandbox(PluginSandbox::of(&place.sandbox)?))
     }
 
@@ -220,8 +226,9 @@ impl Sessions {
         let text = Json::Object(settings.clone()).to_string();
         let digest = digest([text.as_bytes()]);
         let sandbox = PluginSandbox::of(&place.sandbox)?;
+        let scope = reserved::scope(config);
         let key = format!(
-            "{} {} {digest} {} {} {}",
+            "{} {} {digest} {} {} {} {scope:?}",
             sandbox
                 .as_ref()
                 .map(PluginSandbox::digest)
@@ -234,15 +241,15 @@ impl Sessions {
         let entry = cell(&self.sessions, &key);
         let found = entry
             .get_or_try_init(|| async {
-                let renewed_name = reserved::renewed_name(config);
-                let mut host = self.host(place)?.in_directory(directory);
-                if renewed_name.is_some() {
+                let host = self.host(place)?.in_directory(directory);
+                let mut host = host.in_scope(scope.clone());
+                if reserved::is_renewed(config) {
                     host = host.with_timeouts(PluginTimeouts {
                         idle: RENEWED_IDLE_TIMEOUT,
                         ..PluginTimeouts::default()
                     });
                 }
-                let client = connect(&host, &program, &digest).await?;
+                let client = connect(host, &program, &digest).await?;
                 configure(&program, &client, &settings).await?;
                 let session = Arc::new(Session {
                     identities: identity_schemas(&program, &client).await?,
@@ -250,10 +257,10 @@ impl Sessions {
                     client,
                     acknowledge: Mutex::default(),
                     is_used: AtomicBool::new(true),
-                    renewed_name: renewed_name.map(str::to_owned),
+                    scope: scope.map(|scope| scope.name),
                     sandbox,
                 });
-                if renewed_name.is_some() || session.sandbox.is_some() {
+                if session.scope.is_some() || session.sandbox.is_some() {
                     // The new plugin session may have newer credentials than some cached sessions.
                     // Remove those outdated sessions from the cache. Running calls hold their own
                     // references, so they are not interrupted.
@@ -278,7 +285,7 @@ impl Sessions {
         place: &CallEnvironment,
         program: &InstalledPlugin,
     ) -> Result<Client, Failure> {
-        connect(&self.host(place)?, program, NOT_CONFIGURED).await
+        connect(self.host(place)?, program, NOT_CONFIGURED).await
     }
 
     /// Drops the session if `error` indicates a broken connection, so that the next call
@@ -291,7 +298,8 @@ impl Sessions {
     }
 }
 
-async fn connect(host: &Host, program: &InstalledPlugin, digest: &str) -> Result<Client, Failure> {
+async fn connect(host: Host, program: &InstalledPlugin, digest: &str) -> Result<Client, Failure> {
+    let host = host.with_schema_request(program.needs_schema_request());
     let connected = host.connect(&program.executable, digest).await;
     connected.map_err(|error| Failure::nothing_done(FailureClass::Transient, error.to_string()))
 }

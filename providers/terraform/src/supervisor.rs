@@ -16,6 +16,7 @@ mod process;
 mod sandboxed;
 mod serve;
 mod start_error;
+mod write_lock;
 
 pub(crate) use calls::{decode_record, read_record, remove_unneeded};
 pub(crate) use launch::{launch_main, supervisor_main};

@@ -218,6 +218,8 @@ pub enum DriftObservation {
     },
     /// The object exists but is unhealthy.
     Unhealthy { message: Text },
+    /// Like `InSync`, but the provider computes other attributes than the stored attributes.
+    NewAttributes,
 }
 
 /// A drift check result for a specific instance.

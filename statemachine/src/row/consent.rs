@@ -155,6 +155,9 @@ pub struct ConsentExtras {
     pub is_missing: bool,
     /// Set if the pending replacement was scheduled by a plan because of changed values.
     pub is_replaced_by_plan: bool,
+    /// Set if a drift check has read other attributes than the stored attributes. Storing them would
+    /// change the inputs of dependents, so that is left to the next plan, which reads the object.
+    pub has_new_attributes: bool,
     pub hold: Option<Box<Hold>>,
 }
 
@@ -171,6 +174,7 @@ impl SharedDefault for ConsentExtras {
                 is_imported: false,
                 is_missing: false,
                 is_replaced_by_plan: false,
+                has_new_attributes: false,
                 hold: None,
             }
         }

@@ -40,6 +40,13 @@ impl ApplyContext<'_> {
     ) -> bool {
         let (drift, message) = match observation {
             DriftObservation::InSync => return self.clear_drift(id),
+            DriftObservation::NewAttributes => {
+                self.edit_metadata(id, |row| {
+                    (row.consent.extras).edit(|extras| extras.has_new_attributes = true);
+                });
+                self.clear_drift(id);
+                return true;
+            }
             DriftObservation::Vanished => (ReportedDrift::Vanished, Message::Vanished),
             DriftObservation::Changed { difference } => {
                 (ReportedDrift::Changed, Message::external(difference))

@@ -206,6 +206,9 @@ impl Provider {
                 let arn = format!("arn:aws:rehearsal::{account}:{id}");
                 set(remote, "arn", Value::string(arn));
             }
+            if let (Some(remote), Some(comment)) = (&mut remote, mode.strip_prefix("comment=")) {
+                set(remote, "comment", Value::string(comment));
+            }
             if let Some(remote) = remote.as_mut().filter(|remote| forgets_place(remote)) {
                 set(remote, "place", null());
             }

@@ -3,6 +3,7 @@
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anneal_terraform::wire::{
@@ -59,6 +60,12 @@ pub(crate) async fn serve(
     }
 }
 
+static HAS_SENT_SCHEMAS: AtomicBool = AtomicBool::new(false);
+
+pub(crate) fn needs_schema_request() -> bool {
+    std::env::var_os("REHEARSAL_NEEDS_SCHEMA").is_some()
+}
+
 /// Appends the call to the file named by `REHEARSAL_CALLS`, if set.
 fn record_call(method: &str) {
     let Some(path) = std::env::var_os("REHEARSAL_CALLS") else {
@@ -91,6 +98,12 @@ async fn handle(
     let prefix = format!("/tfplugin{protocol}.Provider/");
     let method = path.strip_prefix(&prefix).unwrap_or(&path);
     record_call(method);
+    let is_ready = !needs_schema_request() || HAS_SENT_SCHEMAS.load(Ordering::Relaxed);
+    if matches!(method, "GetSchema" | "GetProviderSchema") {
+        HAS_SENT_SCHEMAS.store(true, Ordering::Relaxed);
+    } else if !is_ready && method.contains("Resource") {
+        return Status::not_found("the provider has no resource types yet").into_http();
+    }
     let response = match method {
         "/plugin.GRPCController/Shutdown" => call!(request, async |Empty {}| {
             shutdown.notify_one();

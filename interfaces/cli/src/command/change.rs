@@ -72,8 +72,8 @@ pub(crate) struct StackOptions {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) observe_interval: Option<Duration>,
 
-    /// Maximum number of concurrent actions, or 0 to be limited only by engine capacity [default:
-    /// 0]
+    /// Maximum number of concurrent actions, or 0 for up to 10 per Terraform provider and otherwise
+    /// the engines' capacity [default: 0]
     #[arg(long, value_name = "N")]
     pub(crate) parallelism: Option<u32>,
 

@@ -227,10 +227,10 @@ impl Serve {
         #[cfg(feature = "openstack")]
         let registry = match keystone {
             Some(cloud) => enable_keystone(&cloud, &mut config)?,
-            None => providers::registry(),
+            None => providers::for_member(),
         };
         #[cfg(not(feature = "openstack"))]
-        let registry = providers::registry();
+        let registry = providers::for_member();
         let data_dir = config.data_dir.display().to_string();
         #[cfg(feature = "otlp")]
         let traces = {

@@ -216,6 +216,7 @@ impl Evaluation<'_> {
         let options = PluginOptions {
             files,
             ignores_lock_file: directory.is_none(),
+            plan: self.settings.apply.clone().into_bytes(),
             host_dir: self.inputs.host_directory.clone(),
             ..PluginOptions::for_directory(directory.unwrap_or(Path::new("/")))
         };

@@ -51,6 +51,8 @@ struct Contents {
 /// a skipped module turns out to be required.
 #[derive(Default)]
 pub(super) struct Progress {
+    /// The seed of the first attempt, which lets later attempts reuse its plugins.
+    pub(super) seed: [u8; 32],
     pub(super) data_sources: Results,
     /// The `Contents::shape` digests of the unchanged modules that were added back to the plan.
     ///
@@ -153,6 +155,7 @@ impl<'a> Run<'a> {
             return Err(Retry {
                 needed: needed.iter().map(|(it, _)| it.prefix.clone()).collect(),
                 progress: Box::new(Progress {
+                    seed: record.seed(),
                     data_sources: match self.plans_omitted_block(plan) {
                         true => Results::new(),
                         false => reads.clone(),

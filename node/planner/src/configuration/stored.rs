@@ -169,6 +169,7 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
                 Some(ReportedDrift::Changed | ReportedDrift::Unhealthy) => {
                     Some(RecordedDrift::Changed)
                 }
+                _ if row.consent.has_new_attributes => Some(RecordedDrift::Changed),
                 Some(ReportedDrift::Marked | ReportedDrift::Replaced) | None => None,
             },
             ..StoredInstance::default()

@@ -141,7 +141,7 @@ impl<'a> Observations<'a> {
 /// Returns the kind of drift that `observation` reports.
 pub(super) fn drift_of(observation: &DriftObservation) -> Option<ReportedDrift> {
     match observation {
-        DriftObservation::InSync => None,
+        DriftObservation::InSync | DriftObservation::NewAttributes => None,
         DriftObservation::Vanished => Some(ReportedDrift::Vanished),
         DriftObservation::Changed { .. } => Some(ReportedDrift::Changed),
         DriftObservation::Unhealthy { .. } => Some(ReportedDrift::Unhealthy),

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anneal_provider::{Registry, TypeSchema};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::event::{Event, EventKind};
-use anneal_statemachine::id::{EngineRef, InstanceId, Text, Token};
+use anneal_statemachine::id::{EngineRef, InstanceId, StackId, Text, Token};
 use anneal_statemachine::outcome::{AssignRejection, Assigned};
 use anneal_statemachine::view::AssignmentView;
 
@@ -22,6 +22,7 @@ use super::select::{SelectedWork, SelectionContext, Selector};
 
 /// An assignment that the scheduler believes to be active.
 struct TrackedAssignment {
+    stack: StackId,
     engine: EngineRef,
     token: Token,
     chunk: Option<u32>,
@@ -155,7 +156,8 @@ impl Scheduler {
         let Some(ended) = self.tracked.remove(&instance) else {
             return;
         };
-        self.selector.action_ended(&ended.type_name);
+        self.selector
+            .action_ended(ended.stack, &ended.type_name, ended.engine);
         let next_call = ended.chunk_key().and_then(|key| {
             let remaining = self.chunk_calls.get_mut(&key)?;
             remaining.remove(&instance);
@@ -227,6 +229,7 @@ impl Scheduler {
         for assignment in assigned {
             let load_kind = self.selector.load_kind(&assignment.type_name);
             let tracked = TrackedAssignment {
+                stack: assignment.stack,
                 engine: assignment.engine,
                 token: assignment.token,
                 chunk: assignment.chunk.map(|(chunk, _)| chunk),
@@ -235,7 +238,8 @@ impl Scheduler {
                 counts_as_load: false,
                 selected_at: None,
             };
-            self.selector.action_started(&tracked.type_name);
+            self.selector
+                .action_started(tracked.stack, &tracked.type_name, tracked.engine);
             let counts_as_load = tracked.chunk_key().is_none();
             if counts_as_load {
                 self.selector.add_load(tracked.engine, load_kind);
@@ -273,6 +277,7 @@ impl Scheduler {
 
 fn tracked_assignment(picked: SelectedWork, token: Token) -> TrackedAssignment {
     TrackedAssignment {
+        stack: picked.stack,
         engine: picked.item.engine,
         token,
         chunk: picked.item.chunk,

@@ -5,6 +5,7 @@
 //! cost of a selection is proportional to the work selected, not to the total amount of ready work.
 
 mod chain;
+mod engine;
 mod followers;
 mod policy;
 mod profile;
@@ -31,6 +32,7 @@ use super::overdue::OverdueQueue;
 use super::rate::RateLimits;
 use super::round_robin::RoundRobin;
 use super::small_stacks::SmallStacks;
+use crate::affinity::PluginCalls;
 
 /// Maximum number of assignments per log entry. A full batch is tens of KiB and takes a few
 /// milliseconds to apply.
@@ -79,6 +81,7 @@ pub struct Selector {
     bulk: BulkMode<StackId>,
     loads: EngineLoads<EngineRef>,
     rates: RateLimits,
+    plugin_calls: PluginCalls,
     /// Work that has been proposed but whose outcome is not yet known.
     pending: HashSet<Work>,
     pending_per_stack: BTreeMap<StackId, u64>,
@@ -113,6 +116,7 @@ impl Selector {
             bulk: BulkMode::default(),
             loads: EngineLoads::default(),
             rates: RateLimits::new(registry),
+            plugin_calls: PluginCalls::default(),
             pending: HashSet::new(),
             pending_per_stack: BTreeMap::new(),
             cursors: BTreeMap::new(),
@@ -149,13 +153,15 @@ impl Selector {
             .set_engines(engines.map(|found| (found.engine, found.row.capacity)));
     }
 
-    /// Counts a started action against its type's concurrency limit.
-    pub fn action_started(&mut self, type_name: &str) {
+    /// Counts a started action against the concurrency limits of its type and its provider.
+    pub fn action_started(&mut self, stack: StackId, type_name: &str, engine: EngineRef) {
+        self.plugin_calls.started(stack, type_name, engine);
         self.rates.action_started(type_name);
     }
 
-    /// Stops counting a finished action against its type's concurrency limit.
-    pub fn action_ended(&mut self, type_name: &str) {
+    /// Stops counting a finished action against the concurrency limits.
+    pub fn action_ended(&mut self, stack: StackId, type_name: &str, engine: EngineRef) {
+        self.plugin_calls.ended(stack, type_name, engine);
         self.rates.action_ended(type_name);
     }
 
@@ -311,7 +317,7 @@ impl Selector {
         if accepted {
             return;
         }
-        self.action_ended(&picked.type_name);
+        self.action_ended(picked.stack, &picked.type_name, picked.item.engine);
         if picked.counts_as_load {
             self.remove_load(picked.item.engine, picked.load_kind);
         }
@@ -400,6 +406,9 @@ impl Selector {
         batch: &mut Batch,
     ) -> bool {
         for type_name in ctx.machine.ready_types(stack) {
+            if self.is_plugin_full(ctx, stack, type_name) {
+                continue;
+            }
             if self.has_capacity_for_type(ctx, type_name) {
                 return true;
             }
@@ -449,7 +458,8 @@ impl Selector {
         // it waits for the previous action. Do not form chunks if the namespace limits the number
         // of running actions.
         view.chunkable &= policy.free_slots.is_none();
-        if view.not_before_ms > ctx.now_ms {
+        if view.not_before_ms > ctx.now_ms || self.is_plugin_full(ctx, view.stack, &view.type_name)
+        {
             return 0;
         }
         let load_kind = self.load_kind(&view.type_name);
@@ -457,7 +467,7 @@ impl Selector {
             batch.starved.insert(load_kind);
             return 0;
         }
-        let Some(candidate) = self.least_loaded(ctx, &view, load_kind) else {
+        let Some(candidate) = self.choose_engine(ctx, &view, load_kind) else {
             batch.starved.insert(load_kind);
             return 0;
         };
@@ -475,29 +485,6 @@ impl Selector {
             batch.picked.push(picked);
         }
         steps
-    }
-
-    /// Returns the least loaded engine that has free capacity and matches the work.
-    fn least_loaded<'a>(
-        &self,
-        ctx: &SelectionContext<'a>,
-        view: &WorkView,
-        load_kind: LoadKind,
-    ) -> Option<&'a Candidate> {
-        let candidates = &ctx.candidates;
-        let engine = match &view.host {
-            Some(host) => {
-                let here = candidates.on_host(host).iter().filter(|it| it.fits(view));
-                self.loads
-                    .least_loaded_of(load_kind, here.map(|it| it.engine))
-            }
-            None => {
-                let fits =
-                    |engine: &EngineRef| candidates.get(*engine).is_some_and(|it| it.fits(view));
-                self.loads.least_loaded(load_kind, fits)
-            }
-        };
-        engine.and_then(|engine| candidates.get(engine))
     }
 
     fn pick(
@@ -525,7 +512,7 @@ impl Selector {
         self.pending.insert(view.work);
         *self.pending_per_stack.entry(view.stack).or_default() += 1;
         self.rates.spend(&view.type_name);
-        self.action_started(&view.type_name);
+        self.action_started(view.stack, &view.type_name, engine);
         if counts_as_load {
             self.add_load(engine, load_kind);
         }

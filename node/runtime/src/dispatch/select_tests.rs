@@ -464,3 +464,23 @@ fn sole_stack_gets_large_batches_until_another_stack_arrives() {
     assert_eq!(count_in_stack(&round(&mut fixture), small), 10);
     assert!(round(&mut fixture).len() <= MAX_BATCH_ITEMS);
 }
+
+#[test]
+fn calls_of_a_stacks_plugin_go_to_one_engine_within_the_parallelism() {
+    for (type_name, parallelism, calls, engines) in [
+        ("aws_vpc", None, 10, 1),
+        ("aws_vpc", Some(30), 30, 1),
+        ("terraform_data", None, 40, 3),
+    ] {
+        let mut fixture = Fixture::new();
+        for member in 1..=3 {
+            fixture.engine_with(member, 64, &[anneal_provider::HOSTS]);
+        }
+        fixture.stack("a", 40, type_name, false, parallelism);
+        let picked = fixture.decide();
+        let used: BTreeSet<_> = picked.iter().map(|picked| picked.item.engine).collect();
+        assert_eq!((picked.len(), used.len()), (calls, engines), "{type_name}");
+        assert_eq!(fixture.propose(&picked), calls);
+        assert_eq!(fixture.decide(), []);
+    }
+}

@@ -72,10 +72,13 @@ pub(super) fn identify(
 fn has_same_name(old: &Json, new: &Json, error: &str) -> bool {
     let mut names = Vec::new();
     collect_names(("", old, new), error, &mut names);
-    // Without any name in the properties, the name is part of the URL.
+    // Without a recognized name, the name is the end of the URL of a `PUT`, or somewhere in the
+    // body. The URL of any other request names a collection.
     let url_name = |it: &Json| Some(it["url"].as_str()?.rsplit('/').next()?.to_owned());
     if names.is_empty() {
-        return url_name(old).is_some_and(|name| Some(name) == url_name(new));
+        let is_put = new["create"]["method"] == "PUT";
+        return (is_put || old["body"] == new["body"])
+            && url_name(old).is_some_and(|name| Some(name) == url_name(new));
     }
     names.iter().all(|(old, new)| old == new)
 }
@@ -137,6 +140,11 @@ mod tests {
             (
                 http("/all", json!({"name": "a"})),
                 http("/all", json!({"name": "b"})),
+                false,
+            ),
+            (
+                http("/all", json!({"login": "a"})),
+                http("/all", json!({"login": "b"})),
                 false,
             ),
         ];

@@ -90,6 +90,7 @@ impl LateProvider {
         arguments: &[(String, Json)],
         call: impl Fn(CallContext) -> F,
     ) -> Result<T, Failure> {
+        let ctx = &self.relay.with_scope(ctx)?;
         let Some(first) = Configured::new(&self.relay, ctx, false).await? else {
             return call(ctx.clone()).await.map_err(|it| redact(it, arguments));
         };
@@ -97,7 +98,7 @@ impl LateProvider {
             Ok(result) => return Ok(result),
             Err(failure) => first.describe(redact(failure, arguments)),
         };
-        if failure.verdict != FailureEffect::NothingDone || !ctx.may_act() {
+        if failure.verdict != FailureEffect::NothingDone || failure.is_final() || !ctx.may_act() {
             // A retry is unsafe: the call may have changed the object, or is no longer allowed to
             // run.
             //
@@ -164,10 +165,6 @@ impl Configured {
         };
         let mut config = Json::clone(&ctx.config);
         insert_all(&mut config, &values);
-        // New credentials start a new plugin process. Label the configuration with a name that
-        // stays the same across credentials, so that the plugin host can find and stop the old
-        // process.
-        config[LATE_KEY] = format!("{stack} {description}").into();
         let ctx = CallContext {
             config: Arc::new(config),
             ..ctx.clone()

@@ -8,7 +8,7 @@ use anneal_proto::peer::v1::{
     LateInputRequest, LateInputResponse, late_inputs_client::LateInputsClient,
     late_inputs_server::LateInputs,
 };
-use anneal_provider::{CallContext, Failure, FailureClass};
+use anneal_provider::{CallContext, Failure, FailureClass, PLUGIN_SCOPE_KEY};
 use anneal_resource::parameters::read_parameters;
 use anneal_statemachine::{
     StateMachine,
@@ -45,6 +45,20 @@ impl Relay {
         let origin = origin.and_then(|id| id.parse().ok()).map(InstanceId);
         let stack = origin.and_then(|id| self.replica.read(|state| find_stack(state, ctx, id)));
         stack.ok_or_else(|| transient("the resource's stack was not found".to_owned()))
+    }
+
+    /// Returns `ctx` with the stack and its revision added to [`PLUGIN_SCOPE_KEY`], if that key is
+    /// present.
+    pub(super) fn with_scope(&self, ctx: &CallContext) -> Result<CallContext, Failure> {
+        let mut ctx = ctx.clone();
+        if ctx.config.get(PLUGIN_SCOPE_KEY).is_some() {
+            let stack = self.stack_of(&ctx)?;
+            let revision = (self.replica).read(|state| Some(state.stack(stack)?.row.revision.0));
+            let scope = &mut Arc::make_mut(&mut ctx.config)[PLUGIN_SCOPE_KEY];
+            scope["stack"] = format!("{} {stack}", self.replica.addressee().cluster_id).into();
+            scope["revision"] = revision.into();
+        }
+        Ok(ctx)
     }
 
     /// Requests the call-time arguments of a resource or a provider. The request goes to the member

@@ -2,6 +2,7 @@
 //! differences they find to the Raft log.
 
 mod active_checks;
+mod overdue;
 mod persistent_checks;
 mod vanished;
 
@@ -32,12 +33,13 @@ use super::{
     CheckMode, CheckRequest, DriftReport, DriftedResource, MaskedDifference, ReadFailure,
     RefreshSettings,
 };
+use crate::affinity::{home, plugin_of};
 use crate::budget::{BatchingBucket, PARTS_PER_TOKEN};
 use crate::lease::hub::{EngineHub, ReadResponse};
 
 /// Maximum number of outstanding reads across all engines. Batched reads count as a fraction of a
 /// read.
-const MAX_PENDING_READS: usize = 256;
+pub(super) const MAX_PENDING_READS: usize = 256;
 /// How long drift reads pause after reaching their rate limit.
 ///
 /// The pause lets tokens accumulate, so that reads are sent in batches: 50 reads at the default
@@ -46,7 +48,8 @@ const MAX_PENDING_READS: usize = 256;
 const THROTTLE_PAUSE_MS: u64 = 125;
 /// Maximum number of resource pages to scan before yielding to other work.
 const MAX_PAGES: usize = 16;
-/// How long to wait for an engine's response. Longer than the engine's own read timeout.
+/// How long to wait for an engine's response. Longer than the engine's own read timeout, except
+/// for plugins; see [`overdue::SlowRequest`].
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(40);
 /// How long a check waits for a suitable engine to become available, for example just after
 /// startup. Longer than a lease, so that the work of a lost engine is reassigned in time.
@@ -64,6 +67,7 @@ struct PendingRead {
     /// The check that is waiting for this read, or `None` for a background refresh.
     check: Option<u64>,
     parts: usize,
+    slow: Option<overdue::SlowRequest>,
 }
 
 /// A drift check in progress.
@@ -359,15 +363,7 @@ impl DriftCoordinator {
         }
         for (engine, targets) in requests {
             self.last_request += 1;
-            let instances = targets.iter().map(|target| proto::ObservedInstance {
-                stack: target.stack.0,
-                resource: target.resource.0,
-                instance: target.instance.0,
-            });
-            let request = proto::ObservationRequest {
-                sequence: self.last_request,
-                instances: instances.collect(),
-            };
+            let request = read_request(self.last_request, &targets);
             if !self
                 .hub
                 .send(engine, from_leader::Message::Observe(request))
@@ -377,7 +373,13 @@ impl DriftCoordinator {
                 continue;
             }
             for target in targets {
+                let slow = plugin_of(&target.type_name).map(|_| overdue::SlowRequest {
+                    engine,
+                    request: read_request(self.last_request, std::slice::from_ref(&target)),
+                    sent: Instant::now(),
+                });
                 let pending = PendingRead {
+                    slow,
                     stack: target.stack,
                     parts: target.parts(),
                     resource: target.name,
@@ -398,8 +400,8 @@ impl DriftCoordinator {
         Some(pending)
     }
 
-    /// Picks an engine that can read `target`, in round-robin order. Batched reads of a stack
-    /// always go to the same engine.
+    /// Picks an engine that can read `target`, in round-robin order. Batched reads of a stack,
+    /// and its reads through plugins, always go to the same engine.
     fn pick_engine(&mut self, target: &ReadTarget) -> Option<EngineRef> {
         let mut fitting: Vec<EngineRef> = self.replica.read(|machine| {
             let policy = Policy::of_stack(machine, target.stack);
@@ -415,9 +417,8 @@ impl DriftCoordinator {
                 .collect()
         });
         self.hub.retain_available(&mut fitting);
-        if target.batched && !fitting.is_empty() {
-            let turn = usize::try_from(target.stack.0).unwrap_or_default() % fitting.len();
-            return Some(fitting[turn]);
+        if target.batched || plugin_of(&target.type_name).is_some() {
+            return home(target.stack, fitting.into_iter());
         }
         let after = fitting
             .iter()
@@ -486,28 +487,6 @@ impl DriftCoordinator {
         }
     }
 
-    fn expire_pending_reads(&mut self) {
-        let now = Instant::now();
-        let late: Vec<InstanceId> = self
-            .pending
-            .iter()
-            .filter(|(_, pending)| pending.deadline <= now)
-            .map(|(instance, _)| *instance)
-            .collect();
-        for instance in late {
-            let Some(pending) = self.remove_pending(instance) else {
-                continue;
-            };
-            if let Some(check) = pending.check.and_then(|id| self.checks.get_mut(&id)) {
-                check.pending_reads -= 1;
-                check.report.failures.push(ReadFailure {
-                    resource: pending.resource,
-                    message: "the engine did not respond".into(),
-                });
-            }
-        }
-    }
-
     /// Proposes the differences found so far.
     async fn propose(&mut self) -> Result<(), ProposeError> {
         while !self.differences.is_empty() {
@@ -535,6 +514,18 @@ impl DriftCoordinator {
     }
 }
 
+fn read_request(sequence: u64, targets: &[ReadTarget]) -> proto::ObservationRequest {
+    let instances = targets.iter().map(|target| proto::ObservedInstance {
+        stack: target.stack.0,
+        resource: target.resource.0,
+        instance: target.instance.0,
+    });
+    proto::ObservationRequest {
+        sequence,
+        instances: instances.collect(),
+    }
+}
+
 fn decode_item(different: &proto::ObservedDifference) -> Option<ObserveItem> {
     let observed = Observed::decode(different.observed.clone()).map_err(Into::into);
     match observed.and_then(codec::read_observed) {
@@ -551,7 +542,10 @@ fn drift(
     seen: &DriftObservation,
     different: &proto::ObservedDifference,
 ) -> Option<DriftedResource> {
-    if *seen == DriftObservation::InSync {
+    if matches!(
+        seen,
+        DriftObservation::InSync | DriftObservation::NewAttributes
+    ) {
         return None;
     }
     let difference = |difference: &proto::PropertyDifference| MaskedDifference {

@@ -6,6 +6,7 @@
 
 mod coordinator;
 mod freshness;
+mod limits;
 mod notifications;
 mod page;
 mod read;
@@ -22,7 +23,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
 use self::freshness::Freshness;
-use self::read::{DriftReader, ReadLimits};
+use self::limits::ReadLimits;
+use self::read::DriftReader;
 use crate::execute::request::ProviderEnv;
 use crate::lease::Engine;
 use crate::lease::hub::{EngineHub, ReadResponse};
@@ -34,8 +36,9 @@ const MAX_QUEUED_CHECKS: usize = 64;
 /// number of concurrent reads.
 const MAX_QUEUED_RESPONSES: usize = 64;
 /// Maximum number of read requests queued on an engine. A request that does not fit is dropped, so
-/// this must exceed the leader's limit on outstanding reads, each of which can be its own request.
-const MAX_QUEUED_REQUESTS: usize = 4_096;
+/// the queue holds all of the leader's outstanding reads, each of which can be its own request.
+const MAX_QUEUED_REQUESTS: usize =
+    coordinator::MAX_PENDING_READS * crate::budget::PARTS_PER_TOKEN / page::BATCHED_READ_PARTS;
 
 /// Settings for background drift detection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,6 +15,7 @@ use anneal_store::cluster_id::id_at_creation;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
+use super::limits::ReadLimit;
 use super::read::{DriftReader, RefreshOutcome};
 
 /// Sequence number that marks a response which the leader did not request. Real requests are
@@ -106,9 +107,10 @@ async fn read_until_reported(reader: &DriftReader, instance: InstanceId) {
         if !reader.replica.read(exists) {
             return;
         }
-        let semaphore = reader.limits.semaphore_for(&reader.replica, instance);
-        let Ok(_permit) = semaphore.acquire_owned().await else {
-            return;
+        let _permit = match reader.limits.limit_for(&reader.replica, instance) {
+            ReadLimit::Other(semaphore) => semaphore.acquire_owned().await,
+            // The plugin protocol has no notifications.
+            ReadLimit::Plugin(_) => return,
         };
         let settled = match reader.settled(instance) {
             Ok(settled) => settled,

@@ -16,7 +16,7 @@ use crate::budget::PARTS_PER_TOKEN;
 /// Lowering this cost allows more reads in flight.
 /// [`MAX_QUEUED_READ_RESPONSES`](crate::lease::hub::MAX_QUEUED_READ_RESPONSES) must be large enough
 /// to hold all their responses.
-const BATCHED_READ_PARTS: usize = PARTS_PER_TOKEN / 10;
+pub(super) const BATCHED_READ_PARTS: usize = PARTS_PER_TOKEN / 10;
 /// Maximum number of resources to examine before releasing the replica's lock.
 const PAGE_SIZE: usize = 256;
 

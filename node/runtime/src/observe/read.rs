@@ -8,16 +8,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anneal_definition::Evaluated;
+use anneal_definition::{Evaluated, provider::DATA_SOURCE_PREFIX};
 use anneal_proto::engine::v1 as proto;
 use anneal_provider::{
     BootTime, CallContext, IgnoredPaths, Observed, Prior, PropertyDifference, ReadRequest,
-    Registry, TIMED_OUT, Values as Properties,
+    TIMED_OUT, Values as Properties,
 };
 use anneal_resource::{
     compliance::{ComplianceCache, PendingCall},
     computed::{ConfigError, ConfigSources},
-    config::{ResolvedConfig, declared_config},
+    config::{ResolvedConfig, declared_config, is_hcl},
     ignore::{ignored_paths, read_drift, remove_ignored},
     mask::{MaskedDifference, masked},
     parameters::stored_parameters,
@@ -27,6 +27,7 @@ use anneal_resource::{
 use anneal_statemachine::command::{DriftObservation, ObserveItem, Reference};
 use anneal_statemachine::digest::Digest;
 use anneal_statemachine::id::{InstanceId, StackId, Text};
+use anneal_statemachine::level::Feature;
 use anneal_statemachine::message;
 use anneal_statemachine::row::{AttributeRow, DefinitionRow};
 use anneal_statemachine::view::Phase;
@@ -37,19 +38,14 @@ use anneal_store::{
 };
 use prost::Message;
 use serde_json::Value;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use super::limits::{READ_TIMEOUT, ReadLimit, ReadLimits, read_timeout};
 use super::read_only::changed_results;
 use crate::execute::duplicates::DuplicateSearch;
 use crate::execute::request::ProviderEnv;
 use crate::lease::Engine;
-
-/// Maximum number of concurrent reads. Reads may block on external systems, and must not crowd out
-/// actions.
-const MAX_CONCURRENT_READS: usize = 16;
-/// Timeout for a single read. A read that times out is reported as failed.
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long a read waits for the lease. The leader's request may arrive before the engine's first
 /// renewal.
@@ -78,6 +74,8 @@ pub(super) struct SettledInstance {
     physical_id: Option<Text>,
     /// Whether drift has already been recorded for this instance.
     pub(super) drifted: bool,
+    /// Whether to report changed attributes. A `.tf` plan skips objects without a report.
+    watches_attributes: bool,
     host_bound: bool,
     /// Whether the resource only reads external data, as a data source does. For such a resource,
     /// any changed attribute counts as drift.
@@ -105,50 +103,22 @@ pub(super) async fn run(
     while let Some(request) = requests.recv().await {
         for requested in request.instances {
             let instance = InstanceId(requested.instance);
-            let semaphore = reader.limits.semaphore_for(&reader.replica, instance);
-            let Ok(permit) = semaphore.acquire_owned().await else {
-                return;
+            let (reader, sequence) = (Arc::clone(&reader), request.sequence);
+            match reader.limits.limit_for(&reader.replica, instance) {
+                // A plugin's read can take minutes, so it waits for its turn in its own task.
+                ReadLimit::Plugin(stack) => tokio::spawn(async move {
+                    let read = reader.serve_read(sequence, instance);
+                    reader.limits.run_plugin_read(stack, instance, read).await;
+                }),
+                ReadLimit::Other(semaphore) => {
+                    let permit = semaphore.acquire_owned().await;
+                    tokio::spawn(async move {
+                        reader.serve_read(sequence, instance).await;
+                        drop(permit);
+                    })
+                }
             };
-            let reader = Arc::clone(&reader);
-            let sequence = request.sequence;
-            tokio::spawn(async move {
-                reader.serve_read(sequence, instance).await;
-                drop(permit);
-            });
         }
-    }
-}
-
-/// Concurrency limits for reads: a semaphore per batched type, and a shared semaphore for all other
-/// types.
-pub(super) struct ReadLimits {
-    batched: BTreeMap<Text, Arc<Semaphore>>,
-    shared: Arc<Semaphore>,
-}
-
-impl ReadLimits {
-    pub(super) fn new(registry: &Registry) -> Self {
-        let batched = registry.schemas().filter_map(|schema| {
-            let reads = usize::try_from(schema.limits.reads_at_a_time?).ok()?;
-            let semaphore = Arc::new(Semaphore::new(reads.max(1)));
-            Some((schema.name.as_str().into(), semaphore))
-        });
-        Self {
-            batched: batched.collect(),
-            shared: Arc::new(Semaphore::new(MAX_CONCURRENT_READS)),
-        }
-    }
-
-    pub(super) fn semaphore_for(&self, replica: &Replica, instance: InstanceId) -> Arc<Semaphore> {
-        if self.batched.is_empty() {
-            return Arc::clone(&self.shared);
-        }
-        let semaphore = replica.read(|machine| {
-            let definition = machine.instance(instance)?.row.definition;
-            let (type_name, _) = machine.definition(definition)?;
-            self.batched.get(type_name).cloned()
-        });
-        semaphore.unwrap_or_else(|| Arc::clone(&self.shared))
     }
 }
 
@@ -251,6 +221,10 @@ impl DriftReader {
                 resource: resource.name.clone(),
                 physical_id: row.physical_id.clone(),
                 drifted: row.drift.is_some(),
+                watches_attributes: is_hcl(&definition.body)
+                    && !definition.type_name.starts_with(DATA_SOURCE_PREFIX)
+                    && !row.consent.has_new_attributes
+                    && machine.feature_level() >= Feature::Permits.since(),
                 host_bound: row.traits.host_bound,
                 read_only: resource.policy.is_some_and(|policy| policy.read_only),
                 ignored: ignored_paths(resource.policy),
@@ -310,9 +284,9 @@ impl DriftReader {
             remove_ignored(&settled.ignored, None, &mut observed);
             Ok(observed)
         };
-        let read = tokio::time::timeout(READ_TIMEOUT, read);
-        Ok(match read.await {
-            Err(_) => timed_out("reading the resource"),
+        let timeout = read_timeout(type_name);
+        Ok(match tokio::time::timeout(timeout, read).await {
+            Err(_) => timed_out("reading the resource", timeout),
             Ok(Err(failure)) => {
                 self.env.tokens.discard(settled.stack_id);
                 let hidden = self.secrets_of(settled, configured.secrets)?;
@@ -346,9 +320,14 @@ impl DriftReader {
                         differences,
                     ));
                 }
-                // The object has no drift. Report that to the Raft log only if an earlier drift
-                // record must be cleared.
-                if settled.drifted {
+                // The object has no drift. Report that to the Raft log only if the next plan has to
+                // read the object, or if an earlier drift record must be cleared.
+                if settled.watches_attributes
+                    && !changed_results(&before.rows, &found.made, &IgnoredPaths::default())
+                        .is_empty()
+                {
+                    RefreshOutcome::Different(DriftObservation::NewAttributes, Vec::new())
+                } else if settled.drifted {
                     RefreshOutcome::Different(DriftObservation::InSync, Vec::new())
                 } else {
                     RefreshOutcome::Same
@@ -398,7 +377,10 @@ impl DriftReader {
         let resolving = settled.sandbox.scope(resolving);
         Ok(match tokio::time::timeout(READ_TIMEOUT, resolving).await {
             Ok(resolved) => resolved.map_err(|failure| RefreshOutcome::Failed(failure.message)),
-            Err(_) => Err(timed_out("reading the provider's credentials")),
+            Err(_) => Err(timed_out(
+                "reading the provider's credentials",
+                READ_TIMEOUT,
+            )),
         })
     }
 
@@ -463,7 +445,7 @@ impl DriftReader {
             host_bound: settled.host_bound,
             stack: settled.stack.clone(),
             resource: settled.resource.clone(),
-            not_after: BootTime::now().after(READ_TIMEOUT),
+            not_after: BootTime::now().after(read_timeout(&settled.definition.type_name)),
             lease: self.env.lease.clone(),
             cancel: CancellationToken::new(),
             host_dir: Arc::clone(&self.env.host_dir),
@@ -523,10 +505,10 @@ fn encode_outcome(
     }
 }
 
-/// Reports that `operation` exceeded [`READ_TIMEOUT`]. The message contains [`TIMED_OUT`], so the API
+/// Reports that `operation` exceeded `timeout`. The message contains [`TIMED_OUT`], so the API
 /// returns the code `read_timed_out`.
-fn timed_out(operation: &str) -> RefreshOutcome {
-    let seconds = READ_TIMEOUT.as_secs();
+fn timed_out(operation: &str, timeout: Duration) -> RefreshOutcome {
+    let seconds = timeout.as_secs();
     RefreshOutcome::Failed(format!("{operation} {TIMED_OUT} after {seconds} s"))
 }
 

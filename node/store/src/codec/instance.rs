@@ -57,6 +57,7 @@ pub(super) fn instance(row: &InstanceRow) -> proto::InstanceRow {
         is_imported: row.consent.is_imported,
         is_missing: row.consent.is_missing,
         is_replaced_by_plan: row.consent.is_replaced_by_plan,
+        has_new_attributes: row.consent.has_new_attributes,
         hold: row.consent.hold.as_deref().map(consent::hold),
     }
 }
@@ -112,6 +113,7 @@ pub(super) fn read_instance(row: proto::InstanceRow) -> Result<InstanceRow, Deco
                 is_imported: row.is_imported,
                 is_missing: row.is_missing,
                 is_replaced_by_plan: row.is_replaced_by_plan,
+                has_new_attributes: row.has_new_attributes,
                 hold: row.hold.map(consent::read_hold).transpose()?,
             }),
         },

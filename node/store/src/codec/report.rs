@@ -306,6 +306,7 @@ pub fn observed(item: &ObserveItem) -> proto::Observed {
     use observed::Seen as To;
     let seen = match &item.observation {
         DriftObservation::InSync => To::Same(proto::Nothing {}),
+        DriftObservation::NewAttributes => To::NewAttributes(proto::Nothing {}),
         DriftObservation::Vanished => To::Vanished(proto::Nothing {}),
         DriftObservation::Changed { difference } => To::Changed(parts::text(difference)),
         DriftObservation::Unhealthy { message } => To::Unhealthy(parts::text(message)),
@@ -325,6 +326,7 @@ pub fn read_observed(item: proto::Observed) -> Result<ObserveItem, DecodeError> 
         "a drift report is missing its result (the `seen` field)",
     )? {
         From::Same(proto::Nothing {}) => DriftObservation::InSync,
+        From::NewAttributes(proto::Nothing {}) => DriftObservation::NewAttributes,
         From::Vanished(proto::Nothing {}) => DriftObservation::Vanished,
         From::Changed(difference) => DriftObservation::Changed {
             difference: difference.into(),

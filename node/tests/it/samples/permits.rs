@@ -3,8 +3,8 @@
 use anneal_statemachine::{
     command::{
         ActionResult, Change, CommandKind, ConfigurationSteps, Consent, ConsentScope, Difference,
-        Directive, ErrorClass, Failure, Plan, PlanItem, PlannedStep, ReportItem, StagePart,
-        StepActions,
+        Directive, DriftObservation, ErrorClass, Failure, ObserveItem, Plan, PlanItem, PlannedStep,
+        ReportItem, StagePart, StepActions,
     },
     id::{InstanceId, ResourceId, Revision, StackId, Token},
     row::{
@@ -77,9 +77,20 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
         partial_object: None,
     };
     let reason = "size".into();
+    let observed = ObserveItem {
+        instance: InstanceId(5),
+        last_change: 70,
+        observation: DriftObservation::NewAttributes,
+    };
     vec![
         ("change_with_permits", update),
         ("stage_part_with_plan", part),
+        (
+            "observe_new_attributes",
+            CommandKind::Observe {
+                items: vec![observed],
+            },
+        ),
         (
             "report_final_failure",
             report(ActionResult::Failed(failure)),
@@ -106,6 +117,7 @@ fn instance(hold: Hold) -> Row {
     row.consent.extras.edit(|extras| {
         (extras.is_imported, extras.is_missing) = (true, true);
         extras.is_replaced_by_plan = true;
+        extras.has_new_attributes = true;
         extras.hold = Some(Box::new(hold));
     });
     (

@@ -43,6 +43,9 @@ pub struct PluginOptions {
     /// The file access rules that apply to reading the lock file. Also supplies the sandbox in
     /// which plugins run.
     pub files: FileAccess,
+    /// Identifies the plan. A pool reuses a plugin only for the same plan and its apply, because a
+    /// plugin keeps the credentials that it started with.
+    pub plan: Vec<u8>,
 }
 
 impl PluginOptions {
@@ -57,6 +60,7 @@ impl PluginOptions {
             read_only_lock_file: false,
             ignores_lock_file: false,
             files: FileAccess::default(),
+            plan: Vec::new(),
         }
     }
 

@@ -1,5 +1,5 @@
-//! Keeps plugin processes running between plans, because a large plugin takes seconds to start and
-//! to authenticate.
+//! Keeps the plugin processes of a plan running for its apply, which computes the plan again. A
+//! large plugin takes seconds to start and to authenticate.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -84,8 +84,8 @@ impl PluginPool {
     }
 }
 
-/// How a plugin process was started: its executable, working directory, environment and sandbox. A
-/// plan can reuse an idle process only if all of these match the plan's own settings.
+/// How a plugin process was started: its executable, working directory, environment, sandbox and
+/// plan. An idle process is reused only if all of these match.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Origin {
     sha256: String,
@@ -94,6 +94,7 @@ pub(super) struct Origin {
     directory: (u64, u64),
     variables: BTreeMap<OsString, OsString>,
     pub(super) sandbox: Option<PluginSandbox>,
+    plan: Vec<u8>,
 }
 
 impl Origin {
@@ -109,7 +110,14 @@ impl Origin {
             directory: (directory.dev(), directory.ino()),
             variables: options.variables.clone(),
             sandbox: PluginSandbox::of(sandbox).map_err(|failure| failure.message)?,
+            plan: options.plan.clone(),
         })
+    }
+
+    /// Returns whether `earlier` ran the same plugin in the same directory for another plan.
+    fn supersedes(&self, earlier: &Self) -> bool {
+        (&self.sha256, self.directory) == (&earlier.sha256, earlier.directory)
+            && self.plan != earlier.plan
     }
 }
 
@@ -160,6 +168,9 @@ impl Processes {
             .partition(|it| may_reuse && it.process.is_running());
         let mut idle = lock(&self.idle);
         for session in reusable {
+            let earlier =
+                idle.extract_if(.., |(other, _)| session.origin.supersedes(&other.origin));
+            surplus.extend(earlier.map(|(other, _)| other));
             let expiry = Instant::now() + self.limits.idle_timeout;
             let expiry = expiry.min(session.started + self.limits.max_age);
             runtime.spawn(expire(Arc::downgrade(self), expiry));

@@ -41,9 +41,19 @@ impl TerraformProviders {
     /// Like [`Self::new`], but passes a non-fatal problem in Terraform's CLI configuration to `warn`
     /// instead of logging the problem.
     pub fn with_warning_handler(companion: &Companion, warn: fn(&str)) -> Self {
+        Self::with_sessions(Sessions::new(companion.clone(), false, warn))
+    }
+
+    /// Like [`Self::with_warning_handler`], but for a single command. Its plugins read the current
+    /// credentials, serve no other process, and end once this process and their calls have ended.
+    pub fn for_command(companion: &Companion, warn: fn(&str)) -> Self {
+        Self::with_sessions(Sessions::new(companion.clone(), true, warn))
+    }
+
+    fn with_sessions(sessions: Sessions) -> Self {
         Self {
             hosted: Arc::new(PluginProvider {
-                sessions: Sessions::new(companion.clone(), warn),
+                sessions,
                 schemas: vec![base_schema()],
             }),
             provisioners: None,

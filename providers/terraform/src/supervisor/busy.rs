@@ -27,6 +27,10 @@ impl ActivityCounter {
         ActivityGuard(self.0.clone())
     }
 
+    pub(super) fn is_idle(&self) -> bool {
+        *self.0.borrow() == 0
+    }
+
     /// Waits until the supervisor is no longer in use, that is, until every `ActivityGuard` has
     /// been dropped.
     pub(super) async fn idle(&self) {

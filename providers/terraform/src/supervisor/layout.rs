@@ -6,6 +6,7 @@
 //! | `terraform/keepers/NAME/socket` | the supervisor's socket |
 //! | `terraform/keepers/NAME/claim` | the supervisor's name, hard-linked for each running call |
 //! | `terraform/keepers/NAME/provider/` | directory for the plugin's socket |
+//! | `terraform/scopes/SCOPE` | locked by the supervisor that is changing objects in the scope |
 //! | `terraform/calls/KEY` | an apply call and later its response (see [`super::calls`]) |
 //!
 //! Socket paths are limited to 107 bytes, and the host directory's path alone may be longer.
@@ -66,8 +67,16 @@ impl SupervisorDir {
 
     /// Returns the directory of call files, which all supervisors on the host share.
     pub(super) fn calls(&self) -> PathBuf {
+        self.shared().join("calls")
+    }
+
+    pub(super) fn scope_lock(&self, scope: &str) -> PathBuf {
+        self.shared().join("scopes").join(scope)
+    }
+
+    fn shared(&self) -> &Path {
         let terraform = self.dir.parent().and_then(Path::parent);
-        terraform.unwrap_or(Path::new("")).join("calls")
+        terraform.unwrap_or(Path::new(""))
     }
 }
 

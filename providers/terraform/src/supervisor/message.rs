@@ -43,6 +43,14 @@ pub(crate) struct PluginSpec {
     /// the plugin until an engine has sent the settings in [`StartRequest::sandbox`].
     #[serde(default)]
     pub(crate) is_sandboxed: bool,
+    /// The provider configuration of a stack that the plugin serves. Supervisors with the same
+    /// scope never change objects at the same time.
+    #[serde(default)]
+    pub(crate) scope: Option<String>,
+    /// The id of the only process that uses the supervisor, which exits when that process has ended
+    /// and no call is running.
+    #[serde(default)]
+    pub(crate) owner: Option<u32>,
 }
 
 /// Asks the supervisor to start the plugin if it is not already running.
@@ -54,6 +62,13 @@ pub(crate) struct StartRequest {
     /// The JSON-encoded user and secrets of the namespace. Empty if the plugin has no sandbox.
     #[prost(bytes = "bytes", tag = "2")]
     pub(crate) sandbox: Bytes,
+    /// The stack's revision. A plugin process that was started for an earlier revision is replaced,
+    /// because its credentials may differ from those that the new revision was planned with.
+    #[prost(uint64, tag = "3")]
+    pub(crate) revision: u64,
+    /// Whether every plugin process must be asked for its schemas before any other call.
+    #[prost(bool, tag = "4")]
+    pub(crate) requests_schemas: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -1,7 +1,8 @@
 //! Decides when to restart a plugin process, and retires the old process.
 //!
 //! Most providers read credential files only when they are configured, so only a new process picks
-//! up renewed credentials.
+//! up renewed credentials. A process is never replaced while it changes an object, because the
+//! locks with which a provider serializes conflicting calls do not extend to another process.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -10,7 +11,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OnceCell, OwnedSemaphorePermit};
 use tonic::Status;
 
 use super::busy::{ActivityCounter, ActivityGuard};
@@ -25,7 +26,7 @@ use crate::wire::{
 /// fluke. The failures need not be consecutive, because many calls succeed without using the
 /// credentials.
 pub(super) const AUTH_FAILURES_MAX: u32 = 2;
-/// After a plugin restart, the old process keeps running until its calls finish. This is the
+/// After a plugin restart, the old process keeps running until its reads finish. This is the
 /// maximum number of such old processes. Each can use hundreds of MiB, so further restarts are
 /// postponed at this limit.
 pub(super) const RETIRING_MAX: usize = 3;
@@ -62,7 +63,19 @@ pub(super) struct Plugin {
     /// When the process started, or when the last attempt to replace it failed.
     last_restart: Mutex<Instant>,
     auth_failures: AtomicU32,
+    /// The stack's revision when the process started.
+    revision: u64,
+    has_sent_schemas: OnceCell<()>,
     calls: ActivityCounter,
+    /// The calls that change an object.
+    writes: ActivityCounter,
+}
+
+/// Whether a call can change an object.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Access {
+    Read,
+    Write,
 }
 
 /// A handle to a plugin process for the duration of a call. After a restart, the old process is
@@ -70,6 +83,7 @@ pub(super) struct Plugin {
 pub(super) struct PluginGuard {
     pub(super) plugin: Arc<Plugin>,
     _call: ActivityGuard,
+    _write: Option<ActivityGuard>,
 }
 
 /// A plugin's response to a call.
@@ -79,27 +93,51 @@ pub(super) struct PluginResponse {
 }
 
 impl Plugin {
-    pub(super) fn new(process: PluginProcess, lifetime: Lifetime) -> Arc<Self> {
+    pub(super) fn new(process: PluginProcess, lifetime: Lifetime, revision: u64) -> Arc<Self> {
         Arc::new(Self {
             process,
             lifetime,
             started: Instant::now(),
             last_restart: Mutex::new(Instant::now()),
             auth_failures: AtomicU32::new(0),
+            revision,
+            has_sent_schemas: OnceCell::new(),
             calls: ActivityCounter::default(),
+            writes: ActivityCounter::default(),
         })
     }
 
-    pub(super) fn guard(self: &Arc<Self>) -> PluginGuard {
+    pub(super) fn guard(self: &Arc<Self>, access: Access) -> PluginGuard {
         PluginGuard {
             plugin: Arc::clone(self),
             _call: self.calls.begin(),
+            _write: (access == Access::Write).then(|| self.writes.begin()),
         }
+    }
+
+    /// Asks the process for its schemas once, and discards them. Plugins that were built with
+    /// releases of the plugin framework before 1.4.1 know their resource types only afterwards.
+    pub(super) async fn request_schemas(&self) -> Result<(), Status> {
+        let path = match self.process.version {
+            5 => "/tfplugin5.Provider/GetSchema",
+            _ => "/tfplugin6.Provider/GetProviderSchema",
+        };
+        let request = async || self.process.call(path, Bytes::new()).await.map(drop);
+        self.has_sent_schemas
+            .get_or_try_init(request)
+            .await
+            .copied()
+    }
+
+    /// Returns whether the process must be replaced before it serves the stack's `revision`.
+    pub(super) fn is_outdated(&self, revision: u64) -> bool {
+        self.revision < revision && self.writes.is_idle()
     }
 
     pub(super) fn may_restart(&self) -> bool {
         let last = self.last_restart.lock();
-        last.unwrap_or_else(PoisonError::into_inner).elapsed() >= self.lifetime.min
+        let age = last.unwrap_or_else(PoisonError::into_inner).elapsed();
+        age >= self.lifetime.min && self.writes.is_idle()
     }
 
     pub(super) fn needs_restart(&self) -> bool {
@@ -114,7 +152,7 @@ impl Plugin {
 
     /// Stops a plugin process that has been replaced, after waiting for its running calls to
     /// finish. `permit` counts towards the limit on such processes, and is released at the end.
-    pub(super) async fn retire(self: Arc<Self>, permit: OwnedSemaphorePermit) {
+    pub(super) async fn retire(self: Arc<Self>, permit: Option<OwnedSemaphorePermit>) {
         self.calls.idle().await;
         self.process.stop().await;
         drop(permit);

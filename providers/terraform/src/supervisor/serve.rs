@@ -6,6 +6,7 @@ use std::fs;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -13,6 +14,7 @@ use std::time::Duration;
 use anneal_provider::ProcessSandbox;
 use bytes::Bytes;
 use prost::Message;
+use rustix::process::{Pid, test_kill_process};
 use tokio::net::UnixListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Mutex, Notify, Semaphore, watch};
@@ -29,9 +31,10 @@ use super::message::{
     CallRecord, GONE, IS_RECORD, KEY, KeyRequest, PluginSpec, REALM, StartRequest, StartResponse,
     State,
 };
-use super::plugin::{AUTH_FAILURES_MAX, Plugin, PluginGuard, RETIRING_MAX};
+use super::plugin::{AUTH_FAILURES_MAX, Access, Plugin, PluginGuard, RETIRING_MAX};
 use super::process::PluginProcess;
 use super::start_error::{StartError, StartProblem};
+use super::write_lock::WriteLock;
 use crate::connection::{MESSAGE_MAX_BYTES, RawCodec};
 use crate::wire::{DiagnosticsResponse, Empty, Severity};
 
@@ -52,6 +55,9 @@ const STREAMS_MAX: u32 = 1_000_000;
 
 /// Interval for checking whether the host directory has been deleted.
 const REMOVAL_POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Interval for checking whether the owner of an idle supervisor has ended.
+const OWNER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Methods whose response depends only on the executable and the request. Responses are cached,
 /// because large providers take seconds to produce them.
@@ -88,11 +94,15 @@ pub(super) async fn serve(
     create_private_dir(&place.provider())?;
     let listener = UnixListener::bind(here.path.join("socket"))?;
     let mut terminated = signal(SignalKind::terminate())?;
-    let idle = spec.idle;
+    let (idle, owner) = (spec.idle, spec.owner);
+    let write_lock = spec.scope.as_ref().map(|scope| place.scope_lock(scope));
     let supervisor = Arc::new(Supervisor {
         sockets: ShortPath::to(&place.provider(), true)?,
         calls: CallStore::open(place.clone())?,
         spec,
+        write_lock: write_lock.map(WriteLock::new),
+        revision: AtomicU64::new(0),
+        requests_schemas: AtomicBool::new(false),
         sandbox: OnceLock::new(),
         process: Mutex::default(),
         retiring: Arc::new(Semaphore::new(RETIRING_MAX)),
@@ -107,6 +117,7 @@ pub(super) async fn serve(
     let end = async {
         tokio::select! {
             () = supervisor.busy.idle_for(idle) => {}
+            () = wait_for_owner(owner, &supervisor.busy) => {}
             () = wait_for_removal(place) => {}
             _ = terminated.recv() => {}
             () = supervisor.shutdown.notified() => {}
@@ -138,6 +149,20 @@ async fn wait_for_removal(place: &SupervisorDir) {
     }
 }
 
+/// Waits until the process `owner` has ended and no call is running. Never returns without an owner.
+async fn wait_for_owner(owner: Option<u32>, busy: &ActivityCounter) {
+    let Some(owner) = owner.and_then(|pid| Pid::from_raw(pid.cast_signed())) else {
+        return std::future::pending().await;
+    };
+    loop {
+        busy.idle().await;
+        if test_kill_process(owner).is_err() {
+            return;
+        }
+        tokio::time::sleep(OWNER_POLL_INTERVAL).await;
+    }
+}
+
 /// The accepted configuration request and its response. The request is replayed after a plugin
 /// restart.
 struct AcceptedConfig {
@@ -148,6 +173,11 @@ struct AcceptedConfig {
 
 struct Supervisor {
     spec: PluginSpec,
+    write_lock: Option<WriteLock>,
+    /// The highest [`StartRequest::revision`] so far.
+    revision: AtomicU64,
+    /// Whether any engine has set [`StartRequest::requests_schemas`].
+    requests_schemas: AtomicBool,
     /// The plugin's user and secrets, as sent by the first engine to connect. The value never
     /// changes, because each distinct sandbox has its own supervisor.
     sandbox: OnceLock<ProcessSandbox>,
@@ -171,40 +201,45 @@ struct Supervisor {
 impl Supervisor {
     /// Returns the plugin process for the next call, starting a new one if the current one has
     /// exited or is due for a restart.
-    async fn process(&self) -> Result<PluginGuard, StartError> {
+    async fn process(&self, access: Access) -> Result<PluginGuard, StartError> {
         let mut slot = self.process.lock().await;
         let Some(current) = slot.clone().filter(|plugin| plugin.process.is_running()) else {
-            return Ok(slot.insert(self.start_plugin().await?).guard());
+            return Ok(slot.insert(self.start_plugin().await?).guard(access));
         };
-        if current.needs_restart()
-            && let Ok(permit) = Arc::clone(&self.retiring).try_acquire_owned()
-        {
+        let is_outdated = current.is_outdated(self.revision.load(Ordering::Relaxed));
+        let permit = Arc::clone(&self.retiring).try_acquire_owned().ok();
+        if is_outdated || (permit.is_some() && current.needs_restart()) {
             match self.start_plugin().await {
                 Ok(successor) => {
                     tokio::spawn(current.retire(permit));
-                    return Ok(slot.insert(successor).guard());
+                    return Ok(slot.insert(successor).guard(access));
                 }
+                Err(error) if is_outdated => return Err(error),
                 // The new process failed to start, so keep using the old process. If that process
                 // is broken too, the caller sees the errors.
                 Err(_) => current.postpone_restart(),
             }
         }
-        Ok(current.guard())
+        self.initialize(&current).await?;
+        Ok(current.guard(access))
     }
 
     /// Starts a plugin process and replays the configuration that the previous process accepted.
     async fn start_plugin(&self) -> Result<Arc<Plugin>, StartError> {
+        let revision = self.revision.load(Ordering::Relaxed);
         let process =
             PluginProcess::start(&self.spec, &self.sockets.path, self.sandbox.get()).await?;
+        let plugin = Plugin::new(process, self.spec.lifetime, revision);
+        self.initialize(&plugin).await?;
         if let Some(configured) = &*self.configured.lock().await {
             let request = configured.request.clone();
-            let answer = process.call(&configured.path, request).await;
+            let answer = plugin.process.call(&configured.path, request).await;
             let rejection = match answer {
                 Ok(answer) => configure_error(&answer),
                 Err(status) => Some(status.message().to_owned()),
             };
             if let Some(rejection) = rejection {
-                process.stop().await;
+                plugin.process.stop().await;
                 let name = &self.spec.name;
                 let message = format!(
                     "provider {name}: the restarted plugin rejected its configuration: \
@@ -213,13 +248,24 @@ impl Supervisor {
                 return Err(StartError::new(StartProblem::Configuration, message));
             }
         }
-        Ok(Plugin::new(process, self.spec.lifetime))
+        Ok(plugin)
+    }
+
+    async fn initialize(&self, plugin: &Plugin) -> Result<(), StartError> {
+        if !self.requests_schemas.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        plugin.request_schemas().await.map_err(|status| {
+            let (name, reason) = (&self.spec.name, status.message());
+            let message = format!("provider {name}: the plugin did not send its schemas: {reason}");
+            StartError::new(StartProblem::Configuration, message)
+        })
     }
 
     /// Forwards a call to the plugin. Unlike `query`, never retries after an authentication
     /// failure.
-    async fn forward(&self, path: &str, request: Bytes) -> Result<Bytes, Status> {
-        let process = self.process().await;
+    async fn forward(&self, access: Access, path: &str, request: Bytes) -> Result<Bytes, Status> {
+        let process = self.process(access).await;
         let process = process.map_err(|error| unavailable_status(error.message, false))?;
         Ok(process.call(path, request).await?.bytes)
     }
@@ -233,7 +279,7 @@ impl Supervisor {
     async fn query(&self, path: &str, request: Bytes) -> Result<Bytes, Status> {
         let mut retries = AUTH_FAILURES_MAX;
         loop {
-            let process = self.process().await;
+            let process = self.process(Access::Read).await;
             let process = process.map_err(|error| unavailable_status(error.message, false))?;
             let response = process.call(path, request.clone()).await?;
             if !response.is_auth_failure || retries == 0 || !process.plugin.may_restart() {
@@ -253,7 +299,7 @@ impl Supervisor {
         {
             return Ok(answer.clone());
         }
-        let answer = self.forward(path, request.clone()).await?;
+        let answer = self.forward(Access::Read, path, request.clone()).await?;
         cache.insert(path.to_owned(), (request, answer.clone()));
         Ok(answer)
     }
@@ -261,7 +307,7 @@ impl Supervisor {
     /// Configures the plugin once. Later calls receive the original response, but a rejected
     /// configuration can be sent again.
     async fn configure(&self, path: &str, request: Bytes) -> Result<Bytes, Status> {
-        let process = self.process().await;
+        let process = self.process(Access::Read).await;
         let process = process.map_err(|error| unavailable_status(error.message, false))?;
         let mut configured = self.configured.lock().await;
         if let Some(configured) = &*configured {
@@ -292,6 +338,13 @@ impl Supervisor {
             if found.state() == State::Answered {
                 return Ok(found.answer);
             }
+            // Wait here, so that the call never starts if its caller gives up meanwhile.
+            let lock = match &self.write_lock {
+                Some(lock) => Some(lock.acquire().await.map_err(|error| {
+                    unavailable_status(format!("cannot lock the provider: {error}"), false)
+                })?),
+                None => None,
+            };
             let Some(sender) = self.calls.begin(key) else {
                 continue;
             };
@@ -302,6 +355,7 @@ impl Supervisor {
                 supervisor
                     .run_keyed_call(&key, realm, &path, request, &sender)
                     .await;
+                drop(lock);
             });
             if let CallProgress::Finished(answer) = wait_until_finished(&mut progress).await {
                 return Ok(answer);
@@ -319,7 +373,7 @@ impl Supervisor {
     ) {
         let _busy = self.busy.begin();
         let answer = match self.calls.claim(key).await {
-            Ok(true) => self.forward(path, request).await,
+            Ok(true) => self.forward(Access::Write, path, request).await,
             Ok(false) => {
                 self.calls.unregister(key);
                 sender.send_replace(CallProgress::ClaimedElsewhere);
@@ -354,10 +408,12 @@ impl Supervisor {
         if let Ok(sandbox) = serde_json::from_slice(&request.sandbox) {
             self.sandbox.get_or_init(|| sandbox);
         }
+        self.revision.fetch_max(request.revision, Ordering::Relaxed);
+        (self.requests_schemas).fetch_or(request.requests_schemas, Ordering::Relaxed);
         if write_key.is_some() {
             self.calls.seal_with(write_key);
         }
-        Ok(match self.process().await {
+        Ok(match self.process(Access::Read).await {
             Ok(process) => StartResponse {
                 version: process.plugin.process.version,
                 ..StartResponse::default()

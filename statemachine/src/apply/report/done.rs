@@ -309,6 +309,11 @@ impl ApplyContext<'_> {
         if let Some(private) = private {
             self.put(RowKey::Private(id), RowValue::Private(private));
         }
+        if self.state.instance(id).row.consent.has_new_attributes {
+            self.edit_metadata(id, |row| {
+                (row.consent.extras).edit(|extras| extras.has_new_attributes = false);
+            });
+        }
         if outputs != before {
             self.record_output_change(id);
             self.state.targets.remove(id, &before);

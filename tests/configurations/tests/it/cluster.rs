@@ -3,6 +3,7 @@
 mod access;
 mod crashes;
 mod directories;
+mod plugins;
 
 use std::process::{Child, Stdio};
 

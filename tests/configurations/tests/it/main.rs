@@ -14,6 +14,7 @@ mod messages;
 mod moving;
 mod order;
 mod planning;
+mod plugins;
 mod providers;
 mod provisioners;
 mod remote_state;

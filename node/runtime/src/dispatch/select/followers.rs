@@ -8,6 +8,7 @@ use anneal_statemachine::row::Action;
 use anneal_statemachine::view::{Chunk, Work, WorkView};
 
 use super::{MAX_CHUNK_FAN_OUT, SelectionContext, Selector};
+use crate::affinity::plugin_of;
 use crate::dispatch::candidate::Candidate;
 use crate::dispatch::load::LoadKind;
 
@@ -24,7 +25,7 @@ impl Selector {
         limit: usize,
     ) -> Vec<WorkView> {
         let mut followers = Vec::new();
-        if !first.chunkable {
+        if !first.chunkable || plugin_of(&first.type_name).is_some() {
             return followers;
         }
         if first.action == Action::Update {
@@ -47,7 +48,9 @@ impl Selector {
                     return followers;
                 }
                 let taken = chunk_has(&chunk, next.work) || self.pending.contains(&next.work);
-                if taken || !candidate.fits(&next) || !(inline || may_call) {
+                // Calls to a plugin are assigned one by one, to their provider's engine.
+                let is_plugin = plugin_of(&next.type_name).is_some();
+                if taken || is_plugin || !candidate.fits(&next) || !(inline || may_call) {
                     continue;
                 }
                 let taken = taken_of.entry(next.type_name.clone()).or_insert(0_usize);

@@ -47,12 +47,12 @@ async fn authentication_failures_restart_a_plugin_only_after_its_minimum_lifetim
 }
 
 #[tokio::test]
-async fn old_plugin_is_replaced_and_finishes_its_calls() {
+async fn old_plugin_is_replaced_only_after_its_changes() {
     let fixture = PluginFixture::new().await;
     let (provider, hold) = (fixture.provider(&[]), fixture.file("hold"));
     let host = fixture.host().with_lifetime(Lifetime {
         min: Duration::ZERO,
-        max: Duration::from_millis(200),
+        max: Duration::ZERO,
     });
     let client = fixture.connect(&host, &provider).await;
     let thing = json!({"name": "slow", "fault": "hang", "while_file": hold});
@@ -69,15 +69,13 @@ async fn old_plugin_is_replaced_and_finishes_its_calls() {
     .await;
     let old = fixture.providers()[0];
 
-    eventually_async("a successor serves new calls", async || {
-        assert!(can_read(&client).await);
-        fixture.providers().iter().any(|pid| *pid != old)
-    })
-    .await;
+    assert!(can_read(&client).await);
+    assert_eq!(fixture.providers(), [old]);
     assert_eq!(client.outcome("slow-1").await.unwrap(), Outcome::Runs);
     fs::remove_file(&hold).unwrap();
     assert_eq!(call.await.unwrap().unwrap().diagnostics, []);
     eventually_async("the old process exits", async || {
+        assert!(can_read(&client).await);
         !fixture.providers().contains(&old)
     })
     .await;
