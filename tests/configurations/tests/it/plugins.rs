@@ -10,12 +10,13 @@ use anneal_test_support::{TEST_TIMEOUT, eventually};
 
 const THING: &str = r#"resource "rehearsal_thing" "a" { name = "one" }"#;
 
-/// Returns the ids of the processes that have received `method`, and forgets all calls.
+/// Returns the ids of the processes that have received a method whose name ends with `method`, and
+/// forgets all calls.
 pub(crate) fn take_processes(project: &Project, method: &str) -> BTreeSet<String> {
     let calls = project.read("../calls");
     project.write("../calls", "");
     let calls = calls.lines().filter_map(|line| line.split_once(' '));
-    let calls = calls.filter(|(_, called)| *called == method);
+    let calls = calls.filter(|(_, called)| called.ends_with(method));
     calls.map(|(process, _)| process.to_owned()).collect()
 }
 
@@ -38,12 +39,9 @@ fn no_command_plans_or_applies_with_an_earlier_commands_plugin() {
         let mut earlier = BTreeSet::new();
         let mut run = |args: &[&str]| {
             project.ok(args);
-            let planners = take_processes(&project, "PlanResourceChange");
-            assert!(
-                !planners.is_empty() && planners.is_disjoint(&earlier),
-                "{args:?}"
-            );
-            earlier.extend(planners);
+            let used = take_processes(&project, "ResourceChange");
+            assert!(!used.is_empty() && used.is_disjoint(&earlier), "{args:?}");
+            earlier.extend(used);
             if project.member.is_none() {
                 wait_for_exit(&earlier);
             }
