@@ -16,6 +16,7 @@ mod probe;
 mod schema;
 mod scope;
 mod spec;
+mod trust;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,6 +47,7 @@ use crate::value::as_text;
 pub(crate) use clients::HEALTH_CHECK_CLIENT;
 pub use clients::{choose_tls, client_for};
 pub(crate) use exchange::error_chain;
+pub use trust::TlsSettings;
 
 /// Maximum size of a non-JSON response that is stored in the `body` attribute.
 const TEXT_ATTRIBUTE_MAX_BYTES: usize = 64 * 1024;

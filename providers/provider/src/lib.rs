@@ -73,7 +73,7 @@ pub use hosts::{
     DownloadOutcome, HOSTS, Hosts, PluginDownload, PluginPeers, hosted_id, is_hosted, own_id,
     shown_id,
 };
-pub use http::{HttpProvider, choose_tls, client_for};
+pub use http::{HttpProvider, TlsSettings, choose_tls, client_for};
 pub use identity::{Duplicate, IdScope, IdScopeRequest, ObjectClaim, Occupant, OccupantRequest};
 pub use ignore::{AcceptRequest, Accepted, IgnoredPaths};
 pub use log_file::{Logs, LogsRequest};

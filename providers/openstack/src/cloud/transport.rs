@@ -4,10 +4,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 use std::{env, fs, io};
 
+use anneal_provider::TlsSettings;
 use http::StatusCode;
 use http::header::{AUTHORIZATION, HeaderMap, LOCATION};
 use reqwest::redirect::Policy;
-use reqwest::{Certificate, Client, Identity, Request, RequestBuilder, Response};
+use reqwest::{Client, ClientBuilder, Identity, Request, RequestBuilder, Response};
 
 use crate::cloud::config::settings::Settings;
 use crate::cloud::error_chain;
@@ -52,7 +53,7 @@ pub(crate) fn client(settings: &Settings) -> Result<Client, String> {
     anneal_provider::choose_tls();
     let mut headers = HeaderMap::new();
     settings.sandbox.mark_request(&mut headers);
-    let mut builder = Client::builder()
+    let builder = tls_builder(settings)?
         .default_headers(headers)
         .user_agent(concat!("anneal/", env!("CARGO_PKG_VERSION")))
         .redirect(Policy::none())
@@ -60,26 +61,37 @@ pub(crate) fn client(settings: &Settings) -> Result<Client, String> {
         .connect_timeout(CONNECT_TIMEOUT)
         .pool_max_idle_per_host(IDLE_CONNECTIONS)
         .pool_idle_timeout(IDLE_TIMEOUT);
+    let client = builder.build();
+    client.map_err(|error| format!("invalid TLS settings: {}", error_chain(&error)))
+}
+
+fn tls_builder(settings: &Settings) -> Result<ClientBuilder, String> {
+    const INVALID_IDENTITY: &str =
+        "`cert` and `key` must hold a PEM certificate and its unencrypted private key";
+    let mut identity = read_pem(settings, "cert")?;
+    if let Some(pem) = &mut identity {
+        pem.push(b'\n');
+        pem.extend(read_pem(settings, "key")?.unwrap_or_default());
+    }
     if settings.flag("insecure") == Some(true) || settings.flag("verify") == Some(false) {
         tracing::warn!(
             cloud = settings.cloud_name(),
             "TLS certificates are not verified; set `cacert` instead of disabling verification"
         );
-        builder = builder.tls_danger_accept_invalid_certs(true);
-    } else if let Some(pem) = read_pem(settings, "cacert")? {
-        let authorities = Certificate::from_pem_bundle(&pem).ok();
-        let authorities = authorities.filter(|found| !found.is_empty());
-        builder = builder.tls_certs_merge(authorities.ok_or("`cacert` has no PEM certificate")?);
+        let mut builder = Client::builder().tls_danger_accept_invalid_certs(true);
+        if let Some(pem) = identity {
+            builder = builder.identity(Identity::from_pem(&pem).map_err(|_| INVALID_IDENTITY)?);
+        }
+        return Ok(builder);
     }
-    if let Some(mut pem) = read_pem(settings, "cert")? {
-        pem.push(b'\n');
-        pem.extend(read_pem(settings, "key")?.unwrap_or_default());
-        builder = builder.identity(Identity::from_pem(&pem).map_err(
-            |_| "`cert` and `key` must hold a PEM certificate and its unencrypted private key",
-        )?);
+    let mut tls = match read_pem(settings, "cacert")? {
+        Some(pem) => TlsSettings::trusting(&pem).map_err(|reason| format!("`cacert`: {reason}"))?,
+        None => TlsSettings::default(),
+    };
+    if let Some(pem) = identity {
+        tls = tls.with_identity(&pem).map_err(|_| INVALID_IDENTITY)?;
     }
-    let client = builder.build();
-    client.map_err(|error| format!("invalid TLS settings: {}", error_chain(&error)))
+    Ok(tls.client_builder())
 }
 
 /// Sends a request, and follows redirects with the same method and body.

@@ -203,17 +203,20 @@ async fn token_is_renewed_before_a_service_rejects_it() {
 }
 
 /// Forwards TLS connections to `upstream` if the client presents `client`'s certificate. Returns
-/// the port and the server's certificate.
+/// the port and the server's certificate, which is a self-signed CA as from `openssl req -x509`.
 async fn require_certificate(upstream: String, client: &rcgen::Certificate) -> (u16, String) {
     anneal_provider::choose_tls();
-    let server = generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
+    let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).expect("a name");
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    let server_key = rcgen::KeyPair::generate().expect("a key");
+    let server = params.self_signed(&server_key).expect("a certificate");
     let mut clients = RootCertStore::empty();
     clients.add(client.der().clone()).expect("a trust anchor");
     let verifier = WebPkiClientVerifier::builder(clients.into()).build();
-    let key = PrivatePkcs8KeyDer::from(server.signing_key.serialize_der());
+    let key = PrivatePkcs8KeyDer::from(server_key.serialize_der());
     let config = ServerConfig::builder()
         .with_client_cert_verifier(verifier.expect("a verifier"))
-        .with_single_cert(vec![server.cert.der().clone()], key.into());
+        .with_single_cert(vec![server.der().clone()], key.into());
     let acceptor = TlsAcceptor::from(Arc::new(config.expect("a valid key")));
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let port = listener.local_addr().expect("an address").port();
@@ -226,7 +229,7 @@ async fn require_certificate(upstream: String, client: &rcgen::Certificate) -> (
             });
         }
     });
-    (port, server.cert.pem())
+    (port, server.pem())
 }
 
 #[tokio::test]

@@ -1,71 +1,29 @@
-//! HTTP client setup: trusted certificates and proxy selection.
+//! The shared HTTP clients, and proxy selection.
 
-use std::env;
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 
 use reqwest::{Client, ClientBuilder};
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
-use rustls::{ClientConfig, RootCertStore, crypto::ring};
+use rustls::crypto::ring;
 
+use super::trust::{TlsSettings, system_store_problem};
 use crate::failure::{Failure, FailureClass};
 use crate::sandbox::Sandbox;
 
-/// Environment variables that replace the system's trust store, as in OpenSSL.
-const TRUST_STORE_VARIABLES: [&str; 2] = ["SSL_CERT_FILE", "SSL_CERT_DIR"];
+/// The default `User-Agent` header. Some servers, such as GitHub's API, reject requests without one.
+const USER_AGENT: &str = concat!("anneal/", env!("CARGO_PKG_VERSION"));
 /// Distinguishes inline PEM data from a file path in `ca_file`.
 const PEM_PREFIX: &str = "-----BEGIN ";
-
-/// The trusted root certificates, loaded on first use from the system store or from
-/// `TRUST_STORE_VARIABLES`.
-static TRUST_STORE: LazyLock<TrustStore> = LazyLock::new(TrustStore::load);
 
 /// The client for health checks. Bypasses proxies, because checks usually target this host and a
 /// proxy would connect to its own host instead.
 pub(crate) static HEALTH_CHECK_CLIENT: LazyLock<Client> = LazyLock::new(|| {
-    let client = client_builder(&TRUST_STORE.roots).no_proxy();
+    let client = client_builder(&TlsSettings::default()).no_proxy();
     client.build().expect("the client settings are valid")
 });
 
-struct TrustStore {
-    roots: Arc<RootCertStore>,
-    /// The reason why `roots` is empty, if no certificate could be loaded.
-    missing: Option<String>,
-}
-
-impl TrustStore {
-    fn load() -> Self {
-        let mut roots = RootCertStore::empty();
-        let found = rustls_native_certs::load_native_certs();
-        // System stores commonly contain a few unparsable certificates, so skip them.
-        roots.add_parsable_certificates(found.certs);
-        let variable = TRUST_STORE_VARIABLES
-            .into_iter()
-            .find(|name| env::var_os(name).is_some());
-        let missing = match variable.filter(|_| roots.is_empty()) {
-            Some(name) => {
-                let reason = found.errors.first().map(ToString::to_string);
-                let reason = reason.unwrap_or_else(|| "no certificates found".to_owned());
-                Some(format!("no usable certificates in {name}: {reason}"))
-            }
-            None => {
-                if roots.is_empty() {
-                    // Minimal containers have no trust store, so fall back to the bundled roots.
-                    roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
-                }
-                None
-            }
-        };
-        Self {
-            roots: Arc::new(roots),
-            missing,
-        }
-    }
-}
-
 /// The clients for resources without a `ca_file`.
 static DEFAULT_CLIENTS: LazyLock<HttpClients> =
-    LazyLock::new(|| HttpClients::with_roots(&TRUST_STORE.roots));
+    LazyLock::new(|| HttpClients::with_tls(&TlsSettings::default()));
 
 /// A pair of clients that differ only in whether they honour `HTTP_PROXY` and related variables.
 #[derive(Clone)]
@@ -92,25 +50,14 @@ impl HttpClients {
                 Failure::nothing_done(FailureClass::Transient, message)
             })?
         };
-        let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
-        let certificates = certificates.map_err(|error| invalid(error.to_string()))?;
-        if certificates.is_empty() {
-            return Err(invalid(
-                "no certificate found; expected PEM data".to_owned(),
-            ));
-        }
-        let mut roots = RootCertStore::clone(&TRUST_STORE.roots);
-        for certificate in certificates {
-            roots
-                .add(certificate)
-                .map_err(|error| invalid(error.to_string()))?;
-        }
-        Ok(Self::with_roots(&Arc::new(roots)))
+        Ok(Self::with_tls(
+            &TlsSettings::trusting(&pem).map_err(invalid)?,
+        ))
     }
 
-    fn with_roots(roots: &Arc<RootCertStore>) -> Self {
+    fn with_tls(tls: &TlsSettings) -> Self {
         // Do not follow redirects, because a redirect can turn a write into a GET.
-        let client = || client_builder(roots).redirect(reqwest::redirect::Policy::none());
+        let client = || client_builder(tls).redirect(reqwest::redirect::Policy::none());
         let built = |client: ClientBuilder| client.build().expect("the client settings are valid");
         Self {
             through_proxies: built(client()),
@@ -142,27 +89,17 @@ pub fn choose_tls() {
     let _ = ring::default_provider().install_default();
 }
 
-fn client_builder(roots: &Arc<RootCertStore>) -> ClientBuilder {
-    let provider = Arc::new(ring::default_provider());
-    let mut tls = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .expect("ring supports the default protocol versions")
-        .with_root_certificates(Arc::clone(roots))
-        .with_no_client_auth();
-    tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+fn client_builder(tls: &TlsSettings) -> ClientBuilder {
     // Disable connection reuse. If a pooled connection closes during a request, the outcome of the
     // request is unknown.
-    Client::builder()
+    tls.client_builder()
         .pool_max_idle_per_host(0)
-        .tls_backend_preconfigured(tls)
+        .user_agent(USER_AGENT)
 }
 
 /// Returns a hint on how to fix an untrusted certificate error.
 pub(super) fn untrusted_certificate_hint() -> String {
-    let missing = TRUST_STORE
-        .missing
-        .as_ref()
-        .map(|reason| format!(" ({reason})"));
+    let missing = system_store_problem().map(|reason| format!(" ({reason})"));
     format!(
         "the server's certificate authority is not trusted by this engine{}; add it to the \
          system trust store (update-ca-certificates) and restart the engine, or set `ca_file`",
