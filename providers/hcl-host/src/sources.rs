@@ -4,7 +4,7 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use anneal_hcl_config::select_files;
-use anneal_hcl_syntax::{Diagnostic, MAX_SOURCE_BYTES, Source};
+use anneal_hcl_syntax::{Diagnostic, MAX_SOURCE_BYTES, Source, has_errors, parse_native};
 use anneal_terraform::FileAccess;
 
 /// Maximum size of all files of a configuration. Syntax trees take many times the size of their
@@ -97,7 +97,7 @@ impl<'a> Reader<'a> {
             let reason = format!("the configuration exceeds {} MiB", MAX_TOTAL_BYTES >> 20);
             return Err(unreadable(path, reason).with_detail("Split the configuration."));
         }
-        let text = decode(bytes).map_err(|reason| {
+        let text = decode(path, bytes).map_err(|reason| {
             unreadable(path, reason).with_detail("Save the file with the encoding UTF-8.")
         })?;
         // A bare carriage return does not end a line. In a file with such line endings, a leading
@@ -114,15 +114,60 @@ fn unreadable(path: &Path, reason: impl std::fmt::Display) -> Diagnostic {
     Diagnostic::error(format!("cannot read {}: {reason}", path.display()))
 }
 
-fn decode(bytes: Vec<u8>) -> Result<String, String> {
+/// Decodes a file as UTF-8. As in OpenTofu, comments may contain other bytes, such as the accented
+/// letters of Windows-1252. Those bytes become U+FFFD.
+fn decode(path: &Path, bytes: Vec<u8>) -> Result<String, String> {
     // Detect UTF-16 by its byte order mark, or by a zero in the first two bytes, which is how
     // UTF-16 encodes an ASCII character.
     if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 1..=255, ..] | [1..=255, 0, ..] = bytes[..] {
         return Err("the file is encoded as UTF-16".to_owned());
     }
-    String::from_utf8(bytes).map_err(|error| {
-        let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-        let line = valid.split(|byte| *byte == b'\n').count();
-        format!("line {line} is not valid UTF-8")
+    String::from_utf8(bytes).or_else(|error| {
+        let bytes = error.as_bytes();
+        let line = if path.as_os_str().as_encoded_bytes().ends_with(b".json") {
+            let valid = &bytes[..error.utf8_error().valid_up_to()];
+            Some(valid.split(|byte| *byte == b'\n').count())
+        } else {
+            invalid_line_outside_comments(bytes)
+        };
+        match line {
+            Some(line) => Err(format!("line {line} is not valid UTF-8")),
+            None => Ok(String::from_utf8_lossy(bytes).into_owned()),
+        }
     })
+}
+
+/// Returns the number of a line that has invalid UTF-8 outside of its comments.
+///
+/// Only the parser knows where comments are. Each invalid sequence is therefore replaced with a
+/// marker that is a syntax error everywhere else, even in strings and heredocs. The result may be
+/// `None` if the file has an unrelated syntax error, which the caller's own parse then reports.
+fn invalid_line_outside_comments(bytes: &[u8]) -> Option<usize> {
+    // The space prevents a preceding `$` from escaping the interpolation.
+    const MARKER: &str = " ${\u{fffd}";
+    let mut marked = String::new();
+    for chunk in bytes.utf8_chunks() {
+        marked.push_str(chunk.valid());
+        if !chunk.invalid().is_empty() {
+            marked.push_str(MARKER);
+        }
+    }
+    let errors = parse_native(&Source::new("", marked)).1;
+    if errors.is_empty() {
+        return None;
+    }
+    let mut spans = errors.iter().filter_map(|error| error.span.as_ref());
+    let at_marker = spans.clone().find(|span| {
+        let rest = &span.source().text()[span.range().start..];
+        rest.trim_start_matches(['$', '{']).starts_with('\u{fffd}')
+    });
+    let lossy = Source::new("", String::from_utf8_lossy(bytes));
+    if at_marker.is_none() && has_errors(&parse_native(&lossy).1) {
+        return None;
+    }
+    Some(
+        at_marker
+            .or_else(|| spans.next())
+            .map_or(1, |span| span.start().line),
+    )
 }

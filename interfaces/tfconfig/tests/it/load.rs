@@ -129,7 +129,23 @@ fn unreadable_files_are_rejected_with_the_reason() {
     let path = root.path().join("main.tf");
     for (bytes, reason) in [
         (b"\xff\xfe#\0".to_vec(), "encoded as UTF-16"),
-        (b"\n# caf\xe9".to_vec(), "line 2 is not valid UTF-8"),
+        (
+            b"#\xe9\nlocals { a = \"#\xe9\" }".to_vec(),
+            "line 2 is not valid UTF-8",
+        ),
+        (
+            b"locals {\na = <<E\n# $\xe9\nE\n}".to_vec(),
+            "line 3 is not valid UTF-8",
+        ),
+        (
+            b"\nlocals { caf\xe9 = 1 }".to_vec(),
+            "line 2 is not valid UTF-8",
+        ),
+        (
+            b"\nvariable \"caf\xe9\" {}".to_vec(),
+            "line 2 is not valid UTF-8",
+        ),
+        (b"#\xe9\nlocals { a = }".to_vec(), "main.tf:2:"),
         (b"# a\rlocals {}\r".to_vec(), "unsupported CR line endings"),
         (vec![b' '; MAX_SOURCE_BYTES + 1], "larger than 16 MiB"),
     ] {
@@ -144,4 +160,18 @@ fn unreadable_files_are_rejected_with_the_reason() {
             .unwrap_err()
             .contains("not a regular file")
     );
+}
+
+#[test]
+fn comments_may_contain_windows_1252() {
+    let root = directory(&[]);
+    let main =
+        b"# Gr\xf6\xdfe\nvariable \"a\" {} // \x80\nlocals { b = \"${1 /* \xe9*/}\" }\n#\xe9";
+    fs::write(root.path().join("main.tf"), main).unwrap();
+    fs::write(root.path().join("terraform.tfvars"), b"a = 1 # caf\xe9\n").unwrap();
+    load(root.path(), &[], &[]).unwrap();
+
+    fs::write(root.path().join("a.auto.tfvars.json"), b"{\"a\": \"\xe9\"}").unwrap();
+    let errors = load(root.path(), &[], &[]).unwrap_err();
+    assert!(errors.contains("line 1 is not valid UTF-8"), "{errors}");
 }
