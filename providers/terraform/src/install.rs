@@ -4,6 +4,7 @@
 //! This module does not depend on the plugin protocol.
 
 mod address;
+mod config_files;
 mod constraint;
 mod digest;
 mod error;

@@ -1,7 +1,7 @@
 //! Obtains the files of a package from a registry, a repository, a web server or a directory.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ffi::OsString,
     fs, io,
     os::unix::fs::symlink,
@@ -30,9 +30,8 @@ pub(super) struct Fetcher {
     /// The HTTP client for module registries. Created on first use, so that Terraform's CLI
     /// settings are read only if needed.
     client: Option<ModuleClient>,
-    /// Cache of the available versions of each registry module. Each parsed version maps to the
-    /// exact string that the registry uses.
-    versions: BTreeMap<String, BTreeMap<Version, String>>,
+    /// Cache of the available versions of each registry module.
+    versions: BTreeMap<String, BTreeSet<Version>>,
     /// The repositories and archives that this run has already downloaded, by source address. Each
     /// value holds the download's directory and the module's subdirectory within it.
     installed: BTreeMap<String, (PathBuf, String)>,
@@ -77,13 +76,15 @@ impl Fetcher {
         let address = format!("{host}/{module}");
         if !self.versions.contains_key(&address) {
             let listed = runtime.block_on(self.client()?.versions(host, module));
-            let parsed = listed.map_err(describe)?.into_iter().filter_map(|text| {
-                Some((Version::parse(text.trim_start_matches('v')).ok()?, text))
-            });
+            let listed = listed.map_err(describe)?.into_iter();
+            let parsed =
+                listed.filter_map(|text| Version::parse(text.trim_start_matches('v')).ok());
             self.versions.insert(address.clone(), parsed.collect());
         }
-        let (version, spelling) = newest_allowed(&self.versions[&address], constraints)?;
-        let location = runtime.block_on(self.client()?.location(host, module, &spelling));
+        let version = newest_allowed(&self.versions[&address], constraints)?;
+        // A registry that lists `v1.0.0` serves that release as `1.0.0`, which OpenTofu requests.
+        let normalized = version.to_string();
+        let location = runtime.block_on(self.client()?.location(host, module, &normalized));
         Ok((version, remote_source(&location.map_err(describe)?)?))
     }
 
@@ -162,14 +163,12 @@ impl Fetcher {
 }
 
 fn newest_allowed(
-    versions: &BTreeMap<Version, String>,
+    versions: &BTreeSet<Version>,
     constraints: &VersionConstraints,
-) -> Result<(Version, String), String> {
-    let allowed = versions
-        .iter()
-        .rfind(|(version, _)| constraints.allows(version));
-    match (allowed, versions.keys().next_back()) {
-        (Some((version, spelling)), _) => Ok((version.clone(), spelling.clone())),
+) -> Result<Version, String> {
+    let allowed = versions.iter().rfind(|version| constraints.allows(version));
+    match (allowed, versions.last()) {
+        (Some(version), _) => Ok(version.clone()),
         (None, Some(newest)) => Err(format!(
             "no release matches the `version` argument; the newest version is {newest}"
         )),

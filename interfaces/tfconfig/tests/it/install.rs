@@ -187,7 +187,7 @@ impl Fixture {
 fn registry_yields_the_newest_allowed_version() {
     let fixture = Fixture::new();
     assert_eq!(fixture.install(MODULE, None), "2.0.0");
-    assert_eq!(fixture.install(MODULE, Some("~> 1.0")), "v1.10.0");
+    assert_eq!(fixture.install(MODULE, Some("~> 1.0")), "1.10.0");
     assert_eq!(fixture.install(MODULE, Some("3.0.0-beta1")), "3.0.0-beta1");
     let error = fixture.error(MODULE, Some("> 4"));
     assert!(error.contains("no release matches"), "{error}");

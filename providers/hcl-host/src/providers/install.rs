@@ -192,7 +192,7 @@ impl Installer {
         // name of an allowed provider, and get it installed for all namespaces.
         if !options.files.sandbox().has_policy() {
             all = all
-                .with_folder(options.directory.join("terraform.d/plugins"))
+                .with_implied_folder(options.directory.join("terraform.d/plugins"))
                 .with_folder(options.data_dir().join("providers"));
         }
         Ok(Self {
@@ -300,4 +300,40 @@ pub(super) fn explain(error: &Error) -> String {
         .into_iter()
         .filter_map(sentence);
     sentences.collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use anneal_provider::{Sandbox, SandboxSettings};
+
+    use super::*;
+
+    #[test]
+    fn plugins_in_the_configuration_yield_to_a_policy_and_to_installation_methods() {
+        let root = tempfile::tempdir().unwrap();
+        let root = root.path();
+        fs::create_dir_all(root.join("terraform.d/plugins/example.test/acme/box")).unwrap();
+        let address: Address = "example.test/acme/box".parse().unwrap();
+        for (has_policy, settings, is_searched) in [
+            (false, "", true),
+            (true, "", false),
+            (false, "provider_installation { direct {} }", false),
+        ] {
+            fs::write(root.join("tofurc"), settings).unwrap();
+            let mut policy = SandboxSettings::default();
+            policy.has_policy = has_policy;
+            let sandbox = Sandbox::new(policy);
+            let options = PluginOptions {
+                host_dir: root.join("host"),
+                variables: [("TF_CLI_CONFIG_FILE".into(), root.join("tofurc").into())].into(),
+                ignores_lock_file: true,
+                files: FileAccess::new(sandbox, &root.join("host"), &[root]),
+                ..PluginOptions::for_directory(root)
+            };
+            let found = Installer::new(&options).unwrap().sources.all.sources();
+            assert_eq!(found.unwrap().contains(&address), is_searched, "{settings}");
+        }
+    }
 }

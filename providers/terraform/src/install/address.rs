@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::error::Error;
 
 /// The registry used when an address has no host.
-pub(super) const DEFAULT_HOST: &str = "registry.terraform.io";
+const DEFAULT_HOST: &str = "registry.terraform.io";
 /// OpenTofu's registry, which serves the same providers as [`DEFAULT_HOST`].
 const OPENTOFU_HOST: &str = "registry.opentofu.org";
 /// The namespace used when an address has only a type.

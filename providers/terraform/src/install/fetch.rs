@@ -1,4 +1,5 @@
-//! Downloads metadata documents and packages from registries and mirrors, following redirects.
+//! Downloads metadata documents and packages from registries and mirrors, following redirects
+//! and retrying temporary failures.
 
 use std::error::Error as _;
 use std::io;
@@ -6,12 +7,13 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use reqwest::header::{AUTHORIZATION, HeaderMap, LOCATION};
-use reqwest::{Response, StatusCode, Url};
+use reqwest::header::{AUTHORIZATION, HeaderMap, LOCATION, RETRY_AFTER};
+use reqwest::{Response, Url};
 use ring::digest::{Context, SHA256};
+use serde::{Deserialize, Deserializer};
 use tokio::fs::File;
 use tokio::io::AsyncWriteExt;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::digest::hex;
 use super::error::Error;
@@ -26,6 +28,10 @@ const FILE_MAX_BYTES: u64 = 2 * 1024 * 1024 * 1024;
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum length of a redirect chain. Two redirects are typical.
 const REDIRECTS_MAX: usize = 10;
+/// The pause before each retry of a request. OpenTofu also retries a download twice.
+const RETRY_DELAYS: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(1)];
+/// Maximum pause that a server can request with `Retry-After`, because a user is waiting.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
 /// The suggested fix for a failed download.
 pub(super) const DOWNLOAD_HINT: &str = "try again, or install from a directory or mirror with \
     `anneal provider install SOURCE --from DIR|URL`";
@@ -81,8 +87,50 @@ impl Document {
     }
 }
 
+/// Deserializes `null` as the default value. Servers written in Go send `null` for an empty list.
+pub(super) fn null_as_default<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
+    deserializer: D,
+) -> Result<T, D::Error> {
+    Option::deserialize(deserializer).map(Option::unwrap_or_default)
+}
+
+/// The failure of a single attempt to download a URL.
+enum AttemptError {
+    /// Another attempt may succeed. Holds the pause that the server has asked for, or zero.
+    Retryable(Error, Duration),
+    Final(Error),
+}
+
+impl From<Error> for AttemptError {
+    fn from(error: Error) -> Self {
+        Self::Final(error)
+    }
+}
+
+async fn with_retries<T, F: Future<Output = Result<T, AttemptError>>>(
+    attempt: impl Fn() -> F,
+) -> Result<T, Error> {
+    let mut delays = RETRY_DELAYS.into_iter();
+    loop {
+        match (attempt().await, delays.next()) {
+            (Ok(value), _) => return Ok(value),
+            (Err(AttemptError::Retryable(error, requested)), Some(delay)) => {
+                tracing::debug!("retrying a download: {}", error.message());
+                sleep(requested.clamp(delay, RETRY_AFTER_MAX)).await;
+            }
+            (Err(AttemptError::Retryable(error, _) | AttemptError::Final(error)), _) => {
+                return Err(error);
+            }
+        }
+    }
+}
+
 /// Downloads a document. Returns `None` if the server reports that the document does not exist.
 pub(super) async fn document(url: &Url, token: Option<&Token>) -> Result<Option<Document>, Error> {
+    with_retries(|| try_document(url, token)).await
+}
+
+async fn try_document(url: &Url, token: Option<&Token>) -> Result<Option<Document>, AttemptError> {
     let Some(mut response) = send_get(url, token).await? else {
         return Ok(None);
     };
@@ -90,7 +138,7 @@ pub(super) async fn document(url: &Url, token: Option<&Token>) -> Result<Option<
     while let Some(part) = next_chunk(&mut response, url).await? {
         text.extend_from_slice(&part);
         if text.len() > DOCUMENT_MAX_BYTES {
-            return Err(too_long(url, DOCUMENT_MAX_BYTES as u64));
+            return Err(too_long(url, DOCUMENT_MAX_BYTES as u64).into());
         }
     }
     let url = response.url().clone();
@@ -100,9 +148,13 @@ pub(super) async fn document(url: &Url, token: Option<&Token>) -> Result<Option<
 
 /// Downloads `url` into the file `to` and returns the file's SHA-256 digest.
 pub(super) async fn download(url: &Url, token: Option<&Token>, to: &Path) -> Result<String, Error> {
+    with_retries(|| try_download(url, token, to)).await
+}
+
+async fn try_download(url: &Url, token: Option<&Token>, to: &Path) -> Result<String, AttemptError> {
     let Some(mut response) = send_get(url, token).await? else {
         let message = format!("{} was not found", redacted_url(url));
-        return Err(Error::permanent(message, DOWNLOAD_HINT));
+        return Err(Error::permanent(message, DOWNLOAD_HINT).into());
     };
     let failed = |error: io::Error| Error::from_io("write to", to, &error);
     let mut file = File::create(to).await.map_err(failed)?;
@@ -111,17 +163,18 @@ pub(super) async fn download(url: &Url, token: Option<&Token>, to: &Path) -> Res
     while let Some(part) = next_chunk(&mut response, url).await? {
         length += part.len() as u64;
         if length > FILE_MAX_BYTES {
-            return Err(too_long(url, FILE_MAX_BYTES));
+            return Err(too_long(url, FILE_MAX_BYTES).into());
         }
         context.update(&part);
         file.write_all(&part).await.map_err(failed)?;
+        // Leave no write in progress, because a retry truncates the same file.
+        file.flush().await.map_err(failed)?;
     }
-    file.flush().await.map_err(failed)?;
     Ok(hex(context.finish().as_ref()))
 }
 
 /// Sends a GET request and follows redirects. Returns `None` for status 404 or 410.
-async fn send_get(url: &Url, token: Option<&Token>) -> Result<Option<Response>, Error> {
+async fn send_get(url: &Url, token: Option<&Token>) -> Result<Option<Response>, AttemptError> {
     let mut at = url.clone();
     for _ in 0..REDIRECTS_MAX {
         let mut request = anneal_provider::client_for(at.as_str()).get(at.clone());
@@ -130,6 +183,7 @@ async fn send_get(url: &Url, token: Option<&Token>) -> Result<Option<Response>, 
             request = request.header(AUTHORIZATION, format!("Bearer {}", token.0));
         }
         let response = timeout(READ_TIMEOUT, request.send()).await;
+        // Do not retry a server that is silent. A firewall would triple the time until the error.
         let response = response.map_err(|_| timeout_error(&at))?;
         let response = response.map_err(|error| transport_error(&at, error))?;
         let status = response.status();
@@ -137,7 +191,7 @@ async fn send_get(url: &Url, token: Option<&Token>) -> Result<Option<Response>, 
             return Ok(Some(response));
         }
         if !status.is_redirection() {
-            return status_error(&at, status).map_or(Ok(None), Err);
+            return status_error(&at, &response).map_or(Ok(None), Err);
         }
         let next = response
             .headers()
@@ -153,32 +207,44 @@ async fn send_get(url: &Url, token: Option<&Token>) -> Result<Option<Response>, 
         })?;
     }
     let message = format!("{} redirected too many times", redacted_url(url));
-    Err(Error::permanent(message, DOWNLOAD_HINT))
+    Err(Error::permanent(message, DOWNLOAD_HINT).into())
 }
 
-/// Converts an HTTP failure status into an [`Error`]. Returns `None` for 404 and 410, which mean
+/// Converts an HTTP failure status into an error. Returns `None` for 404 and 410, which mean
 /// "not found".
-fn status_error(url: &Url, status: StatusCode) -> Option<Error> {
+fn status_error(url: &Url, response: &Response) -> Option<AttemptError> {
+    let status = response.status();
     let message = format!("{} returned {status}", redacted_url(url));
     let host = url.host_str().unwrap_or_default();
     match status.as_u16() {
         404 | 410 => None,
-        401 | 403 => Some(Error::permanent(
-            message,
-            format!(
+        401 | 403 => {
+            let advice = format!(
                 "set a token in TF_TOKEN_{}, or in a `credentials` block of Terraform's CLI \
                  configuration file",
                 host.replace('-', "__").replace('.', "_")
-            ),
-        )),
-        408 | 429 | 500..=599 => Some(Error::transient(message, DOWNLOAD_HINT)),
-        _ => Some(Error::permanent(message, DOWNLOAD_HINT)),
+            );
+            Some(Error::permanent(message, advice).into())
+        }
+        408 | 429 | 500..=599 => {
+            let header = response.headers().get(RETRY_AFTER);
+            let seconds = header.and_then(|value| value.to_str().ok()?.parse().ok());
+            let pause = Duration::from_secs(seconds.unwrap_or(0));
+            Some(AttemptError::Retryable(
+                Error::transient(message, DOWNLOAD_HINT),
+                pause,
+            ))
+        }
+        _ => Some(Error::permanent(message, DOWNLOAD_HINT).into()),
     }
 }
 
-async fn next_chunk(response: &mut Response, url: &Url) -> Result<Option<bytes::Bytes>, Error> {
+async fn next_chunk(
+    response: &mut Response,
+    url: &Url,
+) -> Result<Option<bytes::Bytes>, AttemptError> {
     let part = timeout(READ_TIMEOUT, response.chunk()).await;
-    part.map_err(|_| timeout_error(url))?
+    part.map_err(|_| AttemptError::Retryable(timeout_error(url), Duration::ZERO))?
         .map_err(|error| transport_error(url, error))
 }
 
@@ -191,7 +257,7 @@ fn timeout_error(url: &Url) -> Error {
     Error::transient(message, DOWNLOAD_HINT)
 }
 
-fn transport_error(url: &Url, error: reqwest::Error) -> Error {
+fn transport_error(url: &Url, error: reqwest::Error) -> AttemptError {
     let error = error.without_url();
     let mut message = format!("cannot download {}: {error}", redacted_url(url));
     let mut cause = error.source();
@@ -199,7 +265,13 @@ fn transport_error(url: &Url, error: reqwest::Error) -> Error {
         message = format!("{message}: {error}");
         cause = error.source();
     }
-    Error::transient(message, DOWNLOAD_HINT)
+    // The error's source chain does not expose the TLS error as a type.
+    if message.contains("UnknownIssuer") {
+        let advice = "add the server's certificate authority to the system's trust store, or to \
+                      the file that SSL_CERT_FILE names";
+        return Error::transient(message, advice).into();
+    }
+    AttemptError::Retryable(Error::transient(message, DOWNLOAD_HINT), Duration::ZERO)
 }
 
 fn too_long(url: &Url, max_bytes: u64) -> Error {

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use super::address::{Address, DEFAULT_HOST, parse_host, parse_name};
+use super::address::{Address, parse_host, parse_name};
 
 /// Restricts an installation method to certain providers.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -16,27 +16,45 @@ pub(super) struct ProviderFilter {
 
 impl ProviderFilter {
     /// Returns `true` if the installation method applies to `source`.
+    ///
+    /// An exclusion also covers the provider's address in the other public registry. Anneal tries
+    /// both addresses, and would otherwise download an excluded provider under its second address.
     pub(super) fn allows(&self, source: &Address) -> bool {
-        let any_match = |patterns: &[Pattern]| patterns.iter().any(|one| one.matches(source));
-        !any_match(&self.exclude) && (self.include.is_empty() || any_match(&self.include))
+        let matches = |patterns: &[Pattern], source: &Address| {
+            patterns.iter().any(|pattern| pattern.matches(source))
+        };
+        let is_excluded = |source: &Address| matches(&self.exclude, source);
+        !is_excluded(source)
+            && !source.counterpart().as_ref().is_some_and(is_excluded)
+            && (self.include.is_empty() || matches(&self.include, source))
     }
 }
 
 /// An address pattern of the form `[HOST/]NAMESPACE/TYPE`, in which any part may be the wildcard
-/// `*`.
+/// `*`. A pattern without a host matches both public registries.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Pattern {
-    host: Option<String>,
+    host: HostPattern,
     namespace: Option<String>,
     kind: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+enum HostPattern {
+    Any,
+    PublicRegistry,
+    Named(String),
 }
 
 impl Pattern {
     fn matches(&self, source: &Address) -> bool {
         let fits = |wanted: &Option<String>, part| wanted.as_deref().is_none_or(|one| one == part);
-        fits(&self.host, source.host())
-            && fits(&self.namespace, source.namespace())
-            && fits(&self.kind, source.kind())
+        let host_fits = match &self.host {
+            HostPattern::Any => true,
+            HostPattern::PublicRegistry => source.counterpart().is_some(),
+            HostPattern::Named(host) => host == source.host(),
+        };
+        host_fits && fits(&self.namespace, source.namespace()) && fits(&self.kind, source.kind())
     }
 }
 
@@ -46,22 +64,23 @@ impl FromStr for Pattern {
     fn from_str(text: &str) -> Result<Self, String> {
         let parts: Vec<&str> = text.split('/').collect();
         let (host, namespace, kind) = match parts[..] {
-            [namespace, kind] => (DEFAULT_HOST, namespace, kind),
-            [host, namespace, kind] => (host, namespace, kind),
+            [namespace, kind] => (HostPattern::PublicRegistry, namespace, kind),
+            ["*", namespace, kind] => (HostPattern::Any, namespace, kind),
+            [host, namespace, kind] => (HostPattern::Named(parse_host(host)?), namespace, kind),
             _ => {
                 return Err(format!(
                     "`{text}` must have the form NAMESPACE/TYPE or HOST/NAMESPACE/TYPE"
                 ));
             }
         };
-        let part = |part: &str, read: fn(&str) -> Result<String, String>| match part {
+        let name = |part: &str| match part {
             "*" => Ok(None),
-            part => read(part).map(Some),
+            part => parse_name(part).map(Some),
         };
         Ok(Self {
-            host: part(host, parse_host)?,
-            namespace: part(namespace, parse_name)?,
-            kind: part(kind, parse_name)?,
+            host,
+            namespace: name(namespace)?,
+            kind: name(kind)?,
         })
     }
 }
@@ -83,6 +102,8 @@ mod tests {
         for (source, expected) in [
             ("acme/box", true),
             ("acme/secret", false),
+            ("registry.opentofu.org/acme/box", true),
+            ("registry.opentofu.org/acme/secret", false),
             ("example.com/a/b", true),
             ("example.com/acme/secret", true),
             ("hashicorp/aws", false),

@@ -14,6 +14,7 @@ use super::folder::{self, Package, PackageFormat};
 use super::obtain::{InstallRequest, commit_staged, from_servers, newest, no_match_error};
 use super::provenance::Provenance;
 use super::select::{FETCHING, dev_override, run_blocking};
+use super::settings::InstallMethod;
 use super::sources::ProviderSources;
 use super::staged::{PACKAGE_MAX_DEPTH, PACKAGE_MAX_FILES, StagedPackage, contents_digest};
 
@@ -104,14 +105,9 @@ impl Search {
         }
         let downloaded = self.download(&constraint).await;
         match (self.find_local(&constraint).await?, downloaded) {
-            (LocalMatch::Rejected(location), _) => Err(Error::permanent(
-                format!(
-                    "the package {} matches none of the hashes in .terraform.lock.hcl",
-                    location.display()
-                ),
-                "delete this copy of the provider, which may be damaged. To trust this copy \
-                 instead, remove the provider's entry from the lock file and run `anneal init`",
-            )),
+            (LocalMatch::Rejected(location), downloaded) => {
+                Err(self.hash_mismatch(&location, downloaded.err()))
+            }
             (_, Err(error)) => Err(error),
             (LocalMatch::Verified(package), Ok(())) => Ok(package),
             (LocalMatch::Missing, Ok(())) => {
@@ -119,9 +115,40 @@ impl Search {
                 let packages = self.packages()?;
                 let request = request(source, &constraint);
                 let servers = self.places.servers_for(source);
-                Err(no_match_error(&self.places, &request, &packages, &servers))
+                let error = no_match_error(&self.places, &request, &packages, &servers);
+                let Some(folder) = self.places.implied_folder_with(source)? else {
+                    return Err(error);
+                };
+                let advice = format!(
+                    "{}. To download another version, remove the provider from {}",
+                    error.advice(),
+                    folder.display()
+                );
+                Err(Error::permanent(error.message(), advice))
             }
         }
+    }
+
+    /// Builds the error for a package that the lock file does not allow. `download_error` is the
+    /// reason why no other copy could be tried.
+    fn hash_mismatch(&self, location: &Path, download_error: Option<Error>) -> Error {
+        let platform = self.places.platform();
+        let download = download_error.map_or_else(String::new, |error| {
+            format!(", and downloading another copy failed: {}", error.message())
+        });
+        Error::permanent(
+            format!(
+                "the {platform} package {} matches none of the hashes in \
+                 .terraform.lock.hcl{download}",
+                location.display()
+            ),
+            format!(
+                "if the lock file was written on another platform, add the hashes for {platform} \
+                 with `tofu providers lock -platform={platform}`, or remove the provider's entry \
+                 and run `anneal init` to trust this copy. Otherwise delete this copy, which may \
+                 be damaged"
+            ),
+        )
     }
 
     fn sources(&self) -> Vec<Address> {
@@ -153,8 +180,20 @@ impl Search {
     /// registry addresses in order until the provider is found.
     async fn download(&self, constraint: &Constraint) -> Result<(), Error> {
         let _fetching = FETCHING.lock().await;
+        let hosts = &self.places.services().hosts;
+        let is_redirected = hosts.contains_key(self.wanted.source.host());
         for source in self.sources() {
-            let servers = self.places.servers_for(&source);
+            // As in OpenTofu, a provider in a default directory is never downloaded. Such providers
+            // are often private, and their address may name a host that is not a registry.
+            if self.places.implied_folder_with(&source)?.is_some() {
+                break;
+            }
+            let mut servers = self.places.servers_for(&source);
+            // If a `host` block redirects one public registry, the other registry must not bypass
+            // that block.
+            if is_redirected && !hosts.contains_key(source.host()) {
+                servers.retain(|server| *server != InstallMethod::Registry);
+            }
             let request = request(&source, constraint);
             if from_servers(&self.places, &request, &servers)
                 .await?
@@ -250,10 +289,10 @@ impl Search {
         let Some((sha256, program)) = found.filter(|_| self.is_allowed(version, &contents)) else {
             return Ok(None);
         };
-        let signed = Provenance::read(&self.places, &contents).signed.into_iter();
+        let listed = Provenance::read(&self.places, &contents).listed.into_iter();
         let mut hashes = self.locked_hashes(version).cloned().unwrap_or_default();
         hashes.extend(
-            signed
+            listed
                 .map(|digest| format!("zh:{digest}"))
                 .chain([contents]),
         );

@@ -8,25 +8,27 @@ use serde::Deserialize;
 
 use super::address::Address;
 use super::error::Error;
-use super::fetch::{document, redacted_url};
+use super::fetch::{document, null_as_default, redacted_url};
 use super::platform::Platform;
 use super::server::{Archive, ExpectedDigests, Offer};
 use super::settings::{Services, Token};
 
 #[derive(Deserialize)]
 struct Index {
+    #[serde(default, deserialize_with = "null_as_default")]
     versions: BTreeMap<String, serde::de::IgnoredAny>,
 }
 
 #[derive(Deserialize)]
 struct Packages {
+    #[serde(default, deserialize_with = "null_as_default")]
     archives: BTreeMap<String, Package>,
 }
 
 #[derive(Deserialize)]
 struct Package {
     url: String,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_default", alias = "Hashes")]
     hashes: Vec<String>,
 }
 
@@ -87,7 +89,7 @@ pub(super) async fn archive(
         })?,
         url,
         signed_by: None,
-        signed_digests: Vec::new(),
+        listed_digests: Vec::new(),
     }))
 }
 

@@ -9,8 +9,8 @@ use serde::Deserialize;
 
 use super::address::parse_host;
 use super::error::Error;
-use super::fetch::{self, Document, document, parse_secure_url, redacted_url};
-use super::registry::discover;
+use super::fetch::{self, Document, document, null_as_default, parse_secure_url, redacted_url};
+use super::registry::service_url;
 use super::settings::{MODULES_SERVICE, Services, Settings};
 
 /// The response header that gives the source address of a module's package.
@@ -18,21 +18,25 @@ const LOCATION_HEADER: &str = "x-terraform-get";
 
 #[derive(Deserialize)]
 struct VersionsResponse {
+    #[serde(default, deserialize_with = "null_as_default")]
     modules: Vec<Versions>,
 }
 
 #[derive(Deserialize)]
 struct Versions {
+    #[serde(default, deserialize_with = "null_as_default")]
     versions: Vec<Release>,
 }
 
 #[derive(Deserialize)]
 struct Release {
+    #[serde(default, deserialize_with = "null_as_default")]
     version: String,
 }
 
 #[derive(Deserialize)]
 struct Download {
+    #[serde(default, deserialize_with = "null_as_default")]
     location: String,
 }
 
@@ -40,13 +44,18 @@ struct Download {
 #[derive(Debug)]
 pub struct ModuleClient {
     services: Services,
+    /// The base URLs of the registries that have been used, by host.
+    base_urls: BTreeMap<String, Url>,
 }
 
 impl ModuleClient {
     /// Loads the Terraform CLI configuration, using `variables` as the process environment.
     pub fn of_environment(variables: &BTreeMap<OsString, OsString>) -> Result<Self, Error> {
         let services = Settings::read(variables)?.services;
-        Ok(Self { services })
+        Ok(Self {
+            services,
+            base_urls: BTreeMap::new(),
+        })
     }
 
     /// Lists the versions of `module`, which is `NAMESPACE/NAME/SYSTEM`.
@@ -65,10 +74,15 @@ impl ModuleClient {
         version: &str,
     ) -> Result<String, Error> {
         let found = self.request(host, module, &[version, "download"]).await?;
-        let location = match header_location(&found) {
-            Some(location) => location,
-            None => found.json::<Download>()?.location,
-        };
+        // OpenTofu's registry answers in the body, and Terraform's registry in a header.
+        let in_body = found.json::<Download>().ok().map(|body| body.location);
+        let location = in_body.filter(|location| !location.is_empty());
+        let location = location
+            .or_else(|| header_location(&found))
+            .ok_or_else(|| {
+                let message = format!("{} returned no download location", redacted_url(&found.url));
+                Error::permanent(message, "contact the registry's operator")
+            })?;
         absolute_location(&found, location)
     }
 
@@ -103,11 +117,11 @@ impl ModuleClient {
     ) -> Result<Document, Error> {
         let host = parse_host(host).map_err(|reason| Error::permanent(reason, ""))?;
         let token = self.services.tokens.get(&host);
-        let mut url = match self.services.modules.get(&host) {
+        let mut url = match self.base_urls.get(&host) {
             Some(url) => url.clone(),
-            None => discover(&host, MODULES_SERVICE, "module", token).await?,
+            None => service_url(&self.services, &host, MODULES_SERVICE, "module").await?,
         };
-        self.services.modules.insert(host.clone(), url.clone());
+        self.base_urls.insert(host.clone(), url.clone());
         if let Ok(mut segments) = url.path_segments_mut() {
             segments
                 .pop_if_empty()

@@ -42,11 +42,17 @@ pub(super) fn no_matching_version(
             .flat_map(|offer| &offer.platforms)
             .map(Platform::to_string);
         let platforms = join_truncated(platforms.collect());
-        return Error::permanent(
+        let version = &newest.version;
+        // A mirror's list of versions does not name platforms.
+        let message = if platforms.is_empty() {
+            format!("version {version} is not available for {platform}")
+        } else {
             format!(
-                "version {} is available only for {platforms}, but this platform is {platform}",
-                newest.version
-            ),
+                "version {version} is available only for {platforms}, but this platform is {platform}"
+            )
+        };
+        return Error::permanent(
+            message,
             "use another version, or build the provider for this platform",
         );
     }

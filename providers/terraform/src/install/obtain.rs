@@ -435,7 +435,7 @@ async fn fetch(
             verify_digest(&archive, &archive.expected.contents, &staged.contents)?;
         }
         drop(staging);
-        Provenance::record(&places, &staged.contents, sha256, &archive.signed_digests);
+        Provenance::record(&places, &staged.contents, sha256, &archive.listed_digests);
         commit_staged(&places, &request, &version, staged)
     });
     Ok(Installed {

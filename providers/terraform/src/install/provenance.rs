@@ -22,9 +22,10 @@ const RECORDS_DIR: &str = "provider-archives";
 pub(super) struct Provenance {
     /// Digests of the zip archives from which this package has been unpacked.
     pub(super) archives: BTreeSet<String>,
-    /// Digests from the publisher's signed checksum list for this provider version. The list covers
-    /// the archives of all platforms.
-    pub(super) signed: BTreeSet<String>,
+    /// Digests from the registry's checksum list for this provider version. The list covers the
+    /// archives of all platforms.
+    #[serde(rename = "signed")]
+    pub(super) listed: BTreeSet<String>,
 }
 
 impl Provenance {
@@ -42,11 +43,11 @@ impl Provenance {
         places: &ProviderSources,
         contents: &str,
         archive: String,
-        signed: &[String],
+        listed: &[String],
     ) {
         let mut record = Self::read(places, contents);
         record.archives.insert(archive);
-        record.signed.extend(signed.iter().cloned());
+        record.listed.extend(listed.iter().cloned());
         let write = || -> io::Result<()> {
             let dir = places.host_dir().join(RECORDS_DIR);
             fs::create_dir_all(&dir)?;

@@ -6,10 +6,10 @@ use serde::Deserialize;
 
 use super::address::Address;
 use super::error::Error;
-use super::fetch::{Document, document, redacted_url};
+use super::fetch::{Document, document, null_as_default, parse_secure_url, redacted_url};
 use super::platform::Platform;
 use super::server::{Archive, ExpectedDigests, Offer};
-use super::settings::{PROVIDERS_SERVICE, Services, Token};
+use super::settings::{PROVIDERS_SERVICE, SIGNATURE_VARIABLE, Services, Token};
 #[cfg(feature = "openpgp")]
 use super::signature::{SignatureError, verify};
 
@@ -20,45 +20,51 @@ const REGISTRY_HINT: &str = "do not use this package; contact the registry's ope
 
 #[derive(Deserialize)]
 struct Versions {
+    #[serde(default, deserialize_with = "null_as_default")]
     versions: Vec<RegistryVersion>,
 }
 
 #[derive(Deserialize)]
 struct RegistryVersion {
+    #[serde(default, deserialize_with = "null_as_default")]
     version: String,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_default")]
     protocols: Vec<String>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_default")]
     platforms: Vec<Os>,
 }
 
 #[derive(Deserialize)]
 struct Os {
+    #[serde(default, deserialize_with = "null_as_default")]
     os: String,
+    #[serde(default, deserialize_with = "null_as_default")]
     arch: String,
 }
 
 #[derive(Deserialize)]
 struct Package {
+    #[serde(default, deserialize_with = "null_as_default")]
     filename: String,
     download_url: String,
     shasum: String,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_default")]
     shasums_url: String,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_default")]
     shasums_signature_url: String,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_default")]
     signing_keys: Keys,
 }
 
 #[derive(Default, Deserialize)]
 struct Keys {
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_default")]
     gpg_public_keys: Vec<Key>,
 }
 
 #[derive(Deserialize)]
 struct Key {
+    #[serde(default, deserialize_with = "null_as_default")]
     ascii_armor: String,
 }
 
@@ -107,61 +113,111 @@ pub(super) async fn archive(
         return Ok(None);
     };
     let package: Package = found.json()?;
-    let signed = verify_signature(&found, &package, token(services, source)).await?;
-    let (signed_by, signed_digests) = signed.unzip();
-    let url = found.resolve_link(&package.download_url)?;
+    let links = Links {
+        document: &found,
+        registry: &url,
+        token: token(services, source),
+    };
+    if services.requires_signatures && package.signing_keys.gpg_public_keys.is_empty() {
+        return Err(Error::permanent(
+            format!("the registry lists no signing key, and {SIGNATURE_VARIABLE} requires one"),
+            "ask the provider's author to register a key, or unset the variable",
+        ));
+    }
+    let checksums = verify_checksums(&links, &package).await?;
+    let (url, token) = links.resolve(&package.download_url)?;
     Ok(Some(Archive {
-        token: token(services, source)
-            .filter(|_| url.origin() == found.url.origin())
-            .cloned(),
+        token: token.cloned(),
         url,
         expected: ExpectedDigests {
             packed: vec![package.shasum.to_lowercase()],
             contents: Vec::new(),
         },
-        signed_by,
-        signed_digests: signed_digests.unwrap_or_default(),
+        signed_by: checksums.signed_by,
+        listed_digests: checksums.digests,
     }))
 }
 
-/// Verifies that the checksum file is correctly signed and lists this package. Returns the id of
-/// the signing key and all listed digests.
+/// Follows the links in a registry's description of a package.
+struct Links<'a> {
+    document: &'a Document,
+    /// The URL of the request, before redirects. Only its origin receives the token.
+    registry: &'a Url,
+    token: Option<&'a Token>,
+}
+
+impl Links<'_> {
+    fn resolve(&self, link: &str) -> Result<(Url, Option<&Token>), Error> {
+        let url = self.document.resolve_link(link)?;
+        let is_registry = url.origin() == self.registry.origin();
+        Ok((url, self.token.filter(|_| is_registry)))
+    }
+
+    async fn fetch(&self, link: &str) -> Result<Document, Error> {
+        let (url, token) = self.resolve(link)?;
+        document(&url, token).await?.ok_or_else(|| {
+            let message = format!(
+                "{} links to {}, which was not found",
+                redacted_url(&self.document.url),
+                redacted_url(&url)
+            );
+            Error::permanent(message, REGISTRY_HINT)
+        })
+    }
+}
+
+/// The contents of a release's checksum file.
+#[derive(Default)]
+struct Checksums {
+    /// The hex SHA-256 digests of the packages for all platforms.
+    digests: Vec<String>,
+    /// The id of the key that signed the file.
+    signed_by: Option<String>,
+}
+
+/// Verifies that the checksum file lists this package and is correctly signed.
 ///
-/// Returns `None` if the registry supplies no keys, in which case only its TLS certificate
-/// authenticates the package.
-async fn verify_signature(
-    found: &Document,
-    package: &Package,
-    token: Option<&Token>,
-) -> Result<Option<(String, Vec<String>)>, Error> {
+/// If the registry supplies no keys, only its TLS certificate authenticates the package. That is
+/// the case for most providers in OpenTofu's registry.
+async fn verify_checksums(links: &Links<'_>, package: &Package) -> Result<Checksums, Error> {
     let keys = &package.signing_keys.gpg_public_keys;
-    if keys.is_empty() {
-        return Ok(None);
+    if keys.is_empty() && package.shasums_url.is_empty() {
+        return Ok(Checksums::default());
     }
-    let list = fetch_linked(found, &package.shasums_url, token).await?;
-    let signature = fetch_linked(found, &package.shasums_signature_url, token).await?;
-    let keys: Vec<&str> = keys.iter().map(|key| key.ascii_armor.as_str()).collect();
-    let key = signing_key(&list, &signature, &keys)?;
+    let list = links.fetch(&package.shasums_url).await?;
+    let mut signed_by = None;
+    if !keys.is_empty() {
+        let signature = links.fetch(&package.shasums_signature_url).await?;
+        let keys: Vec<&str> = keys.iter().map(|key| key.ascii_armor.as_str()).collect();
+        signed_by = Some(signing_key(&list, &signature, &keys)?);
+    }
     let text = String::from_utf8_lossy(&list.text);
-    let is_listed = text.lines().any(|line| {
-        let mut words = line.split_whitespace();
-        let sha256 = words.next().unwrap_or_default();
-        let name = words.next().map(|name| name.trim_start_matches('*'));
-        sha256.eq_ignore_ascii_case(&package.shasum) && name == Some(&package.filename)
+    let entries: Vec<_> = text.lines().filter_map(parse_checksum_line).collect();
+    let is_listed = entries.iter().any(|(sha256, name)| {
+        sha256.eq_ignore_ascii_case(&package.shasum) && *name == package.filename
     });
-    if is_listed {
-        let digests = text
-            .lines()
-            .filter_map(|line| line.split_whitespace().next());
-        return Ok(Some((key, digests.map(str::to_lowercase).collect())));
+    if !is_listed {
+        let message = format!(
+            "the checksum file {} does not list the package {} with the digest {}",
+            redacted_url(&list.url),
+            package.filename,
+            package.shasum
+        );
+        return Err(Error::permanent(message, REGISTRY_HINT));
     }
-    let message = format!(
-        "the checksum file {} does not list the package {} with the digest {}",
-        redacted_url(&list.url),
-        package.filename,
-        package.shasum
-    );
-    Err(Error::permanent(message, REGISTRY_HINT))
+    let digests = entries.iter().map(|(sha256, _)| sha256.to_lowercase());
+    Ok(Checksums {
+        digests: digests.collect(),
+        signed_by,
+    })
+}
+
+/// Splits a line of `sha256sum` output into the digest and the file name.
+fn parse_checksum_line(line: &str) -> Option<(&str, &str)> {
+    let mut words = line.split_whitespace();
+    let (sha256, name) = (words.next()?, words.next()?);
+    let is_digest = sha256.len() == 64 && sha256.bytes().all(|byte| byte.is_ascii_hexdigit());
+    is_digest.then(|| (sha256, name.trim_start_matches('*')))
 }
 
 /// Returns the ID of the key that signed the checksum list.
@@ -170,8 +226,8 @@ fn signing_key(list: &Document, signature: &Document, keys: &[&str]) -> Result<S
     verify(&list.text, &signature.text, keys).map_err(|error| {
         let message = match error {
             SignatureError::NoMatchingKey => format!(
-                "none of the registry's keys has signed {} (supported algorithms: RSA and \
-                 Ed25519 with SHA-2)",
+                "none of the registry's keys has signed {} (supported algorithms: RSA, DSA, \
+                 ECDSA and Ed25519)",
                 redacted_url(&list.url)
             ),
             SignatureError::RevokedKey(id) => {
@@ -198,50 +254,43 @@ fn signing_key(list: &Document, _signature: &Document, _keys: &[&str]) -> Result
     ))
 }
 
-async fn fetch_linked(
-    found: &Document,
-    text: &str,
-    token: Option<&Token>,
-) -> Result<Document, Error> {
-    let url = found.resolve_link(text)?;
-    let token = token.filter(|_| url.origin() == found.url.origin());
-    document(&url, token).await?.ok_or_else(|| {
-        let message = format!(
-            "{} links to {}, which was not found",
-            redacted_url(&found.url),
-            redacted_url(&url)
-        );
-        Error::permanent(message, REGISTRY_HINT)
-    })
-}
-
-/// Returns the base URL of the registry's provider API, from a `host` block in the CLI
-/// configuration or from service discovery.
 async fn service(services: &Services, source: &Address) -> Result<Url, Error> {
-    let host = source.host();
-    if let Some(url) = services.providers.get(host) {
-        return Ok(url.clone());
-    }
-    discover(host, PROVIDERS_SERVICE, "provider", token(services, source)).await
+    service_url(services, source.host(), PROVIDERS_SERVICE, "provider").await
 }
 
-/// Asks `host` for the base URL of the service `id`. `noun` is `provider` or `module`.
-pub(super) async fn discover(
+/// Returns the base URL of the service `id` of `host`, from a `host` block in the CLI configuration
+/// or from service discovery. `noun` is `provider` or `module`.
+pub(super) async fn service_url(
+    services: &Services,
     host: &str,
     id: &str,
     noun: &str,
-    token: Option<&Token>,
 ) -> Result<Url, Error> {
-    let text = format!("https://{host}/.well-known/terraform.json");
     let not_a_registry = || {
         let message = format!("{host} is not a {noun} registry");
         Error::permanent(message, format!("check the {noun}'s address"))
     };
-    let url = Url::parse(&text).map_err(|_| not_a_registry())?;
-    let found = document(&url, token).await?.ok_or_else(not_a_registry)?;
+    let url = Url::parse(&format!("https://{host}/.well-known/terraform.json"));
+    let url = url.map_err(|_| not_a_registry())?;
+    if let Some(configured) = services.hosts.get(host) {
+        return configured_url(&url, configured.get(id)).map_err(|reason| {
+            Error::permanent(
+                format!("the `host` block for {host} has no usable `{id}` service: {reason}"),
+                "correct the block in the CLI configuration",
+            )
+        });
+    }
+    let found = document(&url, services.tokens.get(host)).await?;
+    let found = found.ok_or_else(not_a_registry)?;
     let offered: serde_json::Value = found.json()?;
     let service = offered[id].as_str().ok_or_else(not_a_registry)?;
     found.resolve_link(service)
+}
+
+/// Resolves a URL from a `host` block, which may be relative to the host's discovery document.
+fn configured_url(discovery: &Url, text: Option<&String>) -> Result<Url, String> {
+    let url = discovery.join(text.ok_or("the service is not listed")?);
+    parse_secure_url(url.map_err(|error| error.to_string())?.as_str())
 }
 
 fn endpoint_url(service: &Url, source: &Address, path: &[&str]) -> Url {

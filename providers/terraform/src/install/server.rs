@@ -25,8 +25,8 @@ pub(super) struct Archive {
     pub(super) expected: ExpectedDigests,
     /// The id of the key that signed the archive's checksum.
     pub(super) signed_by: Option<String>,
-    /// Hex SHA-256 digests of all files of this version, from the signed checksum list.
-    pub(super) signed_digests: Vec<String>,
+    /// Hex SHA-256 digests of all files of this version, from the registry's checksum list.
+    pub(super) listed_digests: Vec<String>,
 }
 
 /// The acceptable digests of an archive. A single match is sufficient.
@@ -48,6 +48,7 @@ pub(super) async fn offers(
     match method {
         InstallMethod::Folder(_) => Ok(Vec::new()),
         InstallMethod::Mirror(base) => mirror::offers(base, services, source).await,
+        InstallMethod::OciMirror => Err(oci_unsupported()),
         InstallMethod::Registry => registry::offers(services, source).await,
     }
 }
@@ -65,6 +66,16 @@ pub(super) async fn archive(
         InstallMethod::Mirror(base) => {
             mirror::archive(base, services, source, version, platform).await
         }
+        InstallMethod::OciMirror => Err(oci_unsupported()),
         InstallMethod::Registry => registry::archive(services, source, version, platform).await,
     }
+}
+
+fn oci_unsupported() -> Error {
+    Error::permanent(
+        "the CLI configuration assigns this provider to an `oci_mirror`, from which Anneal cannot \
+         download",
+        "install the provider with `tofu init` or `anneal provider install SOURCE --from DIR`, or add the \
+         provider to the `exclude` list of the `oci_mirror`",
+    )
 }

@@ -1,33 +1,30 @@
-//! Reads provider installation settings from Terraform's CLI configuration files and environment
-//! variables.
+//! Reads provider installation settings from the CLI configuration files of OpenTofu and
+//! Terraform, and from environment variables.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fmt;
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 
 use reqwest::Url;
 
 use super::address::{Address, parse_host};
+use super::config_files::{ConfigFiles, Variables, path_variable};
 use super::error::Error;
 use super::filter::ProviderFilter;
 use super::syntax::{self, Item, Value};
 
-/// Environment variables that override the path of the CLI configuration file.
-const FILE_VARIABLES: [&str; 2] = ["TF_CLI_CONFIG_FILE", "TERRAFORM_CONFIG"];
 /// The environment variable for Terraform's plugin cache. Takes precedence over `plugin_cache_dir`.
 const CACHE_VARIABLE: &str = "TF_PLUGIN_CACHE_DIR";
+/// If this environment variable is `true`, a registry must supply a signing key for each package.
+pub(super) const SIGNATURE_VARIABLE: &str = "OPENTOFU_ENFORCE_GPG_VALIDATION";
 /// Prefix of the environment variables that hold a host's API token.
 const TOKEN_PREFIX: &str = "TF_TOKEN_";
 /// The service discovery id of the provider registry API.
 pub(super) const PROVIDERS_SERVICE: &str = "providers.v1";
 /// The service discovery id of the module registry API.
 pub(super) const MODULES_SERVICE: &str = "modules.v1";
-
-/// Environment variables by name.
-pub(super) type Variables = BTreeMap<OsString, OsString>;
 
 /// The provider-related parts of Terraform's CLI configuration.
 #[derive(Clone, Debug, Default)]
@@ -39,8 +36,7 @@ pub(super) struct Settings {
     /// The methods in the `provider_installation` block, or `None` if the block is absent.
     pub(super) methods: Option<Vec<(InstallMethod, ProviderFilter)>>,
     pub(super) services: Services,
-    /// A warning for the user, set if an environment variable points to a configuration file that
-    /// does not exist.
+    /// A problem with the location of the configuration files.
     pub(super) warning: Option<String>,
 }
 
@@ -53,15 +49,18 @@ pub(super) enum InstallMethod {
     Mirror(Url),
     /// The provider's origin registry. Terraform calls this installation method `direct`.
     Registry,
+    /// An OCI registry (`oci_mirror`). Anneal cannot download from OCI registries, and refuses to
+    /// download the providers that this method covers.
+    OciMirror,
 }
 
 /// Configured endpoints and credentials for registries and mirrors.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Services {
-    /// Base URLs of the provider API by host. An entry bypasses service discovery.
-    pub(super) providers: BTreeMap<String, Url>,
-    /// Base URLs of the module API by host. An entry bypasses service discovery.
-    pub(super) modules: BTreeMap<String, Url>,
+    /// The URLs in `host` blocks, by host and service id. A block replaces service discovery.
+    pub(super) hosts: BTreeMap<String, BTreeMap<String, String>>,
+    /// Whether to reject a package for which a registry lists no signing key.
+    pub(super) requires_signatures: bool,
     /// API tokens by host.
     pub(super) tokens: BTreeMap<String, Token>,
 }
@@ -86,39 +85,20 @@ impl fmt::Debug for Token {
     }
 }
 
-/// Returns the value of an environment variable as a path, unless the variable is unset or empty.
-pub(super) fn path_variable(variables: &Variables, name: &str) -> Option<PathBuf> {
-    let value = variables.get(&OsString::from(name))?;
-    (!value.is_empty()).then(|| PathBuf::from(value))
-}
-
 impl Settings {
     /// Loads the settings from the CLI configuration files and from `variables`.
     pub(super) fn read(variables: &Variables) -> Result<Self, Error> {
-        let mut settings = Self::default();
-        let named = FILE_VARIABLES
-            .into_iter()
-            .find_map(|name| Some((name, path_variable(variables, name)?)));
-        if let Some((variable, file)) = named {
-            // If the specified file is missing, do not fall back to the default files. Terraform
-            // behaves the same way.
-            if matches!(file.try_exists(), Ok(false)) {
-                settings.warning = Some(format!(
-                    "{variable} is set to {}, which does not exist; using the default provider \
-                     installation settings",
-                    file.display()
-                ));
-            } else {
-                settings.add_file(&file, variables)?;
-            }
-        } else if let Some(home) = path_variable(variables, "HOME") {
-            let dir = home.join(".terraform.d");
-            for file in std::iter::once(home.join(".terraformrc")).chain(files_in(&dir)) {
-                if file.exists() {
-                    settings.add_file(&file, variables)?;
-                }
-            }
+        let files = ConfigFiles::find(variables)?;
+        let mut settings = Self {
+            warning: files.warning,
+            ..Self::default()
+        };
+        for file in &files.paths {
+            settings.add_file(file, variables)?;
         }
+        settings.services.requires_signatures = variables
+            .get(&OsString::from(SIGNATURE_VARIABLE))
+            .is_some_and(|value| value == "true");
         if let Some(cache) = path_variable(variables, CACHE_VARIABLE) {
             settings.cache = Some(cache);
         }
@@ -143,10 +123,19 @@ impl Settings {
         for item in items {
             match item.name.as_str() {
                 "plugin_cache_dir" => {
-                    self.cache = Some(expand_variables(text(item)?, variables));
+                    // Unlike hosts and credentials, the first file's directory takes precedence.
+                    let cache = expand_variables(text(item)?, variables);
+                    if self.cache.is_none() && !cache.as_os_str().is_empty() {
+                        self.cache = Some(cache);
+                    }
+                }
+                "provider_installation" if self.methods.is_some() => {
+                    let reason = "only one `provider_installation` block is allowed, across all \
+                                  CLI configuration files";
+                    return Err(error_at(item, reason));
                 }
                 "provider_installation" => {
-                    let methods = self.methods.get_or_insert_default();
+                    let methods = self.methods.insert(Vec::new());
                     for method in blocks(item)? {
                         add_method(methods, &mut self.overrides, method)?;
                     }
@@ -164,7 +153,7 @@ impl Settings {
                         }
                     }
                 }
-                // The remaining settings do not concern providers.
+                // The remaining settings do not select where a package comes from.
                 _ => {}
             }
         }
@@ -172,23 +161,15 @@ impl Settings {
     }
 
     fn add_host(&mut self, host: &Item) -> Result<(), Error> {
+        let mut urls = BTreeMap::new();
         for services in blocks(host)?.filter(|entry| entry.name == "services") {
             for service in blocks(services)? {
-                match service.name.as_str() {
-                    PROVIDERS_SERVICE => {
-                        let url = url(service)?;
-                        self.services.providers.insert(host_name(host)?, url);
-                    }
-                    // Ignore an invalid module registry URL. Returning an error would also block
-                    // the installation of providers, which does not use this URL.
-                    MODULES_SERVICE => {
-                        let entry = host_name(host).ok().zip(url(service).ok());
-                        self.services.modules.extend(entry);
-                    }
-                    _ => {}
+                if [PROVIDERS_SERVICE, MODULES_SERVICE].contains(&service.name.as_str()) {
+                    urls.insert(service.name.clone(), text(service)?.to_owned());
                 }
             }
         }
+        self.services.hosts.insert(host_name(host)?, urls);
         Ok(())
     }
 
@@ -231,11 +212,12 @@ fn add_method(
     let method = match entry.name.as_str() {
         "filesystem_mirror" => InstallMethod::Folder(text(find("path")?)?.into()),
         "network_mirror" => InstallMethod::Mirror(url(find("url")?)?),
+        "oci_mirror" => InstallMethod::OciMirror,
         "direct" => InstallMethod::Registry,
         other => {
             let reason = format!(
                 "unknown installation method `{other}`; expected filesystem_mirror, \
-                 network_mirror, direct or dev_overrides"
+                 network_mirror, oci_mirror, direct or dev_overrides"
             );
             return Err(error_at(entry, &reason));
         }
@@ -257,23 +239,6 @@ fn add_method(
     }
     methods.push((method, reach));
     Ok(())
-}
-
-/// Lists the additional `*.tfrc` and `*.tfrc.json` files in `dir`, where `terraform login` stores
-/// tokens.
-fn files_in(dir: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
-    let mut files: Vec<_> = entries
-        .unwrap_or_default()
-        .into_iter()
-        .map(|entry| entry.path())
-        .filter(|path| {
-            let name = path.to_string_lossy();
-            name.ends_with(".tfrc") || name.ends_with(".tfrc.json")
-        })
-        .collect();
-    files.sort();
-    files
 }
 
 fn error_at(item: &Item, reason: &str) -> Error {

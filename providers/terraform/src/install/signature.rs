@@ -1,18 +1,25 @@
 //! Verifies detached OpenPGP signatures against the keys that a registry lists.
 //!
 //! The `pgp` crate parses and verifies; this module holds the policy. A signature must be a
-//! version 4 signature of a binary document, with SHA-256, SHA-384 or SHA-512, by an RSA or Ed25519
-//! key. Key validity follows OpenTofu: a subkey must be bound to its primary key, a revoked key is
-//! rejected, and an expired key is accepted, because registries keep serving old releases.
+//! version 4 signature of a binary document, with SHA-2, by an RSA, DSA, ECDSA or Ed25519 key. Key
+//! validity follows OpenTofu: a subkey must be bound to its primary key, a revoked key is rejected,
+//! and an expired key is accepted, because registries keep serving old releases.
+//!
+//! MongoDB and JFrog have registered 1024-bit DSA keys, for which GnuPG signs with SHA-1, so DSA
+//! signatures may use both. Rejecting them would protect nobody: the registry that lists the keys
+//! also supplies the package's digest, and could list no key at all.
 
 use pgp::composed::{Deserializable, DetachedSignature, SignedPublicKey, SignedPublicSubKey};
 use pgp::crypto::hash::HashAlgorithm;
+use pgp::crypto::public_key::PublicKeyAlgorithm;
 use pgp::packet::{PublicKey, Signature, SignatureType, SignatureVersion};
 use pgp::ser::Serialize;
 use pgp::types::{KeyVersion, PublicParams, VerifyingKey};
 
 /// Minimum size of an RSA modulus. Shorter keys are considered breakable.
 const MIN_RSA_BITS: u16 = 2048;
+/// Minimum size of a DSA modulus, which is the size of the smallest keys in public registries.
+const MIN_DSA_BITS: u16 = 1024;
 
 /// The reason why a signature was not accepted.
 #[derive(Debug, PartialEq, Eq)]
@@ -89,26 +96,34 @@ fn key_id_if_signed(
 }
 
 fn is_supported_signature(signature: &Signature) -> bool {
+    use HashAlgorithm::{Sha1, Sha224, Sha256, Sha384, Sha512};
+    let is_supported_hash = signature
+        .config()
+        .is_some_and(|config| match config.hash_alg {
+            Sha224 | Sha256 | Sha384 | Sha512 => true,
+            Sha1 => config.pub_alg == PublicKeyAlgorithm::DSA,
+            _ => false,
+        });
     signature.version() == SignatureVersion::V4
         && signature.typ() == Some(SignatureType::Binary)
-        && matches!(
-            signature.hash_alg(),
-            Some(HashAlgorithm::Sha256 | HashAlgorithm::Sha384 | HashAlgorithm::Sha512)
-        )
+        && is_supported_hash
 }
 
 fn is_supported_key(key: &impl VerifyingKey) -> bool {
     let is_supported_algorithm = match key.public_params() {
-        // Read the RSA key size from the first two bytes of the encoded parameters, which hold the
-        // length of the modulus in bits (RFC 9580, section 3.2).
-        PublicParams::RSA(params) => params.to_bytes().is_ok_and(|encoded| {
-            let bits = encoded.first_chunk().copied().map(u16::from_be_bytes);
-            bits.is_some_and(|bits| bits >= MIN_RSA_BITS)
-        }),
-        PublicParams::EdDSALegacy(_) => true,
+        PublicParams::RSA(params) => modulus_bits(params) >= MIN_RSA_BITS,
+        PublicParams::DSA(params) => modulus_bits(params) >= MIN_DSA_BITS,
+        PublicParams::ECDSA(_) | PublicParams::EdDSALegacy(_) | PublicParams::Ed25519(_) => true,
         _ => false,
     };
     key.version() == KeyVersion::V4 && is_supported_algorithm
+}
+
+/// Returns the size of an RSA or DSA key. The encoded parameters start with the length of the
+/// modulus in bits (RFC 9580, section 3.2).
+fn modulus_bits(params: &impl Serialize) -> u16 {
+    let encoded = params.to_bytes().unwrap_or_default();
+    encoded.first_chunk().copied().map_or(0, u16::from_be_bytes)
 }
 
 /// Returns whether `primary` has certified `subkey` for signing, and `subkey` has countersigned.
@@ -204,6 +219,17 @@ mod tests {
     }
 
     #[test]
+    fn dsa_and_ecdsa_signatures_are_verified() {
+        let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/signed");
+        for name in ["dsa1024", "dsa2048", "ecdsa"] {
+            assert!(verify_fixture(name, name).is_ok(), "{name}");
+            let signature = std::fs::read(format!("{directory}/document.{name}.sig")).unwrap();
+            let key = std::fs::read_to_string(format!("{directory}/{name}.asc")).unwrap();
+            assert_eq!(signer(b"another document", &signature, &[&key]), None);
+        }
+    }
+
+    #[test]
     fn expired_key_is_accepted() {
         assert!(verify_fixture("expired", "expired").is_ok());
     }
@@ -236,7 +262,6 @@ mod tests {
             ("sha1", "rsa2048"),
             ("text", "rsa2048"),
             ("rsa1024", "rsa1024"),
-            ("ecdsa", "ecdsa"),
         ] {
             let result = verify_fixture(signature, key);
             assert_eq!(result, Err(SignatureError::NoMatchingKey), "{signature}");

@@ -9,18 +9,17 @@ use std::sync::Arc;
 use anneal_provider::PluginPeers;
 
 use super::address::Address;
+use super::config_files::implied_folders;
 use super::digest::DigestCache;
 use super::error::Error;
 use super::filter::ProviderFilter;
 use super::folder::{self, Package};
 use super::peers::Peers;
 use super::platform::Platform;
-use super::settings::{InstallMethod, Services, Settings, Variables, path_variable};
+use super::settings::{InstallMethod, Services, Settings};
 
 /// The subdirectory of the host directory into which Anneal installs providers.
 const INSTALL_DIR: &str = "providers";
-/// The default value of `XDG_DATA_DIRS`.
-const DATA_DIRS: &str = "/usr/local/share:/usr/share";
 
 /// The directories, peers and servers from which a host obtains providers.
 #[derive(Clone, Debug)]
@@ -30,6 +29,9 @@ pub struct ProviderSources {
     overrides: BTreeMap<Address, PathBuf>,
     /// Local directories in search order. The first entry is Anneal's plugin directory.
     folders: Vec<(PathBuf, ProviderFilter)>,
+    /// The entries of `folders` that are searched by default. `None` if a `provider_installation`
+    /// block replaces the defaults.
+    implied_folders: Option<Vec<PathBuf>>,
     servers: Vec<(InstallMethod, ProviderFilter)>,
     services: Services,
     peers: Peers,
@@ -66,7 +68,9 @@ impl ProviderSources {
         places.warning = settings.warning;
         match settings.methods {
             None => {
-                let implied = implied_folders(variables).into_iter();
+                let implied = implied_folders(variables);
+                places.implied_folders = Some(implied.clone());
+                let implied = implied.into_iter();
                 let implied = implied.map(|folder| (folder, ProviderFilter::default()));
                 places.folders.extend(implied);
                 places
@@ -99,6 +103,7 @@ impl ProviderSources {
             folders: folders
                 .map(|folder| (folder, ProviderFilter::default()))
                 .collect(),
+            implied_folders: None,
             servers: Vec::new(),
             services: Services::default(),
             peers: Peers::default(),
@@ -126,6 +131,27 @@ impl ProviderSources {
     pub fn with_folder(mut self, folder: PathBuf) -> Self {
         self.folders.insert(1, (folder, ProviderFilter::default()));
         self
+    }
+
+    /// Like [`Self::with_folder`], for a default directory such as `terraform.d/plugins`. Has no
+    /// effect if a `provider_installation` block replaces the default directories.
+    #[must_use]
+    pub fn with_implied_folder(mut self, folder: PathBuf) -> Self {
+        let Some(implied) = &mut self.implied_folders else {
+            return self;
+        };
+        implied.push(folder.clone());
+        self.with_folder(folder)
+    }
+
+    /// Returns the first default directory that holds any version of the provider.
+    pub(super) fn implied_folder_with(&self, source: &Address) -> Result<Option<&Path>, Error> {
+        for folder in self.implied_folders.iter().flatten() {
+            if !folder::packages(folder, source)?.is_empty() {
+                return Ok(Some(folder));
+            }
+        }
+        Ok(None)
     }
 
     pub(super) fn host_dir(&self) -> &Path {
@@ -228,20 +254,4 @@ impl ProviderSources {
         let folders: Vec<_> = folders.map(|folder| folder.display().to_string()).collect();
         folders.join(", ")
     }
-}
-
-/// Returns the directories that Terraform searches by default. Directories relative to the working
-/// directory are omitted, because they would differ between members.
-fn implied_folders(variables: &Variables) -> Vec<PathBuf> {
-    let home = path_variable(variables, "HOME");
-    let share = home.as_ref().map(|home| home.join(".local/share"));
-    let data_home = path_variable(variables, "XDG_DATA_HOME").or(share);
-    let data_dirs = path_variable(variables, "XDG_DATA_DIRS").unwrap_or_else(|| DATA_DIRS.into());
-    let data = data_home.into_iter().chain(env::split_paths(&data_dirs));
-    let mut folders: Vec<_> = home
-        .map(|home| home.join(".terraform.d/plugins"))
-        .into_iter()
-        .collect();
-    folders.extend(data.map(|data| data.join("terraform/plugins")));
-    folders
 }

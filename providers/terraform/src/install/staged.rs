@@ -124,7 +124,7 @@ impl StagedPackage {
                 continue;
             }
             let name = entry.name().map_err(|error| damaged(error.to_string()))?;
-            let name = name.into_owned();
+            let name = name.trim_start_matches("./").to_owned();
             if entry.is_symlink() {
                 return Err(damaged(format!("entry `{name}` is a symbolic link")));
             }

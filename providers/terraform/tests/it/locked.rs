@@ -124,14 +124,19 @@ async fn archive_hash_verifies_the_unpacked_package() {
 }
 
 #[tokio::test]
-async fn signed_checksums_are_recorded_but_verify_only_their_own_archive() {
+async fn listed_checksums_are_recorded_but_verify_only_their_own_archive() {
+    check_listed_checksums(Some(&Signer::new())).await;
+    check_listed_checksums(None).await;
+}
+
+async fn check_listed_checksums(signer: Option<&Signer>) {
     let (host, site) = (Host::new(), FakeServer::open().await);
     let (own, other) = (
         sha256(&packed("2.0.0", "boxes")),
         sha256(b"another platform"),
     );
     let sums = format!("{own}  terraform-provider-box_2.0.0.zip\n{other}  other.zip\n");
-    let settings = registry(&site, Some(&Signer::new()), Some(&sums));
+    let settings = registry(&site, signer, Some(&sums));
     let places = host.with_cli_config(&settings).unwrap();
     let (version, hashes) = entry(resolve(&places, &requirement("", None)).await.unwrap());
     let (own, other) = (format!("zh:{own}"), format!("zh:{other}"));
@@ -141,9 +146,47 @@ async fn signed_checksums_are_recorded_but_verify_only_their_own_archive() {
     resolve(&places, &requirement("", Some(("2.0.0", &[&own]))))
         .await
         .unwrap();
+    let message = error(&places, &requirement("", Some(("2.0.0", &[&other])))).await;
+    let command = format!("providers lock -platform={}", current_platform());
     assert!(
-        error(&places, &requirement("", Some(("2.0.0", &[&other]))))
-            .await
-            .contains(MISMATCH)
+        message.contains(MISMATCH) && message.contains(&command),
+        "{message}"
+    );
+}
+
+#[tokio::test]
+async fn provider_in_a_default_directory_is_never_downloaded() {
+    let (host, site) = (Host::new(), FakeServer::open().await);
+    put(
+        &host.path("plugins"),
+        "acme/box",
+        "1.0.0",
+        &current_platform(),
+        "boxes",
+    );
+    let places = host.with_cli_config(&registry(&site, None, None)).unwrap();
+    let places = places.with_implied_folder(host.path("plugins"));
+    let upgrade = Requirement {
+        upgrade: true,
+        ..requirement("", None)
+    };
+    assert_eq!(entry(resolve(&places, &upgrade).await.unwrap()).0, "1.0.0");
+    let message = error(&places, &requirement("2.0.0", None)).await;
+    assert!(message.contains("remove the provider from"), "{message}");
+    assert_eq!(site.requested_paths(), [""; 0]);
+}
+
+#[tokio::test]
+async fn redirected_registry_is_not_bypassed_through_the_other_public_registry() {
+    let (host, site) = (Host::new(), FakeServer::open().await);
+    let places = host.with_cli_config(&registry(&site, None, None)).unwrap();
+    let unknown = Requirement {
+        source: "acme/unknown".parse().unwrap(),
+        ..requirement("", None)
+    };
+    let message = error(&places, &unknown).await;
+    assert!(
+        message.starts_with("not found at registry.terraform.io"),
+        "{message}"
     );
 }

@@ -49,8 +49,9 @@ fn mirror(site: &FakeServer, hashes: &[String]) {
     let top = "/m/registry.terraform.io/acme/box";
     site.put(
         &format!("{top}/index.json"),
-        r#"{"versions": {"1.0.0": {}, "1.1.0": {}}}"#,
+        r#"{"versions": {"1.0.0": null, "1.1.0": {}}}"#,
     );
+    let hashes = Some(hashes).filter(|hashes| !hashes.is_empty());
     let archives = json!({"archives": {current_platform(): {"url": "box.zip", "hashes": hashes}}});
     site.put(&format!("{top}/1.0.0.json"), archives.to_string());
     let archives = json!({"archives": {"plan9_mips": {"url": "box.zip"}}});
@@ -101,15 +102,14 @@ pub(crate) fn registry(site: &FakeServer, signer: Option<&Signer>, sums: Option<
     let versions = json!({"versions": [
         {"version": "1.0.0", "protocols": ["4.0"], "platforms": on},
         {"version": "2.0.0", "protocols": ["5.0"], "platforms": on},
+        {"version": "1.0.1", "protocols": null, "platforms": null},
         {"version": "2.1.0", "protocols": ["5.0", "6.0"], "platforms": [{"os": "plan9", "arch": "mips"}]},
     ]});
     site.put("/v1/acme/box/versions", versions.to_string());
     let listed = format!("{}  {name}\n", sha256(&zip));
     let listed = sums.unwrap_or(&listed);
-    let keys: Vec<_> = signer
-        .map(|signer| json!({"ascii_armor": signer.public_key()}))
-        .into_iter()
-        .collect();
+    // OpenTofu's registry sends `null` for a provider without keys.
+    let keys = signer.map(|signer| [json!({"ascii_armor": signer.public_key()})]);
     let package = json!({
         "filename": name, "download_url": "/files/box.zip", "shasum": sha256(&zip),
         "shasums_url": "/files/sums", "shasums_signature_url": "/files/sums.sig",
@@ -242,6 +242,15 @@ async fn token_is_sent_only_to_its_host() {
         .await
         .unwrap();
     assert_eq!(other.requested_paths(), ["/box.zip"]);
+
+    // A server to which the registry redirects does not receive the token through its own links.
+    let (host, path) = (Host::new(), current_platform().replace('_', "/"));
+    let path = format!("/v1/acme/box/2.0.0/download/{path}");
+    registry(&other, None, None);
+    site.redirect(&path, &other.url(&path));
+    select_box(&host.with_cli_config(&settings).unwrap(), "", None)
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
@@ -252,7 +261,15 @@ async fn registry_is_queried_only_for_included_providers() {
         ("direct { exclude = [\"acme/*\"] }", false),
         ("direct { include = [\"hashicorp/*\"] }", false),
         ("filesystem_mirror { path = \"/nowhere\" }", false),
-        ("direct {}", true),
+        (
+            "direct { exclude = [\"registry.opentofu.org/acme/*\"] }",
+            false,
+        ),
+        ("oci_mirror { include = [\"acme/*\"] } direct {}", false),
+        (
+            "oci_mirror { include = [\"example.test/*/*\"] } direct {}",
+            true,
+        ),
     ] {
         let settings = format!("{hosts}provider_installation {{ {installation} }}");
         let chosen = select_box(&host.with_cli_config(&settings).unwrap(), "", None).await;
@@ -263,4 +280,38 @@ async fn registry_is_queried_only_for_included_providers() {
             "{installation}"
         );
     }
+}
+
+#[tokio::test]
+async fn temporary_failures_are_retried_twice() {
+    let (host, site) = (Host::new(), FakeServer::open().await);
+    let places = host.with_cli_config(&registry(&site, None, None)).unwrap();
+    site.fail("/v1/acme/box/versions", 4);
+    site.fail("/elsewhere/box.zip", 1);
+    let error = select_box(&places, "", None).await.unwrap_err();
+    assert!(error.is_transient(), "{error}");
+    assert_eq!(site.requested_paths().len(), 3);
+    select_box(&places, "", None).await.unwrap();
+}
+
+#[tokio::test]
+async fn unsigned_package_is_rejected_on_request() {
+    let (host, site) = (Host::new(), FakeServer::open().await);
+    let file = host.path("tofurc");
+    fs::write(&file, registry(&site, None, None)).unwrap();
+    let places = host.with_environment(&[
+        ("TF_CLI_CONFIG_FILE", file.to_str().unwrap()),
+        ("OPENTOFU_ENFORCE_GPG_VALIDATION", "true"),
+    ]);
+    let message = install_error(&places.unwrap(), "acme/box", None).await;
+    assert!(message.contains("lists no signing key"), "{message}");
+}
+
+#[tokio::test]
+async fn host_block_replaces_service_discovery() {
+    let (host, site) = (Host::new(), FakeServer::open().await);
+    let places = host.with_cli_config(&format!("host \"{}\" {{}}", site.address));
+    let source = format!("{}/acme/box", site.address);
+    let message = install_error(&places.unwrap(), &source, None).await;
+    assert!(message.contains("no usable `providers.v1`"), "{message}");
 }

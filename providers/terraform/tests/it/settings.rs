@@ -23,6 +23,7 @@ async fn directories_are_searched_in_order() {
         host.path("host/providers"),
         cache.clone(),
         home.join(".terraform.d/plugins"),
+        data.join("opentofu/plugins"),
         data.join("terraform/plugins"),
     ];
     for (number, folder) in folders.iter().enumerate() {
@@ -84,6 +85,31 @@ async fn config_files_in_home_directory_are_read() {
     }
 }
 
+#[test]
+fn default_config_files_have_opentofus_precedence() {
+    let host = Host::new();
+    let (home, xdg) = (host.path("home"), host.path("xdg"));
+    let variables = [
+        ("HOME", home.to_str().unwrap()),
+        ("XDG_CONFIG_HOME", xdg.to_str().unwrap()),
+    ];
+    // Each file hides the files before it. A syntax error reveals which file is read.
+    for files in [
+        &["xdg/opentofu/tofurc", "home/.terraformrc", "home/.tofurc"][..],
+        &["xdg/opentofu/a.tfrc", "home/.terraform.d/a.tfrc"],
+    ] {
+        for name in files {
+            let file = host.path(name);
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, "{").unwrap();
+            let message = host.with_environment(&variables).unwrap_err().to_string();
+            assert!(message.contains(name), "{message}");
+        }
+        fs::write(host.path(files[files.len() - 1]), "").unwrap();
+        host.with_environment(&variables).unwrap();
+    }
+}
+
 #[tokio::test]
 async fn installation_method_honours_include_and_exclude() {
     let host = Host::new();
@@ -139,6 +165,11 @@ fn invalid_setting_reports_line_number() {
             "provider_installation {\n direct {\n include = [\"x\"]\n}\n}",
             3,
             "NAMESPACE/TYPE or HOST/NAMESPACE/TYPE",
+        ),
+        (
+            "provider_installation {}\nprovider_installation {}",
+            2,
+            "only one",
         ),
         ("provider_installation = 1", 1, "a block"),
         ("\nprovider_installation {", 2, "missing"),

@@ -22,6 +22,8 @@ struct ServerState {
     pages: BTreeMap<String, Vec<u8>>,
     redirects: BTreeMap<String, String>,
     requested_paths: Vec<String>,
+    /// The number of requests for a path that still fail with status 503.
+    outages: BTreeMap<String, usize>,
     /// The `Authorization` header that every request must carry, if any.
     token: Option<String>,
 }
@@ -56,6 +58,11 @@ impl FakeServer {
         state.redirects.insert(path.to_owned(), to.to_owned());
     }
 
+    pub(crate) fn fail(&self, path: &str, times: usize) {
+        let mut state = self.state.lock().unwrap();
+        state.outages.insert(path.to_owned(), times);
+    }
+
     pub(crate) fn require_token(&self, token: &str) {
         self.state.lock().unwrap().token = Some(format!("Bearer {token}"));
     }
@@ -79,6 +86,13 @@ async fn handle_request(
     let mut state = state.lock().unwrap();
     let path = request.uri().path().to_owned();
     state.requested_paths.push(path.clone());
+    if !request.headers().contains_key(header::USER_AGENT) {
+        return StatusCode::FORBIDDEN.into_response();
+    }
+    if let Some(left) = state.outages.get_mut(&path).filter(|left| **left > 0) {
+        *left -= 1;
+        return StatusCode::SERVICE_UNAVAILABLE.into_response();
+    }
     let given = request.headers().get(header::AUTHORIZATION);
     let given = given.map(|value| value.to_str().unwrap().to_owned());
     if given != state.token {
