@@ -9,7 +9,7 @@ use super::trust::{TlsSettings, system_store_problem};
 use crate::failure::{Failure, FailureClass};
 use crate::sandbox::Sandbox;
 
-/// The default `User-Agent` header. Some servers, such as GitHub's API, reject requests without one.
+/// The default `User-Agent` header. Servers such as GitHub's API require the header.
 const USER_AGENT: &str = concat!("anneal/", env!("CARGO_PKG_VERSION"));
 /// Distinguishes inline PEM data from a file path in `ca_file`.
 const PEM_PREFIX: &str = "-----BEGIN ";

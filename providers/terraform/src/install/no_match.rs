@@ -48,7 +48,8 @@ pub(super) fn no_matching_version(
             format!("version {version} is not available for {platform}")
         } else {
             format!(
-                "version {version} is available only for {platforms}, but this platform is {platform}"
+                "version {version} is available only for {platforms}, but this platform is \
+                 {platform}"
             )
         };
         return Error::permanent(

@@ -75,7 +75,7 @@ fn oci_unsupported() -> Error {
     Error::permanent(
         "the CLI configuration assigns this provider to an `oci_mirror`, from which Anneal cannot \
          download",
-        "install the provider with `tofu init` or `anneal provider install SOURCE --from DIR`, or add the \
-         provider to the `exclude` list of the `oci_mirror`",
+        "install the provider with `tofu init` or `anneal provider install SOURCE --from DIR`, or \
+         add the provider to the `exclude` list of the `oci_mirror`",
     )
 }
