@@ -80,7 +80,7 @@ pub fn is_module_file(path: &Path) -> bool {
     path.extension()
         .is_some_and(|it| it == "tf" || it == "tofu")
         && fs::metadata(path).is_ok_and(fits)
-        && fs::read_to_string(path).is_ok_and(parses)
+        && fs::read(path).is_ok_and(|bytes| parses(String::from_utf8_lossy(&bytes).into_owned()))
 }
 
 /// Runs a task, and prints its result to standard output and its diagnostics to standard error.
