@@ -272,7 +272,8 @@ impl CallStore {
         };
         let mut is_persisted = persist_response().await.is_ok();
         sender.send_replace(CallProgress::Finished(stored.clone()));
-        while !is_persisted {
+        // Once the host directory has been deleted, no engine can ask for the response.
+        while !is_persisted && self.dir.try_exists().unwrap_or(true) {
             tokio::time::sleep(WRITE_RETRY_INTERVAL).await;
             is_persisted =
                 self.local_calls(&file_name(key)).is_none() || persist_response().await.is_ok();
