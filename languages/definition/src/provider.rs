@@ -23,7 +23,8 @@ pub const BUILTIN_PLUGIN: &str = "builtin";
 pub const DIRECTORY_KEY: &str = "$directory";
 
 /// A key stored alongside a provider's secrets. Its value lists the resource blocks that have a
-/// provisioner with `when = destroy`.
+/// provisioner with `when = destroy`. The list also has an entry `{"resource", "provisioners"}` for
+/// each object that runs the provisioners of a `removed` block.
 pub const DESTROY_PROVISIONERS_KEY: &str = "$destroy_provisioners";
 
 /// Keys under which Anneal stores its own data in the same map as a provider's secrets. These
@@ -126,6 +127,11 @@ impl ProviderConfig {
             None => Some(&NO_SECRETS),
             Some(name) => parameters.get(name).map(|parameter| &parameter.value),
         }
+    }
+
+    /// Returns the name of the hidden parameter that holds the secret part of the configuration.
+    pub fn parameter(&self) -> Option<&str> {
+        self.secrets.as_deref()
     }
 
     /// Returns the complete configuration, with `secrets` merged in.

@@ -10,6 +10,7 @@ use anneal_hcl_config::address::{
 use anneal_hcl_value::schema::Schema;
 use anneal_hcl_value::{Path, Value};
 
+use crate::builtin::mark_outputs;
 use crate::coverage::{Coverage, DeferralReason, keep_dependencies};
 use crate::interior::Interior;
 use crate::providers::ProviderInstance;
@@ -28,6 +29,12 @@ pub struct Plan {
     /// Updates and deletions that the refresh discovered. Sorted by address.
     pub drift: Vec<ResourceChange>,
     pub outputs: BTreeMap<Name, OutputChange>,
+    /// For each root output, the outputs of child modules that feed its value and have
+    /// preconditions. Each is identified by its module and its name.
+    pub checked_outputs: BTreeMap<Name, Vec<(ModulePath, Name)>>,
+    /// The provider instances that were configured from
+    /// [`Options::stored_providers`](crate::Options::stored_providers).
+    pub undeclared_providers: BTreeSet<ProviderInstance>,
     /// The results of conditions, validations and `check` blocks.
     pub checks: Vec<CheckResult>,
     /// The state after moves, imports and the refresh, with the data sources that were read.
@@ -123,6 +130,24 @@ impl Plan {
         self.configs.retain(|address, _| !is_deferred(address));
         self.resource_keys
             .retain(|it, _| !is_deferred(&it.resource.instance(&it.module, InstanceKey::None)));
+    }
+
+    /// Marks the copies that providers make of sensitive arguments, such as the `output` of a
+    /// `terraform_data`. Call this before displaying the plan, and after compiling it.
+    ///
+    /// References to a copy are not sensitive in OpenTofu, so the marks must not reach expressions:
+    /// a valid `for_each` or root output would be rejected.
+    pub fn mark_copied_secrets(&mut self) {
+        for change in self.resources.iter_mut().chain(&mut self.drift) {
+            if change.provider.config.provider.is_builtin() && !change.before.is_null() {
+                mark_outputs(&mut [&mut change.before, &mut change.after]);
+            }
+        }
+        for object in self.prior_state.resources.values_mut() {
+            if object.provider.config.provider.is_builtin() {
+                mark_outputs(&mut [&mut object.value]);
+            }
+        }
     }
 
     /// Returns whether applying the plan would change, move or import an object, or change an

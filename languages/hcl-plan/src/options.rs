@@ -1,5 +1,6 @@
 //! The inputs of a run.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -50,6 +51,9 @@ pub struct Options {
     /// and fills in [`Plan::interiors`](crate::Plan::interiors). Cannot be combined with `targets`,
     /// `replace` or `destroy`.
     pub omitted: Option<Omitted>,
+    /// The provider configurations with which stored objects were last applied. The plan uses these
+    /// only to delete or forget an object whose provider instance is no longer declared.
+    pub stored_providers: BTreeMap<ProviderInstance, Value>,
 }
 
 /// Tells the planner which objects and configurations are unchanged since their last apply, so that

@@ -35,7 +35,9 @@ pub(crate) fn is_needed(
     let mut arguments = instances
         .map(|it| it.1)
         .chain(plan.provider_configs.values());
+    let mut removed = config.modules().flat_map(|node| &node.module.removed);
     blocks.any(|block| !block.provisioners.is_empty())
+        || removed.any(|block| !block.provisioners.is_empty())
         || config.provider_requirements().keys().any(uses_disk)
         || arguments.any(|value| names_file(value, files, root, apply_top))
 }

@@ -69,16 +69,10 @@ fn describe(resource: &mut v1::PreviewResource, change: &ResourceChange, budget:
     let cause = change.reason.and_then(anneal_tfplan::render::cause);
     resource.because = cause.unwrap_or_default().to_owned();
     let is_secret = change.before.marks().sensitive || change.after.marks().sensitive;
-    // `terraform_data` copies `input` to `output`, but without the sensitive marks.
-    let has_secret_input = &*change.address.resource.type_name == "terraform_data"
-        && [&change.before, &change.after]
-            .iter()
-            .any(|it| it.get("input").is_some_and(is_sensitive));
     for (name, after) in change.after.entries() {
         let Some(before) = change.before.get(name) else {
             continue;
         };
-        let is_secret = is_secret || (has_secret_input && &**name == "output");
         if before.unmark_deep().0 == after.unmark_deep().0 {
             continue;
         }

@@ -140,6 +140,7 @@ impl Run<'_> {
 
         let mut options = self.options(&session, &record)?;
         options.variables = loaded.inputs;
+        options.stored_providers = stored.undeclared_providers(&state, context);
         let (plan, found) = anneal_hcl_plan::plan(context, &options, &state);
         let has_warnings = !found.is_empty();
         diagnostics.extend(found.into_iter().chain(sources.take_warnings()));
@@ -192,6 +193,7 @@ impl Run<'_> {
                     .trusts_observations
                     .then(|| NO_REFRESH_NOTE.to_owned()),
             );
+            plan.mark_copied_secrets();
             let omits_instances = self.omitted_instances() > 0;
             document = document::write(
                 self.configuration,

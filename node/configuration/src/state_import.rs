@@ -1,12 +1,17 @@
 //! The rules for importing all objects of a Terraform state file.
 
-use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
-use anneal_hcl_plan::{Action, Context, Plan, ResourceChange, State};
+use std::collections::BTreeSet;
+
+use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ResourceMode};
+use anneal_hcl_plan::{Action, ActionReason, Context, Plan, ResourceChange, State};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_proto::v1;
 
 use crate::state_file;
 use crate::stored::Stored;
+
+/// Resource types without an external object, which can be deleted before their dependents.
+const STATE_ONLY_TYPES: [&str; 2] = ["null_resource", "terraform_data"];
 
 /// Returns the managed objects and the outputs of the state file.
 pub(crate) fn read(
@@ -59,6 +64,59 @@ pub(crate) fn check_complete(plan: &Plan) -> Result<(), Diagnostics> {
         "the object depends on values that are not known yet",
         advice,
     )
+}
+
+/// Refuses the replacements of imported objects that the apply cannot perform as planned.
+///
+/// The plan cannot attach directives or ordering to an instance that does not exist yet. The engine
+/// replaces an imported object only when its provider asks for that, and before it has imported the
+/// object's dependents. `is_state_file` is set if the plan imports a state file, and `has_permits`
+/// if the cluster can permit a replacement before the import.
+pub(crate) fn check_replacements(
+    plan: &Plan,
+    is_state_file: bool,
+    has_permits: bool,
+) -> Result<(), Diagnostic> {
+    let replaced = || (plan.resources.iter()).filter(|change| change.action.is_replace());
+    let blocks: BTreeSet<_> = replaced()
+        .filter(|_| is_state_file)
+        .map(|change| change.address.config_resource())
+        .collect();
+    let mut needed: BTreeSet<&ConfigResource> = BTreeSet::new();
+    let mut pending = Vec::from_iter(&blocks);
+    while let Some(block) = pending.pop() {
+        let direct = plan
+            .dependencies
+            .get(block)
+            .into_iter()
+            .flat_map(|all| all.iter());
+        pending.extend(direct.filter(|dependency| needed.insert(dependency)));
+    }
+    for change in replaced() {
+        let type_name = &change.address.resource.type_name;
+        let previous = change.previous_address.as_ref();
+        let is_converted = previous.is_some_and(|old| old.resource.type_name != *type_name);
+        let reason = if !is_state_file && change.import_id.is_none() && !is_converted {
+            continue;
+        } else if !is_state_file || !has_permits {
+            "the plan also replaces the object"
+        } else if change.reason != Some(ActionReason::ReplaceBecauseCannotUpdate) {
+            "-replace or `replace_triggered_by` also replaces the object"
+        } else if change.action == Action::DeleteThenCreate
+            && !STATE_ONLY_TYPES.contains(&&**type_name)
+            && needed.contains(&change.address.config_resource())
+        {
+            "the plan also replaces the object and an object that depends on it"
+        } else {
+            continue;
+        };
+        let summary = format!("cannot import {}: {reason}", change.address);
+        return Err(Diagnostic::error(summary).with_detail(
+            "Import the object without the cause of its replacement, and replace it in a later \
+             apply.",
+        ));
+    }
+    Ok(())
 }
 
 /// Refuses a plan that would create, update or replace an object.

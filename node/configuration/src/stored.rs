@@ -1,21 +1,26 @@
 //! Presents a stored stack as the prior state of a plan.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anneal_definition::body::TERRAFORM_PROPERTY;
-use anneal_definition::provider::{DIRECTORY_KEY, PLUGIN_KEY, PREFIX, ProviderConfig};
-use anneal_definition::{KnownValue, Lookup};
+use anneal_definition::provider::{
+    DIRECTORY_KEY, PLUGIN_KEY, PREFIX, ProviderConfig, RESERVED_KEYS,
+};
+use anneal_definition::{KnownValue, Lookup, ParameterValues};
+use anneal_hcl_compile::late::{LATE_KEY, LateProvider};
 use anneal_hcl_compile::{InstanceRecord, is_auxiliary, output_value};
 use anneal_hcl_config::address::{InstanceAddress, ProviderConfigAddress, ResourceMode};
 use anneal_hcl_host::providers::StoredPluginBuilds;
 use anneal_hcl_plan::{
-    ProviderInstance, Providers, ResourceIdentity, State, StateObject, resource_schema,
+    Action, Context, Plan, ProviderInstance, Providers, ResourceIdentity, State, StateObject,
+    resource_schema,
 };
 use anneal_hcl_syntax::Diagnostic;
+use anneal_hcl_value::schema::Block;
 use anneal_hcl_value::{Marks, Path, Step, Value, json};
 use anneal_planner::configuration::{StoredInstance, StoredStack};
-use anneal_terraform::PortableState;
+use anneal_terraform::{PortableState, typed};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value as Json;
@@ -95,6 +100,65 @@ impl<'a> Stored<'a> {
         programs
     }
 
+    /// Returns the last applied configuration of each provider instance that the configuration may
+    /// no longer declare. Omits an instance whose objects disagree, because reading an object with
+    /// another object's settings could make it look deleted.
+    pub(crate) fn undeclared_providers(
+        &self,
+        state: &State,
+        context: Context<'_>,
+    ) -> BTreeMap<ProviderInstance, Value> {
+        let mut applied = BTreeMap::<&ProviderInstance, Option<ProviderConfig>>::new();
+        for (address, object) in &state.resources {
+            let ProviderInstance { config, key } = &*object.provider;
+            let module = context.config.module(&config.module);
+            let block =
+                module.and_then(|node| node.provider_block(&config.provider, &config.alias));
+            let is_implied = config.module.is_root() && config.alias.is_none();
+            if key.is_none() && (is_implied || block.is_some()) {
+                continue;
+            }
+            let own = (self.instance(address)).and_then(config_of);
+            let common = applied.entry(&object.provider).or_insert(own.clone());
+            common.take_if(|common| own.as_ref() != Some(common));
+        }
+        let typed = applied.into_iter().filter_map(|(provider, config)| {
+            let schema = context.providers.provider_schema(&provider.config.provider);
+            let value = self.provider_value(config?, &schema.ok()?.block)?;
+            Some((provider.clone(), value))
+        });
+        typed.collect()
+    }
+
+    /// Converts a stored provider configuration to a value, in which the hidden arguments are
+    /// sensitive. Returns `None` if an argument was never stored, such as an ephemeral value.
+    fn provider_value(&self, config: ProviderConfig, schema: &Block) -> Option<Value> {
+        let secrets = config.secrets(&self.stack.parameters)?;
+        let late = secrets[LATE_KEY].as_str().and_then(LateProvider::parse);
+        if late.is_some_and(|late| !late.required.is_empty()) {
+            return None;
+        }
+        let mut arguments = config.with_secrets(secrets).as_object()?.clone();
+        arguments.retain(|name, _| name != LATE_KEY && !RESERVED_KEYS.contains(&name.as_str()));
+        let value = typed::configuration(schema, &arguments, &[]).ok()?;
+        let hidden = secrets.as_object()?.keys();
+        Some(mark_attributes(&value, hidden))
+    }
+
+    /// Returns the hidden parameters with which the engine will delete the objects of `plan`.
+    pub(crate) fn deleting_providers(&self, plan: &Plan) -> ParameterValues {
+        let changes = plan.resources.iter();
+        let deleted = changes.filter(|change| change.action == Action::Delete);
+        let configs =
+            deleted.filter_map(|change| config_of(self.instance(plan.stored_address(change))?));
+        let names: BTreeSet<_> = configs
+            .filter_map(|config| config.parameter().map(str::to_owned))
+            .collect();
+        let mut parameters = self.stack.parameters.clone();
+        parameters.retain(|name, _| names.contains(name));
+        parameters
+    }
+
     /// Returns the working directory for provider plugins, as recorded in the current revision.
     pub(crate) fn directory(&self) -> Option<String> {
         let parameters = self.stack.parameters.iter();
@@ -106,10 +170,14 @@ impl<'a> Stored<'a> {
     /// Returns the provider configuration with which the instance was last created or updated,
     /// including its secrets and the reserved keys that Anneal adds, such as `$program`.
     fn provider_config(&self, instance: &StoredInstance) -> Option<Json> {
-        let config = ProviderConfig::of(&instance.body).ok()??;
+        let config = config_of(instance)?;
         let secrets = config.secrets(&self.stack.parameters)?;
         Some(config.with_secrets(secrets))
     }
+}
+
+fn config_of(instance: &StoredInstance) -> Option<ProviderConfig> {
+    ProviderConfig::of(&instance.body).ok()?
 }
 
 /// Attributes are never marked as sensitive here, because each compiled output expression records
@@ -209,7 +277,10 @@ fn mark(value: &Value, instance: &StoredInstance) -> Value {
     if let Some(record) = InstanceRecord::parse(&instance.fragment) {
         return record.mark(value);
     }
-    let secrets = instance.secret_attributes.iter();
-    let paths = secrets.map(|name| Path(vec![Step::Attribute(name.as_str().into())]));
+    mark_attributes(value, instance.secret_attributes.iter())
+}
+
+fn mark_attributes<'a>(value: &Value, names: impl Iterator<Item = &'a String>) -> Value {
+    let paths = names.map(|name| Path(vec![Step::Attribute(name.as_str().into())]));
     value.mark_paths(&paths.map(|it| (it, Marks::SENSITIVE)).collect::<Vec<_>>())
 }

@@ -9,7 +9,9 @@ use std::collections::{HashMap, HashSet};
 use std::io;
 use std::sync::{Mutex, PoisonError};
 
-use anneal_definition::provider::{BUILTIN_PLUGIN, PLUGIN_KEY, PREFIX, ProviderConfig};
+use anneal_definition::provider::{
+    BUILTIN_PLUGIN, DESTROY_PROVISIONERS_KEY, PLUGIN_KEY, PREFIX, ProviderConfig,
+};
 use anneal_definition::{ParameterValues, body};
 use anneal_policy::{Policy, Violation};
 use anneal_provider::{Registry, is_hosted};
@@ -251,6 +253,20 @@ impl Compliance<'_> {
     }
 }
 
+/// Returns the kinds of the provisioners of `removed` blocks, which are stored with the provider
+/// configuration of the resource `body`.
+fn removed_provisioners<'a>(
+    body: &[u8],
+    parameters: &'a ParameterValues,
+) -> impl Iterator<Item = &'a str> + use<'a> {
+    let config = ProviderConfig::of(body).ok().flatten();
+    let entries =
+        config.and_then(|config| config.secrets(parameters)?[DESTROY_PROVISIONERS_KEY].as_array());
+    let lists = entries.into_iter().flatten();
+    let steps = lists.filter_map(|entry| entry["provisioners"].as_array());
+    steps.flatten().filter_map(|step| step["type"].as_str())
+}
+
 /// Returns the kind of each provisioner, and whether the provisioner may run before a delete.
 fn provisioners(type_name: &str, encoded: &[u8]) -> Vec<(String, bool)> {
     let properties = is_hosted(type_name).then(|| body::properties(encoded));
@@ -365,6 +381,10 @@ impl ComplianceCache {
             if runs_on_delete || !call.is_delete {
                 policy.check_provisioner(&kind)?;
             }
+        }
+        if call.is_delete {
+            let mut kinds = removed_provisioners(call.body, &parameters);
+            kinds.try_for_each(|kind| policy.check_provisioner(kind))?;
         }
         let violation = self.stack_violation(compliance, call.stack, version, revision)?;
         violation.map_or(Ok(()), |violation| Err(violation.into()))

@@ -169,7 +169,7 @@ impl<'a> Compiler<'a> {
 
     /// Compiles the `conditions` that must be checked during the apply. Each becomes an expression
     /// that evaluates to an object with the attributes `passed` and `message`.
-    fn checks(
+    pub(super) fn checks(
         &self,
         site: &Site<'a>,
         label: &str,

@@ -142,11 +142,16 @@ fn schema_and_estimate(
     let schema = schema
         .map_err(Diagnostic::error)?
         .ok_or_else(|| not_planned(address))?;
+    let estimate = unknown_object(&schema);
+    Ok((schema, estimate))
+}
+
+/// Returns an object of the resource type in which every attribute is unknown.
+pub(super) fn unknown_object(schema: &Schema) -> Value {
     let ty: Type = schema.block.implied_type();
     let attributes = ty.attributes().into_iter().flatten();
     let unknown = attributes.map(|(name, ty)| (name.clone(), Value::unknown(ty.clone())));
-    let estimate = Value::object(unknown);
-    Ok((schema, estimate))
+    Value::object(unknown)
 }
 
 /// Copies marks, such as sensitivity, from each top-level attribute of `planned` to the same

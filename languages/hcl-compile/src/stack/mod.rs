@@ -16,6 +16,7 @@ mod settings;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use anneal_definition::provider::{DESTROY_PROVISIONERS_KEY, DIRECTORY_KEY};
 use anneal_definition::{
     Compiled, CompiledResource, FileContent, Head, Limits, Meta, Moved, ParameterValue,
     ParameterValues, body, budget, order,
@@ -65,6 +66,10 @@ pub struct CompileOptions {
     /// The providers of the instances that an incremental plan skipped. The stack must still
     /// include the hidden parameters that configure these providers.
     pub omitted_providers: BTreeSet<ProviderInstance>,
+    /// The stored parameters that configure the providers of the objects that the plan deletes.
+    pub deleting_providers: ParameterValues,
+    /// Whether all engines run the provisioners of `removed` blocks. Older engines would skip them.
+    pub can_provision_removed: bool,
 }
 
 /// The new declaration of a stack.
@@ -136,7 +141,6 @@ fn compile_stack(
     plan: &Plan,
     options: &CompileOptions,
 ) -> Result<Compilation, Diagnostic> {
-    provisioners::reject_in_removed_blocks(context.config)?;
     let (instances, terms) = instances::collect(context, plan)?;
     let mut compiler = Compiler::new(context, plan, options, &instances, terms);
     let mut resources = compiler.instances(&instances)?;
@@ -327,6 +331,7 @@ impl<'a> Compiler<'a> {
     /// Builds the stack's parameters: the values of the root variables, and the hidden parameters
     /// that hold provider credentials and other non-public provider arguments.
     fn parameters(&mut self) -> Result<ParameterValues, Diagnostic> {
+        let mut destroy_provisioners = provisioners::destroying_blocks(self.context.config);
         // Include the providers of the resources to delete. The deletions need current credentials
         // even if no remaining resource uses those providers.
         for change in self
@@ -335,15 +340,36 @@ impl<'a> Compiler<'a> {
             .iter()
             .filter(|it| it.action == Action::Delete)
         {
-            if self.is_applied(&change.address) {
-                let encoded = self.providers.encode(&change.provider);
-                encoded.map_err(|obstacle| rejection(obstacle).for_address(&change.address))?;
+            if !self.is_applied(&change.address) {
+                continue;
             }
+            let reject = |obstacle| rejection(obstacle).for_address(&change.address);
+            if !self.plan.undeclared_providers.contains(&change.provider) {
+                self.providers.encode(&change.provider).map_err(reject)?;
+            }
+            destroy_provisioners.extend(self.removed_provisioners(change).map_err(reject)?);
         }
         for provider in &self.options.omitted_providers {
             self.providers.encode(provider).map_err(rejection)?;
         }
         let mut parameters = std::mem::take(&mut self.providers.parameters);
+        // An object is deleted with the provider parameter that its last applied definition names,
+        // even if no `provider` block produces that parameter any more. `given` marks such a
+        // parameter as retained.
+        for (name, stored) in &self.options.deleting_providers {
+            let retained = || ParameterValue {
+                given: true,
+                ..stored.clone()
+            };
+            parameters.entry(name.clone()).or_insert_with(retained);
+        }
+        for parameter in parameters.values_mut() {
+            if let Json::Object(hidden) = &mut parameter.value {
+                hidden.insert(DIRECTORY_KEY.into(), self.options.directory.clone().into());
+                let list = destroy_provisioners.clone().into();
+                hidden.insert(DESTROY_PROVISIONERS_KEY.into(), list);
+            }
+        }
         if self.providers.has_late_inputs {
             let placeholder = ParameterValue {
                 value: Json::Null,

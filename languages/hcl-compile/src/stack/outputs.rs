@@ -5,13 +5,15 @@ use std::collections::BTreeSet;
 use anneal_definition::value::Value as Plain;
 use anneal_definition::{CompiledOutput, Reference, body};
 use anneal_hcl_config::Output;
-use anneal_hcl_config::address::ModuleInstance;
+use anneal_hcl_config::address::{ModuleInstance, ModulePath};
 use anneal_hcl_syntax::Diagnostic;
+use anneal_hcl_value::{Name, Step};
 
 use super::{Compiler, check_depth, rejection};
 use crate::encode::{FUNCTION, encode_nodes, with_language};
 use crate::evaluator::output_references;
-use crate::operation::Obstacle;
+use crate::operation::{Obstacle, Operation};
+use crate::term::Term;
 
 type Encoded = (Vec<u8>, BTreeSet<Reference>);
 
@@ -72,10 +74,52 @@ impl Compiler<'_> {
         let term = self
             .symbolic
             .run(|| self.symbolic.output(&site, &output.name))?;
+        let term = self.with_preconditions(term, &output.name)?;
         let mut references = BTreeSet::new();
         let value = Plain::call(FUNCTION, encode_nodes(&term, &mut references)?);
         check_depth(body::output_depth(&value))?;
         Ok((with_language(&body::encode_output(&value)), references))
+    }
+
+    /// Makes the `value` of the root output `name` fail if a precondition turns out to be false,
+    /// whether its own or that of a module output that the value uses.
+    fn with_preconditions(&self, mut value: Term, name: &Name) -> Result<Term, Obstacle> {
+        let own = (ModulePath::root(), name.clone());
+        let used = self.plan.checked_outputs.get(name).into_iter().flatten();
+        for (path, name) in used.chain([&own]) {
+            let mut passed = Vec::new();
+            for module in self.module_instances(path) {
+                let site = self.symbolic.site(&module)?;
+                let conditions = &site.declarations().outputs[name].preconditions;
+                let checks = self.checks(&site, &format!("output.{name}"), conditions)?;
+                let step = Step::Attribute("passed".into());
+                let results = checks.into_iter();
+                passed.extend(results.map(|check| check.part(&step).unwrap_or(check)));
+            }
+            if passed.is_empty() {
+                continue;
+            }
+            let call =
+                |function, argument| Term::deferred(Operation::call(function), vec![argument]);
+            // A sensitive condition must not make the output sensitive.
+            let passed = call("nonsensitive", call("alltrue", Term::tuple(passed)));
+            let failure = Term::failure(format!("a precondition of output `{name}` is false"));
+            value = Term::deferred(Operation::Conditional, vec![passed, value, failure]);
+        }
+        Ok(value)
+    }
+
+    fn module_instances(&self, path: &ModulePath) -> Vec<ModuleInstance> {
+        let mut instances = vec![ModuleInstance::root()];
+        for call in path.names() {
+            let children = instances.iter().flat_map(|parent| {
+                let keys = self.plan.module_keys.get(&(parent.clone(), call.clone()));
+                let keys = keys.into_iter().flatten();
+                keys.map(|key| parent.child(call.clone(), key.clone()))
+            });
+            instances = children.collect();
+        }
+        instances
     }
 
     fn stored_output(&self, name: &str) -> Option<Encoded> {

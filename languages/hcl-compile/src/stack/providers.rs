@@ -10,13 +10,9 @@
 
 use std::collections::BTreeMap;
 
-use anneal_definition::provider::{
-    BUILTIN_PLUGIN, DESTROY_PROVISIONERS_KEY, DIRECTORY_KEY, PLUGIN_KEY, PREFIX,
-};
+use anneal_definition::provider::{BUILTIN_PLUGIN, PLUGIN_KEY, PREFIX};
 use anneal_definition::value::{Entries, Value as Plain};
 use anneal_definition::{ParameterValue, ParameterValues, body};
-use anneal_hcl_config::address::ConfigResource;
-use anneal_hcl_config::{Config, ProvisionerWhen};
 use anneal_hcl_plan::{Context, Plan, ProviderInstance};
 use anneal_hcl_value::Marks;
 use serde_json::{Map, Value as Json};
@@ -40,7 +36,6 @@ pub(super) struct ProviderConfigs<'a> {
     /// An evaluator that is given no resources or data sources. Any provider argument that this
     /// evaluator can compute is therefore a constant.
     constants: Symbolic<'a>,
-    destroy_provisioners: Vec<String>,
     /// Caches the encoded `provider` field of a resource body, by provider instance.
     encoded: BTreeMap<&'a ProviderInstance, String>,
     pub(super) parameters: ParameterValues,
@@ -61,7 +56,6 @@ impl<'a> ProviderConfigs<'a> {
             plan,
             options,
             constants: Symbolic::new(context, plan, BTreeMap::new(), effects),
-            destroy_provisioners: destroy_provisioners(context.config),
             encoded: BTreeMap::new(),
             parameters: ParameterValues::new(),
             has_late_inputs: false,
@@ -85,14 +79,6 @@ impl<'a> ProviderConfigs<'a> {
             plugin => plugin.cloned().ok_or_else(|| not_planned(source))?,
         };
         hidden.insert(PLUGIN_KEY.to_owned(), plugin);
-        hidden.insert(
-            DIRECTORY_KEY.to_owned(),
-            self.options.directory.clone().into(),
-        );
-        hidden.insert(
-            DESTROY_PROVISIONERS_KEY.to_owned(),
-            self.destroy_provisioners.clone().into(),
-        );
         let digest = Sha256::digest(body::encode_provider(&public, None));
         let mut name = format!("{PREFIX}{provider}.");
         name.extend(
@@ -167,22 +153,4 @@ impl<'a> ProviderConfigs<'a> {
         }
         Ok((public, hidden))
     }
-}
-
-/// Returns the addresses of the blocks that declare a destroy-time provisioner.
-fn destroy_provisioners(config: &Config) -> Vec<String> {
-    let mut addresses = Vec::new();
-    for node in config.modules() {
-        for (resource, block) in &node.module.resources {
-            if block
-                .provisioners
-                .iter()
-                .any(|it| it.when == ProvisionerWhen::Destroy)
-            {
-                let (module, resource) = (node.path.clone(), resource.clone());
-                addresses.push(ConfigResource { module, resource }.to_string());
-            }
-        }
-    }
-    addresses
 }

@@ -10,23 +10,31 @@
 //!
 //! ```text
 //! PROVISIONER = {"type", "destroy", "optional", "arguments": BLOCK, "connection"?: BLOCK}
-//! BLOCK       = {"body", "self": NAME, "inputs": [{"resource", "attribute", "value", "sensitive"}]}
+//! BLOCK       = {"body", "self": NAME, "inputs": [{"resource", "attribute", "value", "sensitive"}],
+//!                "secrets"?: [TEXT], "secret_attributes"?: [NAME]}
 //! ```
+//!
+//! A command can print a secret without the rest of the argument that contains the secret. A block
+//! with a sensitive argument therefore lists the `secrets` that were folded into `body`, and the
+//! `secret_attributes` of `self` that `body` reads.
 //!
 //! The `value` of an ephemeral input is stored as null, and is filled in just before use. See the
 //! `late` module.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::successors;
 use std::sync::Arc;
 
 use anneal_definition::{Reference, body};
+use anneal_hcl_config::address::{ConfigResource, ModuleInstance};
 use anneal_hcl_config::{Config, Connection, OnFailure, Provisioner, ProvisionerWhen};
-use anneal_hcl_plan::{connection_schema, provisioner_schema};
+use anneal_hcl_plan::{ResourceChange, connection_schema, provisioner_schema};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::{Marks, Name, Type, Value};
+use serde_json::{Value as Json, json};
 
-use super::check_depth;
-use super::instances::Instance;
+use super::instances::{Instance, unknown_object};
+use super::{Compiler, check_depth};
 use crate::encode::{encode, with_language};
 use crate::late::is_late_value;
 use crate::operation::{AttributeRef, Obstacle, Operation};
@@ -55,21 +63,40 @@ const CREDENTIALS: [&str; 4] = [
     "private_key",
 ];
 
+/// The provisioners of one object.
+pub(super) struct Provisioned<'p> {
+    provisioners: &'p [Provisioner],
+    /// The `connection` block that the provisioners share.
+    connection: Option<&'p Connection>,
+    /// The name of the object's resource.
+    name: &'p str,
+    /// The value of `self`.
+    object: Term,
+}
+
+impl<'p> Provisioned<'p> {
+    pub(super) fn of(instance: &'p Instance<'_>) -> Option<Self> {
+        (!instance.block.provisioners.is_empty()).then(|| Self {
+            provisioners: &instance.block.provisioners,
+            connection: instance.block.connection.as_ref(),
+            name: &instance.name,
+            object: own_object(&instance.name, instance.term.estimate(), instance.planned),
+        })
+    }
+}
+
 /// Returns the value of `provisioners` in the resource's `$terraform` property.
 pub(super) fn compile<'a>(
     symbolic: &Symbolic<'a>,
     site: &Site<'a>,
-    instance: &Instance<'a>,
-) -> Outcome<Option<Term>> {
-    if instance.block.provisioners.is_empty() {
-        return Ok(None);
-    }
-    let site = site.bind("self", own_object(instance));
+    provisioned: &Provisioned<'_>,
+) -> Outcome {
+    let site = site.bind("self", provisioned.object.clone());
     let mut steps = Vec::new();
-    for provisioner in &instance.block.provisioners {
+    for provisioner in provisioned.provisioners {
         let name = &provisioner.type_name;
         let schema = provisioner_schema(name).ok_or_else(|| not_planned(name))?;
-        let store = |arguments| match stored_block(arguments, &instance.name) {
+        let store = |arguments| match stored_block(symbolic, &site, arguments, provisioned.name) {
             Err(Obstacle::Invalid(error)) => Err(error.or_at(&provisioner.span)),
             stored => Ok(stored.unwrap_or_else(Term::blocked)),
         };
@@ -88,26 +115,68 @@ pub(super) fn compile<'a>(
             ("arguments".into(), store(arguments)?),
         ]);
         if &**name != "local-exec" {
-            let shared = instance.block.connection.as_ref();
-            let connection = connection(symbolic, &site, shared, provisioner)?;
+            let connection = connection(symbolic, &site, provisioned.connection, provisioner)?;
             step.insert("connection".into(), store(connection)?);
         }
         steps.push(Term::object(step));
     }
-    Ok(Some(Term::tuple(steps)))
+    Ok(Term::tuple(steps))
 }
 
-/// Fails if a `removed` block has provisioners. Provisioners are stored in a resource's definition,
-/// and no definition is compiled for a removed resource.
-pub(super) fn reject_in_removed_blocks(config: &Config) -> Result<(), Diagnostic> {
-    let removed = config.modules().flat_map(|node| &node.module.removed);
-    match removed.flat_map(|block| &block.provisioners).next() {
-        None => Ok(()),
-        Some(provisioner) => Err(Diagnostic::error(
-            "a provisioner in a `removed` block is not supported",
-        )
-        .with_detail("Keep the `resource` block with its provisioner, and set `count = 0`.")
-        .at(&provisioner.span)),
+/// Returns the addresses of the `resource` blocks that declare a destroy-time provisioner.
+pub(super) fn destroying_blocks(config: &Config) -> Vec<Json> {
+    let is_destroy = |provisioner: &Provisioner| provisioner.when == ProvisionerWhen::Destroy;
+    let mut addresses = Vec::new();
+    for node in config.modules() {
+        for (resource, block) in &node.module.resources {
+            if block.provisioners.iter().any(is_destroy) {
+                let (module, resource) = (node.path.clone(), resource.clone());
+                addresses.push(ConfigResource { module, resource }.to_string().into());
+            }
+        }
+    }
+    addresses
+}
+
+impl Compiler<'_> {
+    /// Compiles the provisioners that a `removed` block declares for the object that `change`
+    /// deletes. The object has no definition any more, so the result is an entry of
+    /// [`DESTROY_PROVISIONERS_KEY`](anneal_definition::provider::DESTROY_PROVISIONERS_KEY).
+    pub(super) fn removed_provisioners(
+        &self,
+        change: &ResourceChange,
+    ) -> Result<Option<Json>, Obstacle> {
+        let address = &change.address;
+        let mut modules = successors(Some(address.module.clone()), ModuleInstance::parent);
+        let block = address.config_resource();
+        let found = modules.find_map(|module| {
+            let node = self.context.config.module(&module.path())?;
+            let removed = node.module.removed.iter().find(|removed| {
+                let path = module.join(removed.from.module()).path();
+                removed.from.resource() == Some(&block.resource) && path == block.module
+            })?;
+            (removed.destroy && !removed.provisioners.is_empty()).then_some((module, removed))
+        });
+        let Some((module, removed)) = found else {
+            return Ok(None);
+        };
+        if !self.options.can_provision_removed {
+            let summary = "a provisioner in a `removed` block needs a higher cluster feature level";
+            let error = Diagnostic::error(summary).with_detail("Run `anneal cluster upgrade`.");
+            return Err(error.at(&removed.span).into());
+        }
+        let name = self.plan.stored_address(change).to_resource_name();
+        let provisioned = Provisioned {
+            provisioners: &removed.provisioners,
+            connection: None,
+            name: &name,
+            object: own_object(&name, &unknown_object(&change.schema), &change.before),
+        };
+        let symbolic = &self.symbolic;
+        let site = symbolic.site(&module)?.instance(&address.key, None);
+        let steps = symbolic.run(|| compile(symbolic, &site, &provisioned))?;
+        let steps = encode(&steps, &mut BTreeSet::new())?.to_json();
+        Ok(Some(json!({ "resource": name, "provisioners": steps })))
     }
 }
 
@@ -119,12 +188,12 @@ fn text(text: &str) -> Term {
 ///
 /// If any part of an attribute is secret, the whole attribute is marked sensitive. This matches how
 /// references from other resources behave during the apply.
-fn own_object(instance: &Instance<'_>) -> Term {
-    let estimate = instance.term.estimate().map_children(|step, attribute| {
-        let planned = instance.planned.child(&step);
+fn own_object(name: &str, unknown: &Value, planned: &Value) -> Term {
+    let estimate = unknown.map_children(|step, attribute| {
+        let planned = planned.child(&step);
         (attribute.clone()).with_marks(planned.map_or(Marks::NONE, Value::deep_marks))
     });
-    Term::resource(instance.name.clone(), estimate)
+    Term::resource(name.into(), estimate)
 }
 
 /// Merges the provisioner's `connection` block over the `shared` block of its resource.
@@ -159,7 +228,12 @@ fn connection<'a>(
     Err(Diagnostic::error(problem).at(&provisioner.span).into())
 }
 
-fn stored_block(arguments: Arguments, own_name: &str) -> Result<Term, Obstacle> {
+fn stored_block(
+    symbolic: &Symbolic<'_>,
+    site: &Site<'_>,
+    arguments: Arguments,
+    own_name: &str,
+) -> Result<Term, Obstacle> {
     let (term, mut references) = (Term::object(arguments), BTreeSet::new());
     let plain = encode(&term, &mut references)?;
     check_depth(body::output_depth(&plain))?;
@@ -167,12 +241,27 @@ fn stored_block(arguments: Arguments, own_name: &str) -> Result<Term, Obstacle> 
     let (leaves, marks) = inspect(&term);
     references.retain(|reference| reference.resource != own_name);
     let inputs = references.iter().map(|it| input(it, &leaves));
-    let encoded = text(&String::from_utf8_lossy(&encoded));
-    Ok(Term::object(Arguments::from([
-        ("body".into(), encoded.marked(marks)),
+    let encoded = String::from_utf8_lossy(&encoded);
+    let mut block = Arguments::from([
+        ("body".into(), text(&encoded).marked(marks)),
         ("self".into(), text(own_name)),
         ("inputs".into(), Term::tuple(inputs.collect())),
-    ])))
+    ]);
+    if marks.sensitive {
+        let is_used = |secret: &String| {
+            let quoted = Json::from(secret.as_str()).to_string();
+            encoded.contains(&quoted[1..quoted.len() - 1])
+        };
+        let secrets = symbolic.secrets(site).into_iter().filter(is_used);
+        let secrets = Value::tuple(secrets.map(Value::string)).with_marks(Marks::SENSITIVE);
+        block.insert("secrets".into(), secrets.into());
+        let own = leaves.iter().filter(|((resource, _), term)| {
+            resource == own_name && term.estimate().marks().sensitive
+        });
+        let own = own.map(|((_, attribute), _)| text(attribute));
+        block.insert("secret_attributes".into(), Term::tuple(own.collect()));
+    }
+    Ok(Term::object(block))
 }
 
 /// The resource attributes that an expression reads. Maps `(resource name, attribute name)` to the

@@ -119,11 +119,12 @@ impl<'a> Compiler<'a> {
         site: &Site<'a>,
         instance: &Instance<'a>,
     ) -> Result<Option<(Term, bool)>, Diagnostic> {
-        let compile =
-            |with: &Symbolic<'a>| with.run(|| provisioners::compile(with, site, instance));
-        let Some(steps) = compile(&self.symbolic)? else {
+        let Some(provisioned) = provisioners::Provisioned::of(instance) else {
             return Ok(None);
         };
+        let compile =
+            |with: &Symbolic<'a>| with.run(|| provisioners::compile(with, site, &provisioned));
+        let steps = compile(&self.symbolic)?;
         if !matches!(
             encode(&steps, &mut BTreeSet::new()),
             Err(Obstacle::Transient(_))
@@ -131,7 +132,7 @@ impl<'a> Compiler<'a> {
             return Ok(Some((steps, false)));
         }
         let late = self.late.get_or_init(|| self.symbolic.with_late_inputs());
-        Ok(compile(late)?.map(|steps| (steps, true)))
+        Ok(Some((compile(late)?, true)))
     }
 
     fn reserved(

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use anneal_hcl_config::address::{AbsResource, InstanceKey, ResourceAddress, ResourceMode};
+use anneal_hcl_config::address::{
+    AbsResource, InstanceKey, ModuleInstance, ResourceAddress, ResourceMode,
+};
 use anneal_hcl_config::{Repetition, Variable};
 use anneal_hcl_plan::{Input, InputName};
 use anneal_hcl_syntax::{StepKind, Traversal};
@@ -181,6 +183,32 @@ impl<'a> Symbolic<'a> {
 
     pub(crate) fn output(&self, site: &Site<'a>, name: &Name) -> Outcome {
         self.named(&site.module, &Symbol::Output(name.clone()))
+    }
+
+    /// Returns the known secrets in the named values, such as variables and data sources, that have
+    /// been evaluated in the module of `site` or in its callers.
+    pub(crate) fn secrets(&self, site: &Site<'_>) -> Vec<String> {
+        let named = self.named.borrow();
+        let mut pending = Vec::new();
+        for module in std::iter::successors(Some(site.module.clone()), ModuleInstance::parent) {
+            let first = (module.clone(), Symbol::Variable("".into()));
+            let entries = named.range(first..).take_while(|(key, _)| key.0 == module);
+            pending.extend(entries.map(|(_, term)| (term.estimate(), false)));
+        }
+        let mut secrets = Vec::new();
+        while let Some((value, is_inherited)) = pending.pop() {
+            let is_secret = is_inherited || value.marks().sensitive;
+            if is_secret {
+                secrets.extend(value.as_str().map(str::to_owned));
+                secrets.extend(value.as_number().map(ToString::to_string));
+            }
+            if is_secret || value.contains_marks() {
+                pending.extend(value.children().map(|child| (child, is_secret)));
+            }
+        }
+        secrets.sort_unstable();
+        secrets.dedup();
+        secrets
     }
 
     pub(crate) fn input(&self, input: &Input) -> Outcome {

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use anneal_hcl_value::{Name, Path, Step, Type, Value};
+use anneal_hcl_value::{Marks, Name, Path, Step, Type, Value};
 
 use crate::providers::{
     ImportRequest, MoveRequest, PlanRequest, PlannedObject, ProviderObject, Response,
@@ -36,6 +36,21 @@ fn respond(value: Value) -> Response<ProviderObject> {
         private: Vec::new(),
         identity: None,
     })
+}
+
+/// Marks `output` as sensitive in all `versions` of an object, if any has a sensitive `input`.
+pub(crate) fn mark_outputs(versions: &mut [&mut Value]) {
+    let is_secret = |object: &Value| attribute(object, "input").deep_marks().sensitive;
+    if !versions.iter().any(|object| is_secret(object)) {
+        return;
+    }
+    let path = Path(vec![Step::Attribute("output".into())]);
+    let paths = [(path, Marks::SENSITIVE)];
+    for object in versions {
+        if !attribute(object, "output").is_null() {
+            **object = object.mark_paths(&paths);
+        }
+    }
 }
 
 pub(super) fn upgrade(request: &UpgradeRequest) -> Response<Value> {

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use anneal_hcl_config::address::ResourceMode;
+use anneal_hcl_config::address::{ModulePath, ResourceMode};
 use anneal_hcl_syntax::{Expr, Traversal};
 use anneal_hcl_value::Name;
 
-use super::{Graph, ModuleId, NodeId, NodeKind, Referent};
+use super::{Graph, ModuleId, NodeId, NodeKind, ROOT, Referent, ResourceNode};
 use crate::body::Template;
 
 impl Graph<'_> {
@@ -61,6 +61,40 @@ impl Graph<'_> {
         let is_needed = |it: &NodeId| !node.awaited.contains(it) || referenced.contains(it);
         let dependencies = node.dependencies.iter().copied();
         dependencies.filter(is_needed).collect()
+    }
+
+    /// Returns the outputs of child modules that have preconditions and feed the value of `id`.
+    pub(crate) fn checked_outputs(&self, id: NodeId) -> Vec<(ModulePath, Name)> {
+        let nodes = self.value_closure(vec![id]).into_iter();
+        let checked = nodes.filter_map(|id| match (&self.nodes[id].kind, self.nodes[id].module) {
+            (NodeKind::Output(output), module)
+                if module != ROOT && !output.preconditions.is_empty() =>
+            {
+                let path = &self.modules[module].config.path;
+                Some((path.clone(), output.name.clone()))
+            }
+            _ => None,
+        });
+        checked.collect()
+    }
+
+    /// Returns the nodes that a destroy plan needs in order to visit `id`. The arguments of a
+    /// managed resource are not evaluated, so only its instance keys and its provider count.
+    pub(crate) fn destroy_dependencies(&self, id: NodeId) -> Vec<NodeId> {
+        let node = &self.nodes[id];
+        let has_provider_key = |resource: &ResourceNode<'_>| {
+            let own = resource.block.provider.as_ref();
+            resource.passed_key.is_some() || own.is_some_and(|provider| provider.key.is_some())
+        };
+        match node.resource() {
+            Some(resource) if node.is_managed() && !has_provider_key(resource) => {
+                let keys = traversals(resource.block.repetition.expr());
+                let mut needed = self.referenced(node.module, &keys);
+                needed.extend([self.modules[node.module].expand, resource.provider]);
+                needed
+            }
+            _ => node.dependencies.clone(),
+        }
     }
 
     /// Returns the names of the arguments and nested blocks in `body` that depend on a data source,

@@ -10,7 +10,7 @@ use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::Value;
 
 use super::managed::prevented_destroy;
-use super::task::Task;
+use super::task::{Task, translate};
 use super::{Mode, Walk};
 use crate::changes::{Action, ActionReason, ResourceChange};
 use crate::graph::{NodeId, ResourceNode};
@@ -62,6 +62,7 @@ impl<'a> Walk<'a> {
         let (orphans, others): (BTreeMap<_, _>, _) =
             unclaimed.partition(|(address, _)| self.plan.covers_instance(address));
         self.unclaimed = others;
+        self.configure_undeclared_providers(&orphans);
         let orphans = orphans.into_iter();
         let tasks = orphans.filter_map(|(address, moved)| self.deletion(address, moved));
         let mut tasks: Vec<_> = tasks.collect();
@@ -134,11 +135,37 @@ impl<'a> Walk<'a> {
         found
     }
 
+    fn resource_node(&self, address: &InstanceAddress) -> Option<&'a ResourceNode<'a>> {
+        let id = self.graph.find_resource(&address.config_resource())?;
+        self.graph.nodes[id].resource()
+    }
+
+    /// Configures the providers that only `orphans` still need, with their stored configurations.
+    fn configure_undeclared_providers(&mut self, orphans: &BTreeMap<InstanceAddress, MovedObject>) {
+        for (address, MovedObject { object, .. }) in orphans {
+            let provider = &*object.provider;
+            let Some(config) = self.options.stored_providers.get(provider) else {
+                continue;
+            };
+            let declared = self.declared_provider(object, self.resource_node(address));
+            if !matches!(declared, Ok(None))
+                || !self.plan.undeclared_providers.insert(provider.clone())
+            {
+                continue;
+            }
+            (self.plan.provider_configs).insert(provider.clone(), config.clone());
+            let providers = self.graph.catalog.providers;
+            let response = providers.configure(provider, &config.unmark_deep().0);
+            let (failed, secrets) = (response.value.is_none(), || config.clone());
+            let diagnostics = translate(failed, response.diagnostics, None, secrets).into_iter();
+            (self.report).extend(diagnostics.map(|diagnostic| diagnostic.for_address(provider)));
+        }
+    }
+
     fn deletion(&self, address: InstanceAddress, moved: MovedObject) -> Option<Deletion<'a>> {
-        let id = self.graph.find_resource(&address.config_resource());
-        let resource = id.and_then(|id| self.graph.nodes[id].resource());
+        let resource = self.resource_node(&address);
         let resolved = self
-            .stored_provider(&moved.object, resource)
+            .deleting_provider(&moved.object, resource)
             .and_then(|provider| {
                 let catalog = &self.graph.catalog;
                 let resource_type =
@@ -161,26 +188,51 @@ impl<'a> Walk<'a> {
         })
     }
 
-    /// Selects the provider for deleting an object. Uses the provider of the `resource` block if
-    /// that block still exists and the provider has no `for_each`. Otherwise, uses the provider
-    /// recorded in the state.
-    fn stored_provider(
+    /// Selects the provider for deleting an object.
+    fn deleting_provider(
         &self,
         object: &StateObject,
         resource: Option<&ResourceNode<'_>>,
     ) -> Result<Arc<ProviderInstance>, Diagnostic> {
         let stored = &object.provider;
+        match self.declared_provider(object, resource)? {
+            Some(declared) => Ok(declared),
+            None if self.plan.undeclared_providers.contains(stored) => Ok(stored.clone()),
+            None => Err(
+                Diagnostic::error(format!("`{stored}` is no longer configured")).with_detail(
+                    "The provider is needed to delete this resource, and the stack does not hold \
+                     one complete configuration for it. Restore the `provider` block, and keep it \
+                     until the resource has been deleted.",
+                ),
+            ),
+        }
+    }
+
+    /// Returns the provider of the object's `resource` block if that block still exists and the
+    /// provider has no `for_each`. Otherwise, returns the provider recorded in the state, or `None`
+    /// if the configuration no longer declares that provider.
+    fn declared_provider(
+        &self,
+        object: &StateObject,
+        resource: Option<&ResourceNode<'_>>,
+    ) -> Result<Option<Arc<ProviderInstance>>, Diagnostic> {
+        let stored = &object.provider;
         let declared = resource.map(|resource| (resource.provider, InstanceKey::None));
         let recorded =
             (self.graph.providers.get(&stored.config)).map(|id| (*id, stored.key.clone()));
-        let mut candidates = declared.into_iter().chain(recorded);
-        let found = candidates.find_map(|key| self.providers.get(&key));
-        found.cloned().ok_or_else(|| {
-            Diagnostic::error(format!("`{stored}` is no longer configured")).with_detail(
-                "The provider is needed to delete this resource. Restore the `provider` block, and \
-                 keep it until the resource has been deleted.",
-            )
-        })
+        for key in declared.into_iter().chain(recorded) {
+            if self.failed[key.0] {
+                let summary = "the provider depends on a data source that cannot be read";
+                return Err(Diagnostic::error(summary).with_detail(
+                    "Fix the data source. To delete all objects with the provider settings of the \
+                     last apply, run `anneal stack delete STACK`.",
+                ));
+            }
+            if let Some(provider) = self.providers.get(&key) {
+                return Ok(Some(provider.clone()));
+            }
+        }
+        Ok(None)
     }
 
     fn removal(&self, task: &Deletion<'a>, action: Action) -> ResourceChange {

@@ -256,10 +256,13 @@ impl<'a> Walk<'a> {
     /// Planning skips a node if any of its dependencies failed. In validation and console mode, the
     /// node is still evaluated, and the failed dependency has an unknown value.
     fn is_ready(&mut self, id: NodeId) -> bool {
-        let mut dependencies = self.graph.nodes[id].dependencies.iter();
-        let is_planning = matches!(self.mode, Mode::Plan | Mode::Destroy | Mode::Late);
-        self.failed[id] = self.should_stop()
-            || (is_planning && dependencies.any(|dependency| self.failed[*dependency]));
+        let has_failed = |nodes: &[NodeId]| nodes.iter().any(|node| self.failed[*node]);
+        let is_blocked = match self.mode {
+            Mode::Plan | Mode::Late => has_failed(&self.graph.nodes[id].dependencies),
+            Mode::Destroy => has_failed(&self.graph.destroy_dependencies(id)),
+            Mode::Validate | Mode::Console => false,
+        };
+        self.failed[id] = is_blocked || self.should_stop();
         !self.failed[id]
     }
 

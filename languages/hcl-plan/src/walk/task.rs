@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use anneal_hcl_config::address::InstanceAddress;
+use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Severity, has_errors};
 use anneal_hcl_value::Value;
 
@@ -191,6 +191,9 @@ impl<'a> Walk<'a> {
     }
 
     /// Reports diagnostics for an instance. Errors in a `check` block become warnings.
+    ///
+    /// So do the errors of a data source in a destroy plan. The blocks that use the data source are
+    /// then skipped, and their objects are deleted like those of removed blocks.
     pub(super) fn report_for<D>(
         &self,
         task: &mut Task<'_, D>,
@@ -200,7 +203,10 @@ impl<'a> Walk<'a> {
             task.failed |= diagnostic.is_error();
             if let Some(resource) = task.resource {
                 diagnostic = diagnostic.or_at(&resource.block.span);
-                if resource.block.check.is_some() && self.mode != Mode::Validate {
+                let is_data = resource.block.address.mode == ResourceMode::Data;
+                if (resource.block.check.is_some() && self.mode != Mode::Validate)
+                    || (is_data && self.mode == Mode::Destroy)
+                {
                     diagnostic.severity = Severity::Warning;
                 }
             }

@@ -115,6 +115,8 @@ impl<'a> Walk<'a> {
             let after = self.values.nodes[id][0].clone();
             let before = self.prior.outputs.get(&output.name).cloned();
             (self.plan.outputs).insert(output.name.clone(), output_change(before, after));
+            let checked = self.graph.checked_outputs(id);
+            (self.plan.checked_outputs).insert(output.name.clone(), checked);
         }
     }
 

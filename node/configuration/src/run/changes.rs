@@ -45,7 +45,14 @@ impl Run<'_> {
         if self.request.terraform_state.is_some() {
             state_import::check_complete(plan)?;
         }
-        match compiled.transpose() {
+        let is_state_file = self.request.terraform_state.is_some();
+        let has_permits = (self.request.stack).is_none_or(|stack| stack.can_postpone_deletions);
+        let compiled = match state_import::check_replacements(plan, is_state_file, has_permits) {
+            Ok(()) => compiled.transpose(),
+            Err(error) if self.is_display_only => Err(error),
+            Err(error) => return Err(error.into()),
+        };
+        match compiled {
             Err(error) if matches!(self.request.purpose, Purpose::Preview) => {
                 diagnostics.push(Diagnostic {
                     severity: Severity::Warning,
@@ -207,6 +214,8 @@ impl Run<'_> {
             time: record.run.time,
             seed: record.seed(),
             omitted_providers: self.omitted_providers(),
+            deleting_providers: session.stored.deleting_providers(plan),
+            can_provision_removed: stack.can_postpone_deletions,
             declared,
             outputs: outputs.map(|it| (it.0.clone(), it.1.to_vec())).collect(),
         }

@@ -112,31 +112,20 @@ impl Declarer<'_> {
             let (name, Some((id, state))) = (planned.name.as_str(), &planned.import) else {
                 continue;
             };
-            let reason = match planned.action {
-                InstanceAction::Forget => continue,
-                _ if !declared.contains(name) => "the configuration does not declare the resource",
-                // A plan cannot both import and replace an object. Approving the replacement needs
-                // the instance's id, which is assigned only when the import is committed.
-                InstanceAction::Replace { .. } => {
-                    "a plan cannot both import and replace the object; import it with a \
-                     configuration that matches the object, and change the configuration \
-                     afterwards"
-                }
-                _ => {
-                    let object = ExistingObject {
-                        physical_id: id.as_str().into(),
-                        private: state.clone(),
-                    };
-                    imports.push(Import {
-                        resource: name.into(),
-                        object,
-                    });
-                    continue;
-                }
+            if matches!(planned.action, InstanceAction::Forget) {
+                continue;
+            }
+            if !declared.contains(name) {
+                return Err(SubmitError::Argument(format!(
+                    "cannot import {name}: the configuration does not declare the resource"
+                )));
+            }
+            let object = ExistingObject {
+                physical_id: id.as_str().into(),
+                private: state.clone(),
             };
-            return Err(SubmitError::Argument(format!(
-                "cannot import {name}: {reason}"
-            )));
+            let resource = name.into();
+            imports.push(Import { resource, object });
         }
         Ok(imports)
     }

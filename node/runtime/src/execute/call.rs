@@ -30,7 +30,7 @@ pub(crate) enum ProviderOperation<'a> {
     /// Reads the object identified by `external_id`.
     ReadExternal(ReadRequest<'a>),
     /// Imports an existing object.
-    Import(ImportRequest<'a>, &'a IgnoredPaths),
+    Import(ImportRequest<'a>, import::Mismatch<'a>),
     /// Adopts an object left over from a cluster that lost its state. If that cluster created no
     /// object for this resource, creates a new object.
     Adopt(LookUpRequest<'a>, &'a IgnoredPaths),
@@ -125,8 +125,8 @@ async fn call_catching_panics(
             ProviderOperation::ReadExternal(request) => {
                 ProviderResponse::Observed(provider.read_external(ctx, request).await)
             }
-            ProviderOperation::Import(request, ignored) => {
-                import::import_object(provider, ctx, request, ignored).await
+            ProviderOperation::Import(request, mismatch) => {
+                import::import_object(provider, ctx, request, mismatch).await
             }
             ProviderOperation::Adopt(lookup, ignored) => {
                 import::adopt(provider, ctx, lookup, ignored).await

@@ -17,6 +17,25 @@ use super::preflight::ActionSnapshot;
 /// All releases interpret JSON `null` as "properties unknown".
 pub(super) const NO_PROPERTIES: &[u8] = b"null";
 
+/// Which differences that force a replacement an import accepts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Mismatch<'a> {
+    /// Only differences in the properties that `ignore_changes` lists.
+    Ignored(&'a IgnoredPaths),
+    /// Any difference, because the plan that imports a state file also showed the replacement.
+    Planned,
+}
+
+impl<'a> Mismatch<'a> {
+    pub(super) fn permitted(snapshot: &'a ActionSnapshot, request: &ImportRequest<'_>) -> Self {
+        // An object that is imported by its id was not part of the plan that left the permit.
+        if snapshot.is_approved && !request.private.is_empty() {
+            return Self::Planned;
+        }
+        Self::Ignored(&snapshot.ignored)
+    }
+}
+
 /// Marks the reported object as one that may be older than its instance.
 pub(super) fn mark_as_adopted(result: &mut ActionResult) {
     if let ActionResult::Done(object)
@@ -86,7 +105,7 @@ pub(super) async fn adopt(
                 properties,
                 private: &[],
             };
-            import_object(provider, ctx, request, ignored).await
+            import_object(provider, ctx, request, Mismatch::Ignored(ignored)).await
         }
         Ok(None) => {
             let request = ApplyRequest::Create {
@@ -98,15 +117,15 @@ pub(super) async fn adopt(
     }
 }
 
-/// Imports an object. Fails if the template would force an immediate replacement, because that
+/// Imports an object. Fails if the template would force an unplanned replacement, because that
 /// would delete the object that the user wanted to keep.
 pub(super) async fn import_object(
     provider: &dyn Provider,
     ctx: &CallContext,
     request: ImportRequest<'_>,
-    ignored: &IgnoredPaths,
+    mismatch: Mismatch<'_>,
 ) -> ProviderResponse {
-    match checked_import(provider, ctx, request, ignored).await {
+    match checked_import(provider, ctx, request, mismatch).await {
         Ok(applied) => ProviderResponse::Imported(applied),
         Err(failure) => ProviderResponse::Applied(Err(failure)),
     }
@@ -116,7 +135,7 @@ async fn checked_import(
     provider: &dyn Provider,
     ctx: &CallContext,
     request: ImportRequest<'_>,
-    ignored: &IgnoredPaths,
+    mismatch: Mismatch<'_>,
 ) -> Result<Applied, Failure> {
     let id = shown_id(request.physical_id);
     let object = provider
@@ -127,6 +146,9 @@ async fn checked_import(
             verdict: FailureEffect::NothingDone,
             ..failure
         })?;
+    let Mismatch::Ignored(ignored) = mismatch else {
+        return Ok(Applied::Done(object));
+    };
     let planned = provider.plan(PlanRequest {
         type_name: request.type_name,
         prior: Some(Prior {

@@ -347,7 +347,8 @@ impl ProviderRequest {
                 properties: &self.properties,
                 private: &object.private,
             };
-            return ProviderOperation::Import(request, &self.snapshot.ignored);
+            let mismatch = import::Mismatch::permitted(&self.snapshot, &request);
+            return ProviderOperation::Import(request, mismatch);
         }
         if let Some(id) = &self.external_id {
             return ProviderOperation::ReadExternal(read_request(
