@@ -13,6 +13,7 @@ use tokio::time::timeout;
 
 use super::running::RunningActions;
 use super::{is_interactive, note, table, text};
+use crate::address::with_addresses;
 use crate::duration::FOREVER;
 use crate::exit::Outcome;
 
@@ -72,6 +73,30 @@ impl Progress {
                 self.silence_on_broken_pipe(result)
             }
             Self::Silent => Ok(()),
+        }
+    }
+
+    /// Returns `true` if the display prints events and the output of resources.
+    pub fn shows_output(&self) -> bool {
+        match self {
+            Self::Bar(_) => true,
+            Self::Lines(lines) => !lines.status_only,
+            Self::Silent => false,
+        }
+    }
+
+    /// Prints the `output` of a resource, with the resource's address before each line.
+    pub fn output(&mut self, resource: &str, output: &str) -> Outcome {
+        let address = with_addresses(resource);
+        let lines = output.lines().map(|line| format!("{address} | {line}"));
+        let lines = Vec::from_iter(lines).join("\n");
+        match self {
+            _ if lines.is_empty() || !self.shows_output() => Ok(()),
+            Self::Bar(bar) => {
+                bar.bar.suspend(|| println_quietly(&lines));
+                Ok(())
+            }
+            _ => self.silence_on_broken_pipe(print(&text::printable(&lines))),
         }
     }
 
@@ -336,6 +361,7 @@ fn is_notable(event: &v1::Event) -> bool {
         "approval_required" | "approved" => true,
         // A successful action is notable only if the provider attached a message to the result.
         "created" | "updated" => super::classify::has_remark(event),
+        "instance_deleted" => event.argument("remark").is_some(),
         _ => false,
     }
 }
@@ -346,12 +372,15 @@ struct LastErrors(HashMap<String, String>);
 
 impl LastErrors {
     fn line(&mut self, event: &v1::Event) -> String {
-        if !matches!(event.kind.as_str(), "failed" | "retrying") || event.text.is_empty() {
+        let is_error = matches!(event.kind.as_str(), "failed" | "retrying" | "unknown");
+        if !is_error || event.text.is_empty() {
             return table::event_without_stack(event);
         }
-        if self.0.get(&event.resource) == Some(&event.text) {
+        let last = self.0.get(&event.resource);
+        let added = last.and_then(|last| event.text.strip_prefix(last));
+        if let Some(added) = added.filter(|added| added.is_empty() || added.starts_with('\n')) {
             return table::event_without_stack(&v1::Event {
-                text: "same error as before".into(),
+                text: format!("same error as before{added}"),
                 ..event.clone()
             });
         }
@@ -385,6 +414,9 @@ mod tests {
         assert!(line("retrying", "exit code 7").ends_with("db  retrying  exit code 7"));
         assert!(line("failed", "exit code 7").ends_with("db  failed  same error as before"));
         assert!(line("retrying", "exit code 8").ends_with("exit code 8"));
+        assert!(line("retrying", "exit code 81").ends_with("exit code 81"));
+        assert!(line("unknown", "lost").ends_with("lost"));
+        assert!(line("failed", "lost\nhint").ends_with("same error as before\n    hint"));
         assert!(line("created", "exit code 8").ends_with("exit code 8"));
     }
 }

@@ -15,6 +15,7 @@ use async_trait::async_trait;
 use serde_json::Value;
 
 use self::actions::physical_id_of;
+pub use self::output::CommandLog;
 use self::ownership::{
     ObjectOwnership, ReadOutcome, determine_ownership, record_owner, withdraw_claim,
 };
@@ -26,7 +27,7 @@ use crate::compare::Comparison;
 use crate::failure::Failure;
 use crate::identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
 use crate::instance_record::InstanceRecords;
-use crate::log_file::{Logs, LogsRequest, log_read_failure};
+use crate::log_file::{Logs, LogsRequest};
 use crate::name::physical_name;
 use crate::path::PropertyPath;
 use crate::provider::Provider;
@@ -133,7 +134,7 @@ impl Provider for CommandProvider {
             } => {
                 let deleted = self.delete(ctx, prior, tainted).await;
                 if deleted.is_ok() {
-                    output::remove(ctx);
+                    CommandLog::remove(ctx);
                     FAILURE_MARKERS.remove(ctx);
                 }
                 deleted
@@ -326,7 +327,7 @@ impl Provider for CommandProvider {
         ctx: &CallContext,
         request: LogsRequest<'_>,
     ) -> Result<Option<Logs>, Failure> {
-        output::read(ctx, request).map_err(log_read_failure)
+        CommandLog::read(ctx, request)
     }
 }
 

@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use crate::call::BootTime;
 use crate::sandbox::ProcessSandbox;
 
-pub(crate) use engine_side::{CommandExit, GuardedCommand, run};
+pub(crate) use engine_side::{CommandExit, GuardedCommand, LogTarget, run};
 pub(crate) use start::{start_arguments, start_main};
 pub(crate) use watch::guard_main;
 
@@ -57,6 +57,9 @@ struct GuardRequest {
     /// The key that encrypts the log.
     #[serde(default)]
     log_key: Option<WriteKey>,
+    /// Strings to mask in the command's output, besides the secrets of `sandbox`.
+    #[serde(default)]
+    secrets: Vec<String>,
     /// A file to create if the command exits with an error.
     #[serde(default)]
     failure_marker: Option<PathBuf>,
@@ -133,6 +136,7 @@ mod tests {
             working_directory: None,
             log: Some("/run/log".into()),
             log_key: None,
+            secrets: vec!["swordfish".to_owned()],
             failure_marker: Some("/run/failed".into()),
             sandbox: ProcessSandbox::default(),
         }

@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 
 use crate::call::CallContext;
+use crate::command::CommandLog;
 use crate::companion::Companion;
 use crate::failure::Failure;
 use crate::guard::{self, GuardedCommand, Termination};
@@ -38,6 +39,17 @@ impl ShellCommand {
     /// Runs the command under a lock, so that only one command runs for this resource instance on
     /// this host at a time.
     pub async fn run(self, companion: &Companion, ctx: &CallContext) -> Result<ShellExit, Failure> {
+        self.run_with_log(companion, ctx, None).await
+    }
+
+    /// Like [`Self::run`], but also writes the output to `log` while the command runs. The secrets
+    /// of `log` are masked in [`ShellExit::output`] too.
+    pub async fn run_with_log(
+        self,
+        companion: &Companion,
+        ctx: &CallContext,
+        log: Option<&CommandLog>,
+    ) -> Result<ShellExit, Failure> {
         // Redirect stdout to stderr, because the guard process returns the tail of stderr only.
         let mut program = vec!["sh".to_owned(), "-c".to_owned()];
         if self.interpreter.is_empty() {
@@ -61,8 +73,7 @@ impl ShellCommand {
             working_directory: self.working_directory,
             timeout: None,
             exclusive: true,
-            log: None,
-            log_key: None,
+            log: log.map(CommandLog::target),
             failure_marker: None,
         };
         let exit = guard::run(companion, ctx, command).await?;

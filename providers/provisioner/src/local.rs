@@ -44,8 +44,8 @@ impl LocalExec {
             environment: variables.collect(),
             working_directory: Some(directory.join(self.working_dir)),
         };
-        let exit = command.run(companion, ctx).await?;
-        transcript.push(exit.output.as_bytes());
+        let exit = (command.run_with_log(companion, ctx, Some(&transcript.log))).await?;
+        transcript.push_logged(exit.output.as_bytes());
         if !exit.killed.is_empty() {
             ctx.remark(&format!(
                 "local-exec: killed background processes when the command exited ({}); start \

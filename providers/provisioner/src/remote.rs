@@ -31,19 +31,15 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     let block = provisioner.connection.as_ref();
     let block = block.ok_or_else(|| Failure::refused("a `connection` block is required"))?;
-    let (connection, _) = block.evaluate::<Connection>(own)?;
+    let connection: Connection = block.evaluate(own, &mut transcript.log)?;
     let files = FileAccess::new(Sandbox::current(), &ctx.host_dir, &[directory]);
     let work = async {
         let arguments = &provisioner.arguments;
         let result = if provisioner.type_name == "file" {
-            let (copy, is_sensitive) = arguments.evaluate::<FileCopy>(own)?;
-            // Sensitive `content` does not require hiding the output. A file copy prints only error
-            // messages, and they never quote the content.
-            transcript.is_sensitive = is_sensitive && !copy.has_content();
+            let copy: FileCopy = arguments.evaluate(own, &mut transcript.log)?;
             copy.run(&connection, &files, directory, transcript).await
         } else {
-            let (exec, is_sensitive) = arguments.evaluate::<RemoteExec>(own)?;
-            transcript.is_sensitive = is_sensitive;
+            let exec: RemoteExec = arguments.evaluate(own, &mut transcript.log)?;
             exec.run(&connection, &files, directory, transcript).await
         };
         result.map_err(Failure::refused)

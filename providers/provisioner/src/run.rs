@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anneal_provider::{CallContext, Companion, Failure, FailureClass, Sandbox};
+use anneal_provider::{CallContext, Companion, Failure, FailureClass, truncate};
 use anneal_terraform::{ProvisionRequest, ProvisionWhen, Provisioners};
 use async_trait::async_trait;
 use serde::Deserialize;
@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::local::LocalExec;
 use crate::stored::Provisioner;
-use crate::transcript::Transcript;
+use crate::transcript::{OUTPUT_MAX_BYTES, Transcript};
 
 /// The provisioners that are built into OpenTofu.
 pub struct BuiltInProvisioners {
@@ -36,8 +36,7 @@ impl BuiltInProvisioners {
         let directory = own.directory.unwrap_or(Path::new("."));
         match provisioner.type_name.as_str() {
             "local-exec" => {
-                let (exec, is_sensitive) = provisioner.arguments.evaluate::<LocalExec>(own)?;
-                transcript.is_sensitive = is_sensitive;
+                let exec: LocalExec = provisioner.arguments.evaluate(own, &mut transcript.log)?;
                 exec.run(&self.companion, ctx, directory, transcript).await
             }
             #[cfg(feature = "ssh")]
@@ -60,25 +59,29 @@ impl Provisioners for BuiltInProvisioners {
     }
 
     async fn run(&self, ctx: &CallContext, request: ProvisionRequest<'_>) -> Result<(), String> {
+        let mut all_output = String::new();
         for provisioner in decode(request.provisioners, request.when)? {
             let name = &provisioner.type_name;
-            let mut transcript = Transcript::default();
+            let mut transcript = Transcript::start(ctx, name);
             let result = (self.run_one(ctx, &provisioner, &request, &mut transcript)).await;
-            let output = transcript.text().map(|text| Sandbox::current().mask(&text));
-            let Err(failure) = result else {
-                if let Some(output) = output {
-                    ctx.remark(&format!("{name}: {output}"));
+            let failure = result.err().map(|failure| {
+                let message = format!("provisioner \"{name}\" failed: {failure}");
+                (failure.class, transcript.log.mask(&message))
+            });
+            let output = transcript.end(failure.is_none());
+            if let Some((class, message)) = failure {
+                // `on_failure = continue` ignores only errors of the provisioner itself. An
+                // interrupted provisioner always fails the call.
+                if !provisioner.optional || class != FailureClass::Permanent {
+                    return Err(message + &output);
                 }
-                continue;
-            };
-            let output = output.map(|text| format!(":\n{text}")).unwrap_or_default();
-            let message = format!("provisioner \"{name}\" failed: {failure}{output}");
-            // `on_failure = continue` ignores only errors of the provisioner itself. An interrupted
-            // provisioner always fails the call.
-            if !provisioner.optional || failure.class != FailureClass::Permanent {
-                return Err(message);
+                ctx.remark(&format!("continued after {message}"));
             }
-            ctx.remark(&format!("continued after {message}"));
+            all_output.push_str(&output);
+        }
+        if !all_output.is_empty() {
+            let tail = truncate::tail(all_output.trim_start(), OUTPUT_MAX_BYTES);
+            ctx.remark(&format!("provisioned\n{tail}"));
         }
         Ok(())
     }

@@ -1,12 +1,17 @@
 //! Decodes stored provisioners, and evaluates their blocks once the object exists.
 
-use anneal_definition::{Evaluator, KnownValue, Lookup};
+use anneal_definition::body::TYPES_ATTRIBUTE;
+use anneal_definition::{EvaluatedOutput, Evaluator, KnownValue, Lookup};
 use anneal_hcl_compile::HclEvaluator;
-use anneal_provider::Failure;
+use anneal_provider::{CommandLog, Failure};
 use anneal_terraform::ProvisionRequest;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+
+/// Minimum length at which a line of a multi-line secret is masked by itself. Shorter lines would
+/// match by chance.
+const SECRET_LINE_MIN_BYTES: usize = 6;
 
 #[derive(Deserialize)]
 pub(crate) struct Provisioner {
@@ -31,6 +36,12 @@ pub(crate) struct Block {
     own_name: String,
     /// The attributes of other resources that `body` references, as resolved by the engine.
     inputs: Vec<Input>,
+    /// The secrets that are part of constants in `body`.
+    #[serde(default)]
+    secrets: Vec<String>,
+    /// The sensitive attributes of `self` that `body` reads. `None` if no argument is sensitive, or
+    /// if an earlier release stored the block.
+    secret_attributes: Option<Vec<String>>,
 }
 
 #[derive(Deserialize)]
@@ -42,11 +53,12 @@ struct Input {
 }
 
 impl Block {
-    /// Returns the arguments, and whether any argument is sensitive.
+    /// Returns the arguments, and adds their secrets to `log`.
     pub(crate) fn evaluate<T: DeserializeOwned>(
         &self,
         own: &ProvisionRequest<'_>,
-    ) -> Result<(T, bool), Failure> {
+        log: &mut CommandLog,
+    ) -> Result<T, Failure> {
         let scope = Scope { own, block: self };
         let mut evaluated = HclEvaluator
             .evaluate_output(self.body.as_bytes(), &scope)
@@ -55,14 +67,54 @@ impl Block {
             let name = path.trim_start_matches('/');
             return Err(Failure::refused(format!("`{name}` is not known")));
         }
+        log.add_secrets(&self.secrets(own, &evaluated));
         if let Value::Object(arguments) = &mut evaluated.value {
             arguments.retain(|_, value| !value.is_null());
         }
         // Replace the decoding error with a fixed message, because the original could quote a
         // secret.
-        let arguments = serde_json::from_value(evaluated.value)
-            .map_err(|_| Failure::refused("a required argument or a list element is null"))?;
-        Ok((arguments, !evaluated.sensitive.is_empty()))
+        serde_json::from_value(evaluated.value)
+            .map_err(|_| Failure::refused("a required argument or a list element is null"))
+    }
+
+    /// Returns the sensitive `arguments`, and the secrets from which they were built.
+    fn secrets(&self, own: &ProvisionRequest<'_>, arguments: &EvaluatedOutput) -> Vec<String> {
+        let is_secret = |name: &String| match &self.secret_attributes {
+            _ if own.secret_attributes.contains(name) => true,
+            Some(names) => names.contains(name),
+            // Any attribute may be the source of a sensitive argument.
+            None => !arguments.sensitive.is_empty(),
+        };
+        let attributes = own.attributes.iter();
+        let attributes = attributes.filter(|(name, _)| is_secret(name));
+        let inputs = self.inputs.iter().filter(|input| input.sensitive);
+        let sources = attributes.chain(inputs.map(|input| (&input.attribute, &input.value)));
+        let sources = sources.filter(|(name, _)| *name != TYPES_ATTRIBUTE);
+        let pointers = arguments.sensitive.iter();
+        let values = pointers.filter_map(|pointer| arguments.value.pointer(pointer));
+        let mut secrets = self.secrets.clone();
+        for value in values.chain(sources.map(|(_, value)| value)) {
+            collect_scalars(value, &mut secrets);
+        }
+        // A terminal changes the line endings of a multi-line secret, such as a private key.
+        let lines = secrets.iter().flat_map(|secret| secret.lines());
+        let lines = lines.filter(|line| line.trim().len() >= SECRET_LINE_MIN_BYTES);
+        secrets.extend(Vec::from_iter(lines.map(str::to_owned)));
+        secrets.sort_unstable();
+        secrets.dedup();
+        secrets
+    }
+}
+
+fn collect_scalars(value: &Value, texts: &mut Vec<String>) {
+    match value {
+        Value::Null | Value::Bool(_) => {}
+        Value::Number(number) => texts.push(number.to_string()),
+        Value::String(text) => texts.push(text.clone()),
+        Value::Array(items) => items.iter().for_each(|item| collect_scalars(item, texts)),
+        Value::Object(entries) => entries
+            .values()
+            .for_each(|item| collect_scalars(item, texts)),
     }
 }
 

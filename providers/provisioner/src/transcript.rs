@@ -1,41 +1,66 @@
-//! Collects the output of a provisioner for the resource's event or failure message.
+//! Writes the output of a provisioner to the resource's log, and keeps its tail for the resource's
+//! event or failure message.
 
-use anneal_provider::truncate;
+use anneal_provider::{CallContext, CommandLog, truncate};
 
 /// Number of trailing output bytes that are reported. The text is stored in the replicated log, and
 /// must fit in a failure message.
-const OUTPUT_MAX_BYTES: usize = 2 * 1024;
+pub(crate) const OUTPUT_MAX_BYTES: usize = 2 * 1024;
 
-/// A buffer that keeps the last `OUTPUT_MAX_BYTES` of a provisioner's output.
-#[derive(Default)]
+/// The output of one provisioner.
 pub(crate) struct Transcript {
-    tail: Vec<u8>,
-    is_truncated: bool,
-    /// Whether to hide all output because an argument is sensitive. Masking the secret is not
-    /// enough, because a command can print it in a transformed form.
-    pub(crate) is_sensitive: bool,
+    pub(crate) log: CommandLog,
+    tail: Tail,
 }
 
 impl Transcript {
+    pub(crate) fn start(ctx: &CallContext, provisioner: &str) -> Self {
+        Self {
+            log: CommandLog::start(ctx, provisioner),
+            tail: Tail::default(),
+        }
+    }
+
     pub(crate) fn push(&mut self, bytes: &[u8]) {
-        self.tail.extend(bytes);
-        let surplus = self.tail.len().saturating_sub(OUTPUT_MAX_BYTES);
-        self.tail.drain(..surplus);
+        self.log.append(bytes);
+        self.tail.push(bytes);
+    }
+
+    /// Adds output that the command's guard has already written to the log.
+    pub(crate) fn push_logged(&mut self, bytes: &[u8]) {
+        self.tail.push(bytes);
+    }
+
+    /// Ends the log. Returns the masked tail of the output, with a newline before each line.
+    pub(crate) fn end(self, is_success: bool) -> String {
+        let text = self.log.mask(&self.tail.text());
+        let outcome = if is_success { "succeeded" } else { "failed" };
+        self.log.end(outcome);
+        let text = text.replace(|c: char| c.is_control() && !matches!(c, '\n' | '\t'), "");
+        text.trim().lines().flat_map(|line| ["\n", line]).collect()
+    }
+}
+
+/// The last `OUTPUT_MAX_BYTES` of a stream.
+#[derive(Default)]
+struct Tail {
+    bytes: Vec<u8>,
+    is_truncated: bool,
+}
+
+impl Tail {
+    fn push(&mut self, bytes: &[u8]) {
+        self.bytes.extend(bytes);
+        let surplus = self.bytes.len().saturating_sub(OUTPUT_MAX_BYTES);
+        self.bytes.drain(..surplus);
         self.is_truncated |= surplus > 0;
     }
 
-    /// Returns `None` if the provisioner printed nothing.
-    pub(crate) fn text(&self) -> Option<String> {
-        let text = match self.is_truncated {
-            true => truncate::decode_tail(&self.tail),
-            false => String::from_utf8_lossy(&self.tail).into_owned(),
-        };
-        let text = text.replace(|c: char| c.is_control() && !matches!(c, '\n' | '\t'), "");
-        match text.trim() {
-            "" => None,
-            _ if self.is_sensitive => Some("(output hidden: an argument is sensitive)".to_owned()),
-            text => Some(text.to_owned()),
+    fn text(&self) -> String {
+        if self.is_truncated {
+            return truncate::decode_tail(&self.bytes);
         }
+        String::from_utf8_lossy(&self.bytes).into_owned()
     }
 }
 
@@ -45,11 +70,10 @@ mod tests {
 
     #[test]
     fn truncated_secret_can_still_be_masked() {
-        let mut transcript = Transcript::default();
-        transcript.push(b"swordfish");
-        transcript.push(&[b'0'; OUTPUT_MAX_BYTES - 5]);
-        let text = transcript.text().unwrap();
-        let masked = anneal_provider::redact(&text, &["swordfish".to_owned()], "***");
+        let mut tail = Tail::default();
+        tail.push(b"swordfish");
+        tail.push(&[b'0'; OUTPUT_MAX_BYTES - 5]);
+        let masked = anneal_provider::redact(&tail.text(), &["swordfish".to_owned()], "***");
         assert!(masked.starts_with("…***000"), "{masked}");
     }
 }

@@ -85,6 +85,13 @@ pub(crate) fn errors(diagnostics: &[Diagnostic]) -> impl Iterator<Item = &Diagno
         .filter(|diagnostic| diagnostic.severity() != Severity::Warning)
 }
 
+/// Formats the warnings among `diagnostics`.
+pub(crate) fn warnings(diagnostics: &[Diagnostic]) -> impl Iterator<Item = String> {
+    let all = diagnostics.iter();
+    let warnings = all.filter(|diagnostic| diagnostic.severity() == Severity::Warning);
+    warnings.map(format_diagnostic)
+}
+
 /// Formats a diagnostic as `path: summary: detail`, omitting empty or repeated parts.
 pub(crate) fn format_diagnostic(diagnostic: &Diagnostic) -> String {
     let detail = diagnostic.detail.trim();

@@ -14,7 +14,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anneal_provider::{
-    Aim, Applied, CallContext, Failure, FailureClass, ObjectState, Observed, Prior, Values,
+    Aim, Applied, CallContext, CommandLog, Failure, FailureClass, ObjectState, Observed, Prior,
+    Values,
 };
 use async_trait::async_trait;
 use prost::Message as _;
@@ -47,7 +48,7 @@ pub enum ProvisionWhen {
 pub struct ProvisionRequest<'a> {
     /// Selects the provisioners to run.
     pub when: ProvisionWhen,
-    /// All provisioners of the resource. For a delete, these are the last applied provisioners.
+    /// All provisioners of the resource.
     pub provisioners: &'a Json,
     /// The object's attributes, which expressions reference as `self`.
     pub attributes: &'a Values,
@@ -88,7 +89,15 @@ impl<'a> Provisioning<'a> {
         properties: &'a Values,
         when: ProvisionWhen,
     ) -> Result<Option<Self>, Failure> {
-        let Some(provisioners) = reserved::metadata(properties, "provisioners") else {
+        Self::new(runner, reserved::metadata(properties, "provisioners"), when)
+    }
+
+    fn new(
+        runner: Option<&'a Arc<dyn Provisioners>>,
+        provisioners: Option<&'a Json>,
+        when: ProvisionWhen,
+    ) -> Result<Option<Self>, Failure> {
+        let Some(provisioners) = provisioners else {
             return Ok(None);
         };
         let runner = runner.ok_or_else(|| {
@@ -102,21 +111,29 @@ impl<'a> Provisioning<'a> {
     }
 
     /// Returns the provisioners with `when = destroy`, which run before the object is deleted.
+    /// These are the provisioners of a `removed` block, or else the last applied provisioners.
+    ///
     /// Returns `None` if the object is tainted, or if the user has since removed all such
     /// provisioners from the `resource` block.
     pub(crate) fn for_delete(
         runner: Option<&'a Arc<dyn Provisioners>>,
-        ctx: &CallContext,
+        ctx: &'a CallContext,
         prior: Prior<'a>,
     ) -> Result<Option<Self>, Failure> {
         let declared = ctx.config[DESTROY_PROVISIONERS].as_array();
-        let is_declared = declared.is_some_and(|it| it.contains(&block_of(&ctx.resource).into()));
-        let Some(properties) = prior.properties.filter(|_| is_declared) else {
+        let block = block_of(&ctx.resource);
+        let provisioners = declared.into_iter().flatten().find_map(|entry| {
+            if *entry == block {
+                return reserved::metadata(prior.properties?, "provisioners");
+            }
+            (entry["resource"] == *ctx.resource).then(|| &entry["provisioners"])
+        });
+        if provisioners.is_none() {
             return Ok(None);
-        };
+        }
         match StoredObject::from_private(prior.private)? {
             Some(stored) if stored.is_tainted => Ok(None),
-            _ => Self::select(runner, properties, ProvisionWhen::Destroy),
+            _ => Self::new(runner, provisioners, ProvisionWhen::Destroy),
         }
     }
 
@@ -133,6 +150,9 @@ impl<'a> Provisioning<'a> {
             secret_attributes,
             directory: reserved::directory(&ctx.config),
         };
+        // Start a new log, so that a client that follows a deletion does not get the output of the
+        // creation again.
+        CommandLog::remove(ctx);
         self.runner.run(ctx, request).await
     }
 

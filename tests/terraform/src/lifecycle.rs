@@ -377,6 +377,17 @@ impl Provider {
             state = resolve_unknowns(&state);
         }
         let mut diagnostics = Vec::new();
+        if [&prior, &state]
+            .map(|object| text(object, "comment"))
+            .contains(&Some("warn"))
+        {
+            let password = text(&config, "password").unwrap_or("none");
+            diagnostics.push(Diagnostic {
+                severity: Severity::Warning.into(),
+                summary: format!("weak password: {password}"),
+                ..Diagnostic::default()
+            });
+        }
         match fault {
             Some(Fault::CrashAfter) => crash(),
             Some(Fault::Hang) if operation == Operation::Delete => wait(&prior).await,

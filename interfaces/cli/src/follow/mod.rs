@@ -6,6 +6,7 @@
 mod failures;
 mod notes;
 mod other_stacks;
+mod provisioners;
 mod refresh;
 mod report;
 mod summary;
@@ -29,6 +30,7 @@ use crate::output::progress::Progress;
 
 pub(crate) use notes::{inspect_stack, note_held_actions};
 pub(crate) use other_stacks::{note_other_stacks, note_unfinished_stacks, resume_hint};
+use provisioners::ProvisionerOutput;
 use refresh::refresh_and_fetch;
 pub(crate) use refresh::{RefreshResult, refresh_stack};
 pub(crate) use report::{Headline, note_unfinished_work, report_reached};
@@ -347,6 +349,8 @@ async fn wait_for_goal(
     let start_index = tracker.cursor().index.max(change.index);
     let mut follow = client.follow(change.stack, goal, start_index);
     let mut was_paused = false;
+    let mut printer = ProvisionerOutput::new(client, change.stack);
+    let mut may_provision = false;
     let mut polls = interval(POLL_INTERVAL);
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let end = 'waiting: loop {
@@ -360,11 +364,14 @@ async fn wait_for_goal(
                     step = &mut next => break step,
                     () = sleep_until(deadline) => break 'waiting WaitResult::TimedOut,
                     () = interrupts.next() => break 'waiting WaitResult::Interrupted,
-                    _ = polls.tick(), if progress.needs_polling() => {
+                    _ = polls.tick(), if progress.needs_polling() || may_provision => {
                         let running = match progress.can_list_running() {
                             true => running(client, change.stack).await,
                             false => None,
                         };
+                        if let Some(running) = running.as_ref().filter(|_| may_provision) {
+                            printer.poll(running, &mut progress).await?;
+                        }
                         progress.running(running)?;
                     }
                 }
@@ -376,13 +383,13 @@ async fn wait_for_goal(
             _ => false,
         };
         if is_other_stack && goal == Goal::Deleted {
-            drain_deletion_events(change, tracker, &mut progress).await?;
+            drain_deletion_events(change, tracker, &mut printer, &mut progress).await?;
             break WaitResult::Gone;
         }
         match step {
             Ok(Step::Event(event)) => {
                 if tracker.record(&event) {
-                    progress.event(&event)?;
+                    printer.event(&event, &mut progress).await?;
                 }
                 match tracker.newer_revision() {
                     Some(RevisionEffect::AlreadyConverged) => break WaitResult::ReachedThenRevised,
@@ -400,6 +407,8 @@ async fn wait_for_goal(
                     progress.notice("the stack is paused; to continue, run `anneal stack resume`");
                 }
                 progress.stack(&stack)?;
+                // Not limited to `in_flight > 0`: an assignment sends no new snapshot.
+                may_provision = progress.shows_output() && !stack.language.is_empty();
             }
             Ok(Step::Ended(ended)) => {
                 let is_gone = match goal {
@@ -410,10 +419,10 @@ async fn wait_for_goal(
                     let newest = follow.stack().map_or(0, |stack| stack.revision);
                     let newest = newest.max(change.revision);
                     let missed = client.watch(change.stack, From::After(tracker.cursor()), false);
-                    let replay = catch_up(missed, newest, tracker, &mut progress);
+                    let replay = catch_up(missed, newest, tracker, &mut printer, &mut progress);
                     timeout(CATCH_UP_TIMEOUT, replay).await.unwrap_or(Ok(()))?;
                 } else {
-                    drain_deletion_events(change, tracker, &mut progress).await?;
+                    drain_deletion_events(change, tracker, &mut printer, &mut progress).await?;
                 }
                 break classify_result(ended, change, tracker);
             }
@@ -444,12 +453,15 @@ async fn catch_up(
     mut missed: Watch,
     newest: u64,
     tracker: &mut ChangeTracker,
+    printer: &mut ProvisionerOutput<'_>,
     progress: &mut Progress,
 ) -> Outcome {
     while let Ok(Some(item)) = missed.next().await {
         match item {
             WatchItem::Event(event) if event.kind == "revised" && event.revision > newest => break,
-            WatchItem::Event(event) if tracker.record(&event) => progress.event(&event)?,
+            WatchItem::Event(event) if tracker.record(&event) => {
+                printer.event(&event, progress).await?
+            }
             // The watch sends `Progress` after delivering all existing events, so no missed events
             // remain.
             WatchItem::Progress(_) => break,
@@ -485,6 +497,7 @@ pub(crate) async fn is_untouched_since(client: &Client, stack: &StackName, index
 async fn drain_deletion_events(
     change: &mut CommittedChange<'_>,
     tracker: &mut ChangeTracker,
+    printer: &mut ProvisionerOutput<'_>,
     progress: &mut Progress,
 ) -> Outcome {
     let Some(mut deletion_watch) = change.deletion_watch.take() else {
@@ -494,7 +507,9 @@ async fn drain_deletion_events(
         while let Ok(Some(item)) = deletion_watch.next().await {
             match item {
                 WatchItem::Event(event) if change.is_other_stack(event.stack_id) => break,
-                WatchItem::Event(event) if tracker.record(&event) => progress.event(&event)?,
+                WatchItem::Event(event) if tracker.record(&event) => {
+                    printer.event(&event, progress).await?
+                }
                 _ => {}
             }
         }

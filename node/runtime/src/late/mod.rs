@@ -7,6 +7,7 @@
 //!
 //! This module knows nothing about the language. Late values never enter a report to the leader.
 
+mod progress;
 mod provider;
 mod relay;
 

@@ -6,14 +6,15 @@ use std::sync::Arc;
 use anneal_proto::peer::v1::LateInputRequest;
 use anneal_provider::{
     AcceptRequest, Accepted, Applied, ApplyRequest, CallContext, Diagnostic, Failure,
-    FailureEffect, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
-    PropertyPath, Provider, ReadRequest, TERRAFORM_PROPERTY, TypeSchema, Values,
+    FailureEffect, ImportRequest, Logs, LogsRequest, LookUpRequest, ObjectState, Observed, Plan,
+    PlanRequest, PropertyPath, Provider, ReadRequest, TERRAFORM_PROPERTY, TypeSchema, Values,
 };
 use anneal_resource::secrets::{masked, texts_of};
 use async_trait::async_trait;
 use serde_json::Value as Json;
 
 use super::LATE_KEY;
+use super::progress::masking;
 use super::relay::{LateValues, Relay};
 
 /// A key in a resource's `TERRAFORM_PROPERTY` object. Present if some of the resource's arguments,
@@ -90,6 +91,7 @@ impl LateProvider {
         arguments: &[(String, Json)],
         call: impl Fn(CallContext) -> F,
     ) -> Result<T, Failure> {
+        let ctx = &masking(ctx, arguments);
         let Some(first) = Configured::new(&self.relay, ctx, false).await? else {
             return call(ctx.clone()).await.map_err(|it| redact(it, arguments));
         };
@@ -170,7 +172,7 @@ impl Configured {
         config[LATE_KEY] = format!("{stack} {description}").into();
         let ctx = CallContext {
             config: Arc::new(config),
-            ..ctx.clone()
+            ..masking(ctx, &values)
         };
         Ok(Some(Self {
             ctx,
@@ -299,6 +301,14 @@ impl Provider for LateProvider {
     ) -> Result<Option<String>, Failure> {
         let call = |ctx| async move { self.inner.left_by_another_cluster(&ctx, request).await };
         self.call(ctx, &[], call).await
+    }
+
+    async fn logs(
+        &self,
+        ctx: &CallContext,
+        request: LogsRequest<'_>,
+    ) -> Result<Option<Logs>, Failure> {
+        self.inner.logs(ctx, request).await
     }
 
     fn handed_on(&self, private: &[u8]) -> Option<Json> {

@@ -69,8 +69,7 @@ impl CommandProvider {
             // Take the instance lock, except for a background drift check, which has fencing token
             // 0. Drift checks thus neither block an action nor wait for an action.
             exclusive: ctx.fencing_token > 0,
-            log: output.as_ref().map(|output| output.path.clone()),
-            log_key: output.as_ref().and_then(|output| output.key.clone()),
+            log: output.as_ref().map(CommandLog::target),
             failure_marker: (invocation.action == "create").then(|| FAILURE_MARKERS.path(ctx)),
         };
         let ended = guard::run(&self.companion, ctx, command).await;

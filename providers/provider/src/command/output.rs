@@ -1,7 +1,6 @@
 //! Logs of command output, stored per instance on the host that ran the commands.
 
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -9,9 +8,10 @@ use anneal_seal::WriteKey;
 
 use crate::call::CallContext;
 use crate::failure::Failure;
-use crate::guard::{CommandExit, LOG_MAX_BYTES, Termination};
-use crate::log_file::{LogCursor, LogFile, LogWriter, Logs, LogsRequest};
+use crate::guard::{CommandExit, LOG_MAX_BYTES, LogTarget, Termination};
+use crate::log_file::{LogCursor, LogFile, LogWriter, Logs, LogsRequest, log_read_failure};
 use crate::read_values::digest;
+use crate::sandbox::{Sandbox, SecretMask};
 
 /// The subdirectory of the host directory that contains the logs.
 const DIR: &str = "output";
@@ -19,17 +19,18 @@ const DIR: &str = "output";
 /// removes the log, but some instances are removed without such a call.
 const LOG_RETENTION: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-/// The log destination of a running command.
-pub(super) struct CommandLog {
+/// An instance's log, opened for the output of one command.
+pub struct CommandLog {
     file: LogFile,
-    pub(super) path: PathBuf,
-    pub(super) key: Option<WriteKey>,
+    path: PathBuf,
+    key: Option<WriteKey>,
     writer: LogWriter,
+    mask: SecretMask,
 }
 
 impl CommandLog {
     /// Opens the instance's log and writes a header line for `action`.
-    pub(super) fn start(ctx: &CallContext, action: &str) -> Self {
+    pub fn start(ctx: &CallContext, action: &str) -> Self {
         let (printed, path) = (log_file(ctx), log_path(ctx));
         let key = printed.key();
         let writer = LogWriter::open(&path, key.as_ref(), LOG_MAX_BYTES);
@@ -39,20 +40,75 @@ impl CommandLog {
             path,
             key,
             writer,
+            mask: SecretMask::new(Sandbox::current().secrets()),
         }
     }
 
-    pub(super) fn finish(&self, ended: &Result<CommandExit, Failure>) {
-        let outcome = match ended {
+    /// Masks `secrets` in all further output, before the output reaches the disk. The secrets of the
+    /// namespace are always masked.
+    pub fn add_secrets(&mut self, secrets: &[String]) {
+        self.mask.add(secrets);
+    }
+
+    /// Returns `text` with the log's secrets masked.
+    pub fn mask(&self, text: &str) -> String {
+        self.mask.text(text)
+    }
+
+    /// Appends a chunk of output. A secret may span several chunks.
+    pub fn append(&mut self, chunk: &[u8]) {
+        self.writer.append(&self.mask.push(chunk));
+    }
+
+    /// Writes the last line, which says how the command ended.
+    pub fn end(self, outcome: &str) {
+        self.writer.append(&self.mask.finish());
+        let line = format!("--- {outcome}, at {}", now());
+        self.file.append_line(&self.writer, &line);
+    }
+
+    pub(crate) fn target(&self) -> LogTarget {
+        LogTarget {
+            path: self.path.clone(),
+            key: self.key.clone(),
+            secrets: self.mask.secrets().to_vec(),
+        }
+    }
+
+    pub(super) fn finish(self, ended: &Result<CommandExit, Failure>) {
+        self.end(&match ended {
             Ok(ended) => match ended.termination {
                 Termination::Exited(code) => format!("exited with code {code}"),
                 Termination::Signalled(signal) => format!("killed by signal {signal}"),
                 Termination::TimedOut { .. } => "timed out and was killed".to_owned(),
             },
             Err(failure) => failure.message.clone(),
-        };
-        let line = format!("--- {outcome}, at {}", now());
-        self.file.append_line(&self.writer, &line);
+        });
+    }
+
+    /// Returns the requested part of the instance's log, or `None` if no command of the instance has
+    /// run on this host.
+    pub fn read(ctx: &CallContext, request: LogsRequest<'_>) -> Result<Option<Logs>, Failure> {
+        let file = log_name(ctx);
+        let after = LogCursor::parse(request.after).filter(|cursor| cursor.file == file);
+        let max = u64::try_from(request.max_bytes).unwrap_or(u64::MAX);
+        let offset = after.map(|cursor| cursor.offset);
+        let part = log_file(ctx).read_chunk(offset, max, request.whole_lines);
+        Ok(part.map_err(log_read_failure)?.map(|part| Logs {
+            text: part.text,
+            end: LogCursor {
+                file,
+                offset: part.end,
+                status_digest: String::new(),
+            }
+            .encode(),
+            changed: part.modified,
+        }))
+    }
+
+    /// Removes the instance's log.
+    pub fn remove(ctx: &CallContext) {
+        log_file(ctx).remove();
     }
 }
 
@@ -76,31 +132,6 @@ pub(super) fn seal_plaintext(ctx: &CallContext) {
 
 fn now() -> humantime::Rfc3339Timestamp {
     humantime::format_rfc3339_seconds(SystemTime::now())
-}
-
-/// Returns the requested part of the log, or `None` if no command of the instance has run on this
-/// host.
-pub(super) fn read(ctx: &CallContext, request: LogsRequest<'_>) -> io::Result<Option<Logs>> {
-    let file = log_name(ctx);
-    let after = LogCursor::parse(request.after).filter(|cursor| cursor.file == file);
-    let max = u64::try_from(request.max_bytes).unwrap_or(u64::MAX);
-    let part =
-        log_file(ctx).read_chunk(after.map(|cursor| cursor.offset), max, request.whole_lines)?;
-    Ok(part.map(|part| Logs {
-        text: part.text,
-        end: LogCursor {
-            file,
-            offset: part.end,
-            status_digest: String::new(),
-        }
-        .encode(),
-        changed: part.modified,
-    }))
-}
-
-/// Removes the log of a deleted instance.
-pub(super) fn remove(ctx: &CallContext) {
-    log_file(ctx).remove();
 }
 
 /// Removes logs that were last modified more than `LOG_RETENTION` ago.

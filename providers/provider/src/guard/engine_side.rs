@@ -47,13 +47,19 @@ pub(crate) struct GuardedCommand {
     /// exclusive command for that instance runs at the same time. Required for commands with side
     /// effects.
     pub(crate) exclusive: bool,
-    /// The log file for the command's output.
-    pub(crate) log: Option<PathBuf>,
-    /// The key that encrypts the log.
-    pub(crate) log_key: Option<WriteKey>,
+    pub(crate) log: Option<LogTarget>,
     /// A file that the guard creates if the command exits with an error, before releasing the
     /// instance lock. The file shows the failure even if the engine never receives the guard's report.
     pub(crate) failure_marker: Option<PathBuf>,
+}
+
+/// Where the guard writes a command's output.
+pub(crate) struct LogTarget {
+    pub(crate) path: PathBuf,
+    /// The key that encrypts the log.
+    pub(crate) key: Option<WriteKey>,
+    /// Strings to mask in the log, and in [`CommandExit::error_tail`].
+    pub(crate) secrets: Vec<String>,
 }
 
 /// The result of a guarded command. The command's process group has also terminated.
@@ -81,6 +87,10 @@ pub(crate) async fn run(
     command: GuardedCommand,
 ) -> Result<CommandExit, Failure> {
     ensure_active(ctx)?;
+    let (log, log_key, secrets) = match command.log {
+        Some(LogTarget { path, key, secrets }) => (Some(path), key, secrets),
+        None => Default::default(),
+    };
     let request = GuardRequest {
         lock: command
             .exclusive
@@ -93,8 +103,9 @@ pub(crate) async fn run(
         program: command.program,
         environment: command.environment,
         working_directory: command.working_directory,
-        log: command.log,
-        log_key: command.log_key,
+        log,
+        log_key,
+        secrets,
         failure_marker: command.failure_marker,
         sandbox: Sandbox::current().process()?,
     };

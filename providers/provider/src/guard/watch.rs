@@ -166,7 +166,8 @@ fn run_guarded(
     };
     let group = Pid::from_child(&command);
     let (output, errors) = (Tail::default(), Tail::default());
-    let mask = SecretMask::new(&request.sandbox.secrets);
+    let mut mask = SecretMask::new(&request.sandbox.secrets);
+    mask.add(&request.secrets);
     let log_writer = request
         .log
         .as_deref()

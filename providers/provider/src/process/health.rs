@@ -237,7 +237,6 @@ impl HealthProbe {
                     timeout: Some(CHECK_TIMEOUT),
                     exclusive: false,
                     log: None,
-                    log_key: None,
                     failure_marker: None,
                 };
                 let ended = guard::run(companion, ctx, command)

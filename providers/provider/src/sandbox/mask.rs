@@ -20,12 +20,20 @@ pub(crate) struct SecretMask {
 
 impl SecretMask {
     pub(crate) fn new(secrets: &BTreeMap<String, String>) -> Self {
-        let values = secrets.values().map(|value| value.trim().into());
-        let mut secrets: Vec<String> = values.collect();
-        secrets.retain(|secret| secret.len() >= SECRET_MIN_BYTES);
-        secrets.sort_by_key(|secret| Reverse(secret.len()));
-        let pending = Vec::new();
-        Self { secrets, pending }
+        let mut mask = Self::default();
+        mask.add(secrets.values());
+        mask
+    }
+
+    pub(crate) fn add<'a>(&mut self, secrets: impl IntoIterator<Item = &'a String>) {
+        let trimmed = secrets.into_iter().map(|secret| secret.trim());
+        let maskable = trimmed.filter(|secret| secret.len() >= SECRET_MIN_BYTES);
+        self.secrets.extend(maskable.map(str::to_owned));
+        self.secrets.sort_by_key(|secret| Reverse(secret.len()));
+    }
+
+    pub(crate) fn secrets(&self) -> &[String] {
+        &self.secrets
     }
 
     /// Masks a complete string.

@@ -46,8 +46,8 @@ impl RemoteExec {
                 .map_err(|error| format!("cannot upload the script: the remote command {error}"))?;
             let result = session.run(&path, transcript).await;
             // The script may have shut the host down, so a failed cleanup is not an error.
-            let (remove, mut ignored) = (format!("rm -f {path}"), Transcript::default());
-            let _ = session.pipe(&remove, &[][..], &mut ignored).await;
+            let remove = format!("rm -f {path} 2>/dev/null");
+            let _ = session.pipe(&remove, &[][..], transcript).await;
             result.map_err(|error| format!("the script {error}"))?;
         }
         Ok(())

@@ -19,10 +19,6 @@ pub(super) struct FileCopy {
 }
 
 impl FileCopy {
-    pub(super) fn has_content(&self) -> bool {
-        self.content.is_some()
-    }
-
     pub(super) async fn run(
         self,
         connection: &Connection,

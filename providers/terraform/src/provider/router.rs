@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use anneal_provider::{
-    AcceptRequest, Accepted, ActionKind, Aim, Applied, ApplyRequest, CallContext, Diagnostic,
-    Failure, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest, PropertyPath,
-    Provider, ReadRequest, TypeSchema, Values,
+    AcceptRequest, Accepted, ActionKind, Aim, Applied, ApplyRequest, CallContext, CommandLog,
+    Diagnostic, Failure, ImportRequest, Logs, LogsRequest, LookUpRequest, ObjectState, Observed,
+    Plan, PlanRequest, PropertyPath, Provider, ReadRequest, TypeSchema, Values,
 };
 use async_trait::async_trait;
 use serde_json::Value as Json;
@@ -146,6 +146,9 @@ impl Provider for Router {
         if let (Some(provisioning), Applied::Done(object)) = (after_create, &applied) {
             provisioning.after_create(ctx, object).await?;
         }
+        if matches!(applied, Applied::Deleted | Applied::Gone) {
+            CommandLog::remove(ctx);
+        }
         Ok(applied)
     }
 
@@ -190,6 +193,14 @@ impl Provider for Router {
     ) -> Result<Option<String>, Failure> {
         let provider = self.route(&ctx.config);
         provider.left_by_another_cluster(ctx, request).await
+    }
+
+    async fn logs(
+        &self,
+        ctx: &CallContext,
+        request: LogsRequest<'_>,
+    ) -> Result<Option<Logs>, Failure> {
+        CommandLog::read(ctx, request)
     }
 
     fn handed_on(&self, private: &[u8]) -> Option<Json> {

@@ -1,16 +1,23 @@
 //! Interprets a provider's response to `ApplyResourceChange`, following OpenTofu's rules.
 
-use anneal_provider::{Applied, Failure, FailureClass, FailureEffect, ObjectState};
+use anneal_provider::{
+    Applied, Failure, FailureClass, FailureEffect, ObjectState, Sandbox, truncate,
+};
 
 use super::guard::UPDATE_FAILED;
 use super::{ExistingObject, Resource, ResourcePlan};
-use crate::diagnostics::{classify_error, error_summary, is_name_conflict, provider_failure};
+use crate::diagnostics::{
+    classify_error, error_summary, is_name_conflict, provider_failure, warnings,
+};
 use crate::plan::{FailedUpdate, result_faults};
 use crate::value::Value;
 use crate::wire::ApplyResourceChangeResponse;
 
 /// The error for a create or update that returned neither an error nor a state.
 pub(super) const NO_STATE_RETURNED: &str = "the provider reported success but returned no state";
+
+/// Maximum length of the warnings of one apply call, which are stored in the replicated log.
+const WARNINGS_MAX_BYTES: usize = 2 * 1024;
 
 impl Resource<'_> {
     /// Interprets the response to a create.
@@ -46,6 +53,7 @@ impl Resource<'_> {
         planned: &ResourcePlan,
         response: &ApplyResourceChangeResponse,
     ) -> Result<ObjectState, Failure> {
+        self.report_warnings(response);
         let error = error_summary(&response.diagnostics);
         let state = self.read_wire(response.new_state.as_ref());
         let mut object = ExistingObject {
@@ -111,6 +119,7 @@ impl Resource<'_> {
         &self,
         response: &ApplyResourceChangeResponse,
     ) -> Result<(), Failure> {
+        self.report_warnings(response);
         if let Some(error) = error_summary(&response.diagnostics) {
             let message = format!("{}: {error}", self.provider());
             let failure = Failure::unknown_outcome(classify_error(&error), message);
@@ -126,6 +135,16 @@ impl Resource<'_> {
         let fault = self.inconsistent("the provider reports that the deleted object still exists");
         let message = format!("{}: {fault}", self.provider());
         Err(Failure::unknown_outcome(FailureClass::Permanent, message))
+    }
+
+    /// Adds the provider's warnings to the event of the action.
+    fn report_warnings(&self, response: &ApplyResourceChangeResponse) {
+        let warnings = Vec::from_iter(warnings(&response.diagnostics));
+        if let Some(ctx) = self.ctx.filter(|_| !warnings.is_empty()) {
+            let text = Sandbox::current().mask(&warnings.join("\n"));
+            let text = truncate::head(&text, WARNINGS_MAX_BYTES);
+            ctx.remark(&format!("warning from {}: {text}", self.provider()));
+        }
     }
 
     /// Describes the first protocol violation in a result that the provider reported as successful.

@@ -256,6 +256,27 @@ fn state_import_refuses_to_change_or_lose_objects() {
 }
 
 #[test]
+fn state_import_accepts_an_object_that_every_apply_replaces() {
+    let project = Project::new(
+        r#"resource "terraform_data" "a" { triggers_replace = timestamp() }
+           resource "terraform_data" "b" { triggers_replace = terraform_data.a.id }
+           resource "terraform_data" "c" { input = terraform_data.b.id }
+           output "ids" { value = [terraform_data.c.id, terraform_data.c.output] }"#,
+    );
+    project.write("../state", &state_file(&[("a", ""), ("b", ""), ("c", "")]));
+    let import = ["apply", "--yes", "--import-state", "../state"];
+    let error = project.fails(&import);
+    assert!(error.contains("pass --accept-changes"), "{error}");
+    let accept = [&import[..], &["--accept-changes"]].concat();
+    let error = project.fails(&[&accept[..], &["-replace=terraform_data.c"]].concat());
+    assert!(error.contains("cannot import terraform_data.c"), "{error}");
+    project.ok(&accept);
+    let ids = project.output("ids");
+    assert_eq!(ids[0], "id-of-c");
+    assert_eq!(ids[1].as_str().map(str::len), Some(36));
+}
+
+#[test]
 fn import_block_adopts_the_object_and_then_updates_it() {
     let project = Project::new(THING).with_provider();
     let id = project.cloud.insert("a", 7);

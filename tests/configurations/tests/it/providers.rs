@@ -250,3 +250,134 @@ fn interrupted_provisioner_is_not_repeated_until_the_next_apply() {
     assert_eq!(project.read("../log"), "run\nrun\n");
     assert_eq!(project.cloud.take_changes(), ["delete a", "create a"]);
 }
+
+#[test]
+fn plan_masks_the_output_of_a_sensitive_input() {
+    let project = Project::new(
+        r#"resource "terraform_data" "a" { input = { password = sensitive("swordfish") } }
+           output "keys" { value = keys(terraform_data.a.output) }"#,
+    );
+    project.apply();
+    project.assert_no_changes();
+    project.edit("swordfish", "hunter22");
+    for plan in [
+        &["plan"][..],
+        &["plan", "-destroy"],
+        &["plan", "-o", "json"],
+    ] {
+        let printed = project.ok(plan).out;
+        assert!(!printed.contains("swordfish"), "{printed}");
+    }
+    let change = &project.plan_json(&[])["resource_changes"][0]["change"];
+    assert_eq!(change["before_sensitive"]["output"], true);
+}
+
+#[test]
+fn false_precondition_does_not_set_its_output() {
+    let checked = |name: &str, expected: &str| {
+        format!(
+            r#"output "{name}" {{
+                 value = toset(["value-of-{name}"])
+                 precondition {{
+                   condition     = terraform_data.a.output == sensitive("{expected}")
+                   error_message = "unexpected"
+                 }}
+               }}
+            "#
+        )
+    };
+    let resource = "resource \"terraform_data\" \"a\" { input = \"right\" }\n";
+    let call = "module \"m\" { source = \"./m\" }\noutput \"outer\" { value = module.m.inner }\n";
+    let (good, bad) = (checked("good", "right"), checked("bad", "wrong"));
+    let project = Project::new(&[resource, call, &good, &bad].concat());
+    let child = |expected| [resource, &checked("inner", expected)].concat();
+    project.write("m/main.tf", &child("wrong"));
+    project.fails(&["apply", "--yes"]);
+    let printed = project.ok(&["output"]).out;
+    assert_eq!(printed.matches("value-of-").count(), 1, "{printed}");
+    assert!(printed.contains("value-of-good"), "{printed}");
+
+    project.edit("wrong", "right");
+    project.write("m/main.tf", &child("right"));
+    project.apply();
+    assert_eq!(project.output("outer"), json!(["value-of-inner"]));
+    project.assert_no_changes();
+}
+
+#[test]
+fn warnings_of_an_apply_are_shown_without_secrets() {
+    let project = Project::new(
+        r#"variable "password" {
+             default   = "swordfish"
+             ephemeral = true
+           }
+           resource "rehearsal_thing" "a" {
+             name     = "a"
+             comment  = "warn"
+             password = var.password
+           }"#,
+    );
+    let project = project.with_provider();
+    let printed = project.apply().out;
+    assert!(printed.contains("weak password: ***"), "{printed}");
+    let printed = project.destroy().out;
+    assert!(printed.contains("weak password: none"), "{printed}");
+}
+
+#[test]
+fn module_can_be_removed_together_with_its_provider_block() {
+    let project = Project::new("module \"m\" { source = \"./m\" }");
+    let child = r#"
+        provider "rehearsal" { endpoint = sensitive("@ENDPOINT@") }
+        resource "rehearsal_thing" "a" {
+          name = "a"
+          provisioner "local-exec" {
+            when    = destroy
+            command = "false"
+          }
+        }"#;
+    project.write("m/main.tf", child);
+    project.apply();
+    project.write("main.tf", r#"resource "terraform_data" "other" {}"#);
+    project.ok(&["apply", "--yes", "-target=terraform_data.other"]);
+    assert_eq!(project.cloud.names(), ["a"]);
+    project.apply();
+    assert_eq!(project.cloud.names(), [""; 0]);
+    project.assert_no_changes();
+}
+
+#[test]
+fn destroy_needs_only_the_data_sources_of_providers() {
+    let project = Project::new(
+        r#"data "rehearsal_thing" "seed" { name = "seed" }
+           resource "terraform_data" "cloud" {
+             input            = "@ENDPOINT@"
+             triggers_replace = data.rehearsal_thing.seed.value
+           }
+           provider "rehearsal" {
+             alias    = "inner"
+             endpoint = terraform_data.cloud.input
+           }
+           resource "rehearsal_thing" "a" {
+             provider = rehearsal.inner
+             count    = data.rehearsal_thing.seed.value
+             name     = "a"
+           }"#,
+    );
+    let project = project.with_provider();
+    project.cloud.insert("seed", 1);
+    project.apply();
+    project.cloud.remove("seed");
+    project.fails(&["plan"]);
+
+    let (old, new) = (
+        "terraform_data.cloud.input",
+        "data.rehearsal_thing.seed.name",
+    );
+    project.edit(old, new);
+    let error = project.fails(&["destroy", "--yes"]);
+    assert!(error.contains("anneal stack delete"), "{error}");
+    project.edit(new, old);
+    project.destroy();
+    assert_eq!(project.cloud.names(), [""; 0]);
+}

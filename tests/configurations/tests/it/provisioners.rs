@@ -3,6 +3,9 @@
 mod addresses;
 mod remote;
 
+use std::io::{BufRead as _, BufReader};
+use std::process::Stdio;
+
 use anneal_test_configurations::Project;
 
 /// Returns the events of the project's stack.
@@ -133,30 +136,90 @@ resource "terraform_data" "a" {
 }
 
 #[test]
-fn output_is_hidden_if_an_argument_is_sensitive() {
+fn removed_block_runs_its_provisioners_for_each_object() {
+    let project = Project::new("module \"m\" { source = \"./m\" }");
+    let child = "resource \"terraform_data\" \"a\" {\n count = 2\n input = \"v${count.index}\"\n}";
+    project.write("m/main.tf", child);
+    project.apply();
+    let removed = r#"
+removed {
+  from = module.m.terraform_data.a
+  lifecycle { destroy = true }
+  provisioner "local-exec" {
+    when    = destroy
+    command = "echo ${self.output} ${path.module} | tee log${count.index}"
+  }
+}"#;
+    project.write("main.tf", removed);
+    let printed = project.apply().out;
+    assert_eq!(project.read("log0") + &project.read("log1"), "v0 .\nv1 .\n");
+    assert_eq!(printed.matches("v1 .\n").count(), 1, "{printed}");
+    project.assert_no_changes();
+}
+
+#[test]
+fn output_is_streamed_once_and_kept_in_the_log() {
+    let project = Project::new(
+        r#"
+resource "terraform_data" "a" {
+  provisioner "local-exec" {
+    command = "echo first; timeout 60 sh -c 'until test -e go; do sleep 0.1; done' && seq 1000"
+    quiet   = true
+  }
+}"#,
+    );
+    let mut command = project.anneal().command(&["apply", "--yes"]);
+    let mut apply = command.stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(apply.stdout.take().unwrap())
+        .lines()
+        .map(Result::unwrap);
+    assert!(lines.any(|line| line == "terraform_data.a | first"));
+    project.write("go", "");
+    let last = lines.filter(|line| line.ends_with(" 1000"));
+    assert_eq!(Vec::from_iter(last), ["terraform_data.a | 1000"]);
+    assert!(apply.wait().unwrap().success());
+
+    let log = project
+        .ok(&["resource", "logs", "app", "terraform_data.a"])
+        .out;
+    assert!(log.contains("\nfirst\n1\n2\n"), "{log}");
+    let printed = project.destroy().out;
+    assert!(!printed.contains("first"), "{printed}");
+}
+
+#[test]
+fn only_secrets_are_masked_in_the_output() {
     let project = Project::new(
         r#"
 variable "password" {
   default   = "swordfish"
   sensitive = true
 }
-resource "terraform_data" "holder" { input = { password = var.password } }
+locals { command = "printf 'folded %s\\n' ${var.password}" }
+resource "terraform_data" "holder" { input = { password = sensitive("hunter22") } }
 resource "terraform_data" "a" {
-  input = { password = var.password }
+  input = { password = sensitive("letmein") }
   provisioner "local-exec" {
-    command     = "echo $P | tr a-z A-Z | tee -a log"
-    environment = { P = var.password }
+    command     = "echo variable $P"
+    environment = { P = sensitive("opensesame") }
   }
-  provisioner "local-exec" { command = "echo ${self.input.password} | tr a-z A-Z | tee -a log" }
-  provisioner "local-exec" {
-    command = "echo ${terraform_data.holder.input.password} | tr a-z A-Z | tee -a log; false"
-  }
+  provisioner "local-exec" { command = "echo own ${self.input.password}" }
+  provisioner "local-exec" { command = "echo other ${terraform_data.holder.input.password}" }
+  provisioner "local-exec" { command = "${local.command}; false" }
 }"#,
     );
-    let shown = project.fails(&["apply", "--yes"]) + &events(&project);
-    assert!(project.read("log").starts_with(&"SWORDFISH\n".repeat(3)));
-    assert!(shown.contains("output hidden"), "{shown}");
-    assert!(!shown.to_lowercase().contains("swordfish"), "{shown}");
+    let error = project.fails(&["apply", "--yes"]);
+    assert!(error.contains("folded ***"), "{error}");
+    let log = project
+        .ok(&["resource", "logs", "app", "terraform_data.a"])
+        .out;
+    for source in ["variable", "own", "other", "folded"] {
+        assert!(log.contains(&format!("\n{source} ******\n")), "{log}");
+    }
+    let shown = error + &events(&project) + &log;
+    for secret in ["swordfish", "hunter22", "letmein", "opensesame"] {
+        assert!(!shown.contains(secret), "{shown}");
+    }
 }
 
 #[test]
@@ -167,8 +230,6 @@ fn unsupported_features_are_rejected_before_any_change() {
              provisioner \"remote-exec\" {{ inline = [] }}\n}}"
         )
     };
-    let removed = "removed {\n from = terraform_data.a\n lifecycle { destroy = true }\n\
-                   provisioner \"local-exec\" {\n when = destroy\n command = \"true\"\n}\n}";
     for (source, expected) in [
         (remote("host = \"localhost\"\ntype = \"winrm\""), "winrm"),
         (
@@ -176,7 +237,6 @@ fn unsupported_features_are_rejected_before_any_change() {
             "`proxy_port`",
         ),
         (remote("user = \"root\""), "`host`"),
-        (removed.to_owned(), "`removed` block"),
     ] {
         let error = Project::new(&source).fails(&["apply", "--yes"]);
         assert!(error.contains(expected), "{error}");

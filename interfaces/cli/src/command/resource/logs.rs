@@ -26,7 +26,7 @@ const BACKLOG_BYTES: usize = 64 * 1024;
 /// Arguments of `anneal resource logs`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Only Anneal::Command and Anneal::Process resources have logs. If a process was \
+    after_help = "Only commands, processes and provisioners have logs. If a process was \
         restarted, the output from before the restart is shown first. Logs are stored on the \
         host that produced them, up to a size limit. The stack's hidden values are masked."
 )]

@@ -1,0 +1,46 @@
+//! Masks late inputs in the remarks of a provider call. The engine masks only the secrets that the
+//! stack stores, and a remark ends up in an event.
+
+use std::sync::Arc;
+
+use anneal_provider::{CallContext, ObjectClaim, Progress};
+use anneal_resource::secrets::{masked, texts_of};
+use serde_json::Value as Json;
+
+/// Returns a copy of `ctx` whose remarks do not contain `values`.
+pub(super) fn masking(ctx: &CallContext, values: &[(String, Json)]) -> CallContext {
+    let mut ctx = ctx.clone();
+    if let Some(inner) = ctx.progress.take_if(|_| !values.is_empty()) {
+        let secrets = values.iter().flat_map(|(_, value)| texts_of(value));
+        let secrets = secrets.collect();
+        ctx.progress = Some(Arc::new(MaskingProgress { inner, secrets }));
+    }
+    ctx
+}
+
+struct MaskingProgress {
+    inner: Arc<dyn Progress>,
+    secrets: Vec<String>,
+}
+
+impl Progress for MaskingProgress {
+    fn physical_id(&self, physical_id: &str) {
+        self.inner.physical_id(physical_id);
+    }
+
+    fn waiting(&self, waiting: bool) {
+        self.inner.waiting(waiting);
+    }
+
+    fn remark(&self, remark: &str) {
+        self.inner.remark(&masked(remark.to_owned(), &self.secrets));
+    }
+
+    fn is_disposable(&self, instance_id: &str) -> bool {
+        self.inner.is_disposable(instance_id)
+    }
+
+    fn claim_on(&self, type_name: &str, physical_id: &str) -> ObjectClaim {
+        self.inner.claim_on(type_name, physical_id)
+    }
+}
