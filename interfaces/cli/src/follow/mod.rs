@@ -350,7 +350,6 @@ async fn wait_for_goal(
     let mut follow = client.follow(change.stack, goal, start_index);
     let mut was_paused = false;
     let mut printer = ProvisionerOutput::new(client, change.stack);
-    let mut may_provision = false;
     let mut polls = interval(POLL_INTERVAL);
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let end = 'waiting: loop {
@@ -364,12 +363,12 @@ async fn wait_for_goal(
                     step = &mut next => break step,
                     () = sleep_until(deadline) => break 'waiting WaitResult::TimedOut,
                     () = interrupts.next() => break 'waiting WaitResult::Interrupted,
-                    _ = polls.tick(), if progress.needs_polling() || may_provision => {
+                    _ = polls.tick(), if progress.needs_polling() || progress.shows_output() => {
                         let running = match progress.can_list_running() {
                             true => running(client, change.stack).await,
                             false => None,
                         };
-                        if let Some(running) = running.as_ref().filter(|_| may_provision) {
+                        if let Some(running) = &running {
                             printer.poll(running, &mut progress).await?;
                         }
                         progress.running(running)?;
@@ -407,8 +406,6 @@ async fn wait_for_goal(
                     progress.notice("the stack is paused; to continue, run `anneal stack resume`");
                 }
                 progress.stack(&stack)?;
-                // Not limited to `in_flight > 0`: an assignment sends no new snapshot.
-                may_provision = progress.shows_output() && !stack.language.is_empty();
             }
             Ok(Step::Ended(ended)) => {
                 let is_gone = match goal {
