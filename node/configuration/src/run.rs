@@ -143,6 +143,7 @@ impl Run<'_> {
 
         let mut options = self.options(&session, &record)?;
         options.variables = loaded.inputs;
+        options.stored_providers = stored.undeclared_providers(&state, context);
         let (plan, found) = anneal_hcl_plan::plan(context, &options, &state);
         let has_warnings = !found.is_empty();
         diagnostics.extend(found.into_iter().chain(sources.take_warnings()));
@@ -195,6 +196,7 @@ impl Run<'_> {
                     .trusts_observations
                     .then(|| NO_REFRESH_NOTE.to_owned()),
             );
+            plan.mark_copied_secrets();
             let omits_instances = self.omitted_instances() > 0;
             document = document::write(
                 self.configuration,
