@@ -56,7 +56,7 @@ pub use anneal_seal::{Seals, WriteKey};
 pub use call::{
     BootTime, CallContext, ChangeListener, HOST_DIR_VARIABLE, Progress, default_host_dir,
 };
-pub use command::CommandProvider;
+pub use command::{CommandLog, CommandProvider};
 pub use companion::{Companion, without_credentials};
 pub use compare::PropertyDigests;
 pub use failure::{Failure, FailureClass, FailureEffect, MESSAGE_MAX_BYTES};
