@@ -32,6 +32,9 @@ pub enum ErrorKind {
     Argument(usize),
     /// The call failed as a whole.
     Call,
+    /// A file is [unavailable](crate::FileError::Unavailable). `try` and `can` must not hide this
+    /// error.
+    Unavailable,
     /// The budget is exhausted. `try` and `can` must not hide this error.
     Exhausted,
 }

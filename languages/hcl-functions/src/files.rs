@@ -7,9 +7,9 @@ use anneal_hcl_value::{Type, Value};
 
 use crate::bytes::to_base64;
 use crate::call::Call;
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::function::{Function, Param};
-use crate::host::{FileKind, Host};
+use crate::host::{FileError, FileKind, Host};
 use crate::output::{self, quote, string_function};
 
 /// Steps charged to the evaluation budget for each file system call, in addition to the charge for
@@ -58,7 +58,7 @@ pub fn read_text(host: &dyn Host, path: &str) -> Result<String> {
 pub(crate) fn read_bytes(host: &dyn Host, path: &str) -> Result<Vec<u8>> {
     budget::spend(STEPS_PER_ACCESS)?;
     let read = host.read_file(&resolve(host, path)?);
-    let bytes = read.map_err(|reason| unreadable(path, &reason))?.ok_or_else(|| {
+    let bytes = read.map_err(|error| inaccessible(path, error))?.ok_or_else(|| {
         unreadable(path, "the file does not exist; files must exist before the plan, and relative paths start at the root module")
     })?;
     budget::spend_bytes(bytes.len())?;
@@ -69,6 +69,16 @@ fn unreadable(path: &str, reason: &str) -> Error {
     Error::argument(0, format!("cannot read {}: {reason}", quote(path)))
 }
 
+fn inaccessible(path: &str, error: FileError) -> Error {
+    match error {
+        FileError::Invalid(reason) => unreadable(path, &reason),
+        FileError::Unavailable(reason) => Error {
+            kind: ErrorKind::Unavailable,
+            ..unreadable(path, &reason)
+        },
+    }
+}
+
 fn resolve(host: &dyn Host, path: &str) -> Result<String> {
     Ok(clean(&expand_home(host, path)?))
 }
@@ -77,7 +87,7 @@ fn exists(call: &Call<'_>) -> Result<Value> {
     budget::spend(STEPS_PER_ACCESS)?;
     let path = call.string(0)?;
     let kind = call.host.file_kind(&resolve(call.host, path)?);
-    match kind.map_err(|reason| unreadable(path, &reason))? {
+    match kind.map_err(|error| inaccessible(path, error))? {
         None => Ok(false.into()),
         Some(FileKind::File) => Ok(true.into()),
         Some(FileKind::Directory) => Err(unreadable(path, "the path is a directory")),

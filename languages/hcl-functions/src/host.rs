@@ -8,14 +8,20 @@
 pub trait Host {
     /// Returns the contents of a regular file, or `None` if nothing exists at `path`.
     /// Implementations must limit the size that they read.
-    fn read_file(&self, path: &str) -> Result<Option<Vec<u8>>, String>;
+    fn read_file(&self, path: &str) -> Result<Option<Vec<u8>>, FileError>;
 
     /// Returns the kind of the entry at `path` after following symbolic links, or `None` if nothing
     /// exists there.
-    fn file_kind(&self, path: &str) -> Result<Option<FileKind>, String>;
+    fn file_kind(&self, path: &str) -> Result<Option<FileKind>, FileError>;
+
+    /// Returns whether `path` is a directory, after following symbolic links. Unlike `file_kind`,
+    /// this method implies no interest in a regular file at `path`.
+    fn is_directory(&self, path: &str) -> Result<bool, FileError> {
+        Ok(self.file_kind(path)? == Some(FileKind::Directory))
+    }
 
     /// Returns the names of the entries in a directory, in any order.
-    fn list_directory(&self, path: &str) -> Result<Vec<String>, String>;
+    fn list_directory(&self, path: &str) -> Result<Vec<String>, FileError>;
 
     /// Returns the absolute path of the working directory.
     fn working_directory(&self) -> Result<String, String>;
@@ -34,6 +40,24 @@ pub trait Host {
     /// Returns 16 unpredictable bytes for one call of `uuid` or `bcrypt`, or `None` to make the
     /// result unknown, as in a plan.
     fn random_bytes(&self) -> Option<[u8; 16]>;
+}
+
+/// The reason why a [`Host`] cannot answer a question about a path.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FileError {
+    /// The path cannot name what the caller expects, for example because the path leads through a
+    /// regular file. A configuration may handle this error with `try`.
+    Invalid(String),
+    /// The host does not know what is at the path, for example because access is forbidden. No
+    /// function may treat the path as absent: the plan would delete whatever was built from it.
+    Unavailable(String),
+}
+
+impl From<FileError> for String {
+    fn from(error: FileError) -> Self {
+        let (FileError::Invalid(reason) | FileError::Unavailable(reason)) = error;
+        reason
+    }
 }
 
 /// The kind of a file system entry.
@@ -55,16 +79,16 @@ pub struct NoHost;
 const NO_FILES: &str = "the file system is not available here";
 
 impl Host for NoHost {
-    fn read_file(&self, _: &str) -> Result<Option<Vec<u8>>, String> {
-        Err(NO_FILES.into())
+    fn read_file(&self, _: &str) -> Result<Option<Vec<u8>>, FileError> {
+        Err(FileError::Unavailable(NO_FILES.into()))
     }
 
-    fn file_kind(&self, _: &str) -> Result<Option<FileKind>, String> {
-        Err(NO_FILES.into())
+    fn file_kind(&self, _: &str) -> Result<Option<FileKind>, FileError> {
+        Err(FileError::Unavailable(NO_FILES.into()))
     }
 
-    fn list_directory(&self, _: &str) -> Result<Vec<String>, String> {
-        Err(NO_FILES.into())
+    fn list_directory(&self, _: &str) -> Result<Vec<String>, FileError> {
+        Err(FileError::Unavailable(NO_FILES.into()))
     }
 
     fn working_directory(&self) -> Result<String, String> {

@@ -34,5 +34,5 @@ pub use call::Call;
 pub use error::{Error, ErrorKind, Result};
 pub use files::read_text;
 pub use function::{Function, Param};
-pub use host::{FileKind, Host, NoHost};
+pub use host::{FileError, FileKind, Host, NoHost};
 pub use table::{EVALUATOR_FUNCTIONS, lookup, names};

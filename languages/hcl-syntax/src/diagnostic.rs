@@ -50,6 +50,8 @@ pub struct Diagnostic {
     pub module: Option<Arc<str>>,
     /// Address of the object that the diagnostic is about. The module path prefix is optional.
     pub address: Option<Arc<str>>,
+    /// Whether `try` and `can` may hide the error. An untaken branch hides its errors regardless.
+    pub is_catchable: bool,
 }
 
 /// Diagnostics in the order of their discovery.
@@ -69,6 +71,7 @@ impl Diagnostic {
             span: None,
             module: None,
             address: None,
+            is_catchable: true,
         }
     }
 

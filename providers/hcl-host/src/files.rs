@@ -2,10 +2,10 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use anneal_hcl_functions::{FileKind, Host};
+use anneal_hcl_functions::{FileError, FileKind, Host};
 use anneal_terraform::FileAccess;
 
 /// Maximum size of a file that a function reads. Lambda packages, which configurations pass to
@@ -57,9 +57,8 @@ impl LocalHost {
         self
     }
 
-    /// Makes the root module appear to be at the absolute path `directory`. For example, with
-    /// `/app`, `abspath("a")` returns `/app/a`, and `file("/app/a")` reads `a` from the module's
-    /// real directory.
+    /// Makes `abspath` resolve paths from the absolute path `directory`. Files are still read from
+    /// the real directory.
     #[must_use]
     pub fn with_reported_directory(mut self, directory: impl Into<String>) -> Self {
         self.reported_directory = Some(directory.into());
@@ -74,39 +73,39 @@ impl LocalHost {
     }
 
     fn locate(&self, path: &str) -> PathBuf {
-        let (path, reported) = (Path::new(path), self.reported_directory.as_ref());
-        let relative = reported.and_then(|reported| path.strip_prefix(reported).ok());
-        self.directory.join(relative.unwrap_or(path))
+        self.directory.join(path)
     }
 }
 
 impl Host for LocalHost {
-    fn read_file(&self, path: &str) -> Result<Option<Vec<u8>>, String> {
+    fn read_file(&self, path: &str) -> Result<Option<Vec<u8>>, FileError> {
         // Check that the path is a regular file before opening it, because opening a named pipe
         // would block.
         match self.file_kind(path)? {
             None => Ok(None),
             Some(FileKind::File) => {
                 let file = self.files.open(&self.locate(path));
-                file.and_then(read).map(Some).map_err(reason)
+                file.and_then(read).map(Some).map_err(file_error)
             }
-            Some(FileKind::Directory) => Err("the path is a directory".into()),
-            Some(FileKind::Other) => Err("the path is not a regular file".into()),
+            Some(FileKind::Directory) => Err(FileError::Invalid("the path is a directory".into())),
+            Some(FileKind::Other) => {
+                Err(FileError::Invalid("the path is not a regular file".into()))
+            }
         }
     }
 
-    fn file_kind(&self, path: &str) -> Result<Option<FileKind>, String> {
+    fn file_kind(&self, path: &str) -> Result<Option<FileKind>, FileError> {
         match self.files.metadata(&self.locate(path)) {
             Ok(metadata) if metadata.is_file() => Ok(Some(FileKind::File)),
             Ok(metadata) if metadata.is_dir() => Ok(Some(FileKind::Directory)),
             Ok(_) => Ok(Some(FileKind::Other)),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(reason(error)),
+            Err(error) => Err(file_error(error)),
         }
     }
 
-    fn list_directory(&self, path: &str) -> Result<Vec<String>, String> {
-        let entries = self.files.list(&self.locate(path)).map_err(reason)?;
+    fn list_directory(&self, path: &str) -> Result<Vec<String>, FileError> {
+        let entries = self.files.list(&self.locate(path)).map_err(file_error)?;
         let names = entries
             .iter()
             .map(|(name, _)| name.to_string_lossy().into_owned());
@@ -166,6 +165,23 @@ fn read(file: File) -> io::Result<Vec<u8>> {
     )))
 }
 
+/// Classifies an I/O error. Only an error that proves that the path names no readable file is
+/// [`FileError::Invalid`].
+fn file_error(error: io::Error) -> FileError {
+    let is_invalid = matches!(
+        error.kind(),
+        ErrorKind::NotFound
+            | ErrorKind::NotADirectory
+            | ErrorKind::InvalidFilename
+            | ErrorKind::InvalidInput
+    );
+    if is_invalid {
+        FileError::Invalid(reason(error))
+    } else {
+        FileError::Unavailable(reason(error))
+    }
+}
+
 fn reason(error: io::Error) -> String {
     let text = error.to_string();
     match text.split_once(" (os error") {
@@ -196,17 +212,31 @@ mod tests {
         assert_eq!(host.read_file("./a.txt"), Ok(Some(b"text".to_vec())));
         assert_eq!(host.read_file("b.txt"), Ok(None));
         assert_eq!(host.list_directory("."), Ok(vec!["a.txt".to_owned()]));
-        assert_eq!(host.list_directory("a.txt"), Err("not a directory".into()));
+        assert_eq!(
+            host.list_directory("a.txt"),
+            Err(FileError::Invalid("not a directory".into()))
+        );
     }
 
     #[test]
-    fn reported_directory_is_read_from_the_real_directory() {
+    fn forbidden_paths_are_unavailable() {
+        let mut settings = anneal_provider::SandboxSettings::default();
+        settings.deny_host_access = true;
         let directory = tempfile::tempdir().unwrap();
-        fs::write(directory.path().join("a.txt"), "text").unwrap();
-        let host = LocalHost::new(directory.path(), Phase::Plan).with_reported_directory("/x/app");
-        assert_eq!(host.working_directory(), Ok("/x/app".into()));
-        assert_eq!(host.read_file("/x/app/a.txt"), Ok(Some(b"text".to_vec())));
-        assert_eq!(host.read_file("/x/app2/a.txt"), Ok(None));
+        let files = FileAccess::new(
+            anneal_provider::Sandbox::new(settings),
+            directory.path(),
+            &[],
+        );
+        let host = LocalHost::new(directory.path(), Phase::Plan).with_access(files);
+        assert!(matches!(
+            host.file_kind("a"),
+            Err(FileError::Unavailable(_))
+        ));
+        assert!(matches!(
+            host.list_directory("."),
+            Err(FileError::Unavailable(_))
+        ));
     }
 
     #[test]
@@ -216,7 +246,7 @@ mod tests {
         sparse.set_len(MAX_FILE_BYTES + 1).unwrap();
         let _socket = std::os::unix::net::UnixListener::bind(directory.path().join("s")).unwrap();
         let host = LocalHost::new(directory.path(), Phase::Plan);
-        let error = |path| host.read_file(path).unwrap_err();
+        let error = |path| String::from(host.read_file(path).unwrap_err());
         assert_eq!(error("large"), "the file is larger than 256 MiB");
         assert_eq!(error("s"), "the path is not a regular file");
         assert_eq!(error("."), "the path is a directory");

@@ -1,6 +1,6 @@
 //! Calls the impure functions with a fixed time and fixed random bytes.
 
-use anneal_hcl_functions::{Error, FileKind, Host, NoHost, lookup};
+use anneal_hcl_functions::{Error, FileError, FileKind, Host, NoHost, lookup};
 use anneal_hcl_value::Value;
 
 /// A `Host` with a fixed time, fixed random bytes and no files, so that calls are repeatable.
@@ -18,15 +18,15 @@ impl FixedEffects {
 }
 
 impl Host for FixedEffects {
-    fn read_file(&self, path: &str) -> Result<Option<Vec<u8>>, String> {
+    fn read_file(&self, path: &str) -> Result<Option<Vec<u8>>, FileError> {
         NoHost.read_file(path)
     }
 
-    fn file_kind(&self, path: &str) -> Result<Option<FileKind>, String> {
+    fn file_kind(&self, path: &str) -> Result<Option<FileKind>, FileError> {
         NoHost.file_kind(path)
     }
 
-    fn list_directory(&self, path: &str) -> Result<Vec<String>, String> {
+    fn list_directory(&self, path: &str) -> Result<Vec<String>, FileError> {
         NoHost.list_directory(path)
     }
 

@@ -88,12 +88,13 @@ impl<'a> Symbolic<'a> {
         {
             return Ok(term);
         }
-        let random_calls = self.random_calls.get();
+        let counts = || (self.random_calls.get(), self.uncatchable_failures.get());
+        let before = counts();
         let term = self.deeper(|| match self.constant(site, expr, &traversals)? {
             Some(term) => Ok(term),
             None => self.translate(site, expr),
         })?;
-        let key = key.filter(|_| self.random_calls.get() == random_calls);
+        let key = key.filter(|_| counts() == before);
         self.shared
             .borrow_mut()
             .extend(key.map(|key| (key, term.clone())));
@@ -123,7 +124,12 @@ impl<'a> Symbolic<'a> {
         };
         Ok(match anneal_hcl_eval::evaluate(expr, &scope) {
             Ok(value) => value.is_wholly_known().then(|| value.into()),
-            Err(error) => Some(Term::failure(error.summary)),
+            Err(error) => {
+                if !error.is_catchable {
+                    self.uncatchable_failures.update(|count| count + 1);
+                }
+                Some(Term::failure(error.summary))
+            }
         })
     }
 
@@ -200,6 +206,7 @@ impl<'a> Symbolic<'a> {
     fn call(&self, site: &Site<'a>, call: &Call) -> Outcome {
         let name = call.name.as_str();
         let name = name.strip_prefix("core::").unwrap_or(name);
+        let failures = self.uncatchable_failures.get();
         let arguments = self.all(site, &call.args)?;
         if let Some(failed) = arguments.iter().find(|argument| argument.is_failure())
             && !matches!(name, "try" | "can")
@@ -207,6 +214,12 @@ impl<'a> Symbolic<'a> {
             return Ok(failed.clone());
         }
         match name {
+            // A stored `try` would hide any failure during the apply. Leave the call to a plan that
+            // knows its arguments, and so fails if evaluation reaches the unavailable file.
+            "try" | "can" if self.uncatchable_failures.get() > failures => {
+                let term = Term::call(name, arguments, call.expand_last);
+                self.planned(site, &term, &format!("`{name}`"))
+            }
             "bcrypt" | "timestamp" | "uuid" => self.impure_call(site, call, name, arguments),
             "templatefile" | "templatestring" if !call.expand_last && arguments.len() == 2 => {
                 self.template(site, call, name, arguments)

@@ -114,6 +114,9 @@ pub(crate) struct Symbolic<'a> {
     /// Counts the calls that draw random bytes. An expression that makes such a call must not be
     /// cached in `shared`, because each instance needs its own result.
     random_calls: Cell<usize>,
+    /// Counts the failures that `try` and `can` must not hide. An expression with such a failure
+    /// is not cached in `shared`, so that every enclosing `try` sees the count change.
+    uncatchable_failures: Cell<usize>,
     /// Whether ephemeral values compile to placeholders that are filled in during the apply. If
     /// false, an expression that uses an ephemeral value cannot be stored, and yields an
     /// `Obstacle`.
@@ -137,6 +140,7 @@ impl<'a> Symbolic<'a> {
             effects,
             templates: RefCell::default(),
             random_calls: Cell::new(0),
+            uncatchable_failures: Cell::new(0),
             has_late_inputs: false,
         }
     }

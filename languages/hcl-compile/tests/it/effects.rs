@@ -2,7 +2,7 @@
 
 use anneal_definition::Compiled;
 use anneal_hcl_compile::{Compilation, CompileOptions, compile};
-use anneal_hcl_functions::{FileKind, Host, NoHost};
+use anneal_hcl_functions::{FileError, FileKind, Host, NoHost};
 use anneal_hcl_plan::{Context, State};
 use serde_json::json;
 
@@ -13,22 +13,23 @@ use crate::{compile_plan, definition, names, options, properties};
 struct Files;
 
 impl Host for Files {
-    fn read_file(&self, path: &str) -> Result<Option<Vec<u8>>, String> {
+    fn read_file(&self, path: &str) -> Result<Option<Vec<u8>>, FileError> {
         let text = match path {
             "outer" => {
                 r#"%{for s in servers}${s.id},%{endfor}${templatefile("inner", { n = count })}"#
             }
             "inner" => r#"${file("f")}=${n}"#,
+            "forbidden" => return Err(FileError::Unavailable("access is forbidden".into())),
             path => path,
         };
         Ok(Some(text.into()))
     }
 
-    fn file_kind(&self, _: &str) -> Result<Option<FileKind>, String> {
+    fn file_kind(&self, _: &str) -> Result<Option<FileKind>, FileError> {
         Ok(Some(FileKind::File))
     }
 
-    fn list_directory(&self, path: &str) -> Result<Vec<String>, String> {
+    fn list_directory(&self, path: &str) -> Result<Vec<String>, FileError> {
         NoHost.list_directory(path)
     }
 
@@ -125,6 +126,10 @@ fn call_with_an_unknown_argument_defers_the_block_and_its_dependents() {
     let applied = Setup::new(BASE).apply();
     for (expr, expected) in [
         ("try(file(fake_server.a.id), \"no\")", "fake_server.a"),
+        (
+            "try(fake_server.a.id, file(\"forbidden\"), \"no\")",
+            "fake_server.a",
+        ),
         (
             "join(\"+\", [for p in split(\".\", fake_server.a.id) : file(p)])",
             "fake_server+a",

@@ -150,6 +150,13 @@ impl Evaluator<'_> {
         budget::spend(0)?;
         let span = match error.kind {
             ErrorKind::Exhausted => return Err(Fatal::from(Diagnostic::error(summary).at(span))),
+            ErrorKind::Unavailable => {
+                self.report(Some(Box::new(Diagnostic {
+                    is_catchable: false,
+                    ..Diagnostic::error(summary).at(span)
+                })));
+                return Ok(Value::dynamic());
+            }
             ErrorKind::Argument(index) => {
                 let argument = call.args.get(index).or(call.args.last());
                 argument.map_or(span, Expr::span)
@@ -171,7 +178,11 @@ impl Evaluator<'_> {
             let attempt = self.isolated(argument)?;
             match attempt.error {
                 None => return Ok(decided(attempt.value)),
-                Some(error) => failures.push(error.summary),
+                Some(error) if error.is_catchable => failures.push(error.summary),
+                error => {
+                    self.report(error);
+                    return Ok(Value::dynamic());
+                }
             }
         }
         if let Some(value) = arguments.expanded.into_iter().next() {
@@ -186,6 +197,14 @@ impl Evaluator<'_> {
         let value = match (arguments.written, &arguments.expanded[..]) {
             ([argument], []) => {
                 let attempt = self.isolated(argument)?;
+                if attempt
+                    .error
+                    .as_ref()
+                    .is_some_and(|error| !error.is_catchable)
+                {
+                    self.report(attempt.error);
+                    return Ok(Value::dynamic());
+                }
                 attempt.error.is_none().then_some(attempt.value)
             }
             ([], [value]) => Some(value.clone()),

@@ -150,7 +150,10 @@ fn parse(source: &Source, variables: &Value) -> Result<Expr, Diagnostic> {
 fn locate(error: &Diagnostic, arguments: &[Value], template: &Source, call: &Span) -> Diagnostic {
     const NOTE: &str = "The template is rendered by the function call at ";
     if arguments[0].contains_marks() {
-        return Diagnostic::error(HIDDEN).at(call);
+        return Diagnostic {
+            is_catchable: error.is_catchable,
+            ..Diagnostic::error(HIDDEN).at(call)
+        };
     }
     let mut error = error.clone();
     if arguments[1].contains_marks() {

@@ -1,7 +1,7 @@
 //! `templatefile`, on a fake file system.
 
 use anneal_hcl_eval::EmptyScope;
-use anneal_hcl_functions::{FileKind, Host, NoHost};
+use anneal_hcl_functions::{FileError, FileKind, Host, NoHost};
 use anneal_hcl_syntax::Diagnostic;
 
 use crate::console_in;
@@ -9,23 +9,27 @@ use crate::console_in;
 struct Files;
 
 impl Host for Files {
-    fn read_file(&self, path: &str) -> Result<Option<Vec<u8>>, String> {
+    fn read_file(&self, path: &str) -> Result<Option<Vec<u8>>, FileError> {
         let text = match path {
             "hosts" => "%{ for host in hosts ~}\n${host}\n%{ endfor ~}\n",
             "plain" => "text",
             "value" => "${a}",
             "outer" => "<${templatefile(\"value\", {a = b})}>",
             "untaken" => "line\n${true ? 1 : missing}",
+            "indirect" => "${file(\"forbidden\")}",
+            "forbidden" | "./forbidden" => {
+                return Err(FileError::Unavailable("access is forbidden".into()));
+            }
             _ => return Ok(None),
         };
         Ok(Some(text.into()))
     }
 
-    fn file_kind(&self, path: &str) -> Result<Option<FileKind>, String> {
+    fn file_kind(&self, path: &str) -> Result<Option<FileKind>, FileError> {
         Ok(self.read_file(path)?.map(|_| FileKind::File))
     }
 
-    fn list_directory(&self, path: &str) -> Result<Vec<String>, String> {
+    fn list_directory(&self, path: &str) -> Result<Vec<String>, FileError> {
         NoHost.list_directory(path)
     }
 
@@ -86,6 +90,22 @@ fn templatefile_renders_with_unknown_and_sensitive_arguments() {
     for (input, output) in cases {
         assert_eq!(console(input).unwrap(), output, "{input}");
     }
+}
+
+#[test]
+fn only_an_untaken_branch_hides_an_unavailable_file() {
+    for input in [
+        r#"try(file("forbidden"), "")"#,
+        r#"can(fileexists("forbidden"))"#,
+        r#"try(fileset("forbidden", "*"), [])"#,
+        r#"try(try(1 + length(filemd5("forbidden")), 0), 0)"#,
+        r#"try(templatefile("indirect", {}), "")"#,
+        r#"can(templatefile(sensitive("indirect"), {}))"#,
+    ] {
+        assert!(!console(input).unwrap_err().is_catchable, "{input}");
+    }
+    assert_eq!(console(r#"false ? file("forbidden") : 1"#).unwrap(), "1");
+    assert_eq!(console(r#"try(1, file("forbidden"))"#).unwrap(), "1");
 }
 
 #[test]

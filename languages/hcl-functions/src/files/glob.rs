@@ -5,9 +5,9 @@ use std::str::Chars;
 
 use anneal_definition::budget;
 
-use super::STEPS_PER_ACCESS;
+use super::{STEPS_PER_ACCESS, clean, inaccessible};
 use crate::error::{Error, Result};
-use crate::host::{FileKind, Host};
+use crate::host::{FileError, FileKind, Host};
 use crate::output;
 
 /// Maximum number of patterns that the alternatives in braces may expand to.
@@ -30,8 +30,8 @@ enum Segment {
     AnyDepth,
 }
 
-/// Returns the paths of the regular files that match `pattern`. As in OpenTofu, a directory that
-/// cannot be read counts as empty.
+/// Returns the paths of the regular files that match `pattern`. Fails if a path that could match is
+/// unavailable, whereas OpenTofu skips a directory that it cannot read.
 pub(super) fn find(host: &dyn Host, pattern: &str) -> Result<BTreeSet<String>> {
     let mut found = BTreeSet::new();
     for pattern in expand_braces(pattern)? {
@@ -61,27 +61,37 @@ fn walk(
         budget::spend(STEPS_PER_ACCESS + path.len())?;
         output::check_values(pending.len())?;
         let child = |name: &str| format!("{}/{name}", path.trim_end_matches('/'));
-        let names = || host.list_directory(&path).unwrap_or_default();
-        let is = |kind| host.file_kind(&path) == Ok(Some(kind));
+        let names = || available(&path, host.list_directory(&path));
+        let kind = || available(&path, host.file_kind(&path));
+        let is_directory = || available(&path, host.is_directory(&path));
         match segments.get(matched) {
-            None if is(FileKind::File) => drop(found.insert(path)),
+            None if kind()? == Some(FileKind::File) => drop(found.insert(path)),
             Some(Segment::Name(name)) => pending.push((child(name), matched + 1)),
-            Some(Segment::Wildcard(tokens)) if is(FileKind::Directory) => {
-                for name in names() {
+            Some(Segment::Wildcard(tokens)) if is_directory()? => {
+                for name in names()? {
                     budget::spend(1)?;
                     if matches(tokens, &name) {
                         pending.push((child(&name), matched + 1));
                     }
                 }
             }
-            Some(Segment::AnyDepth) if is(FileKind::Directory) => {
-                pending.extend(names().iter().map(|name| (child(name), matched)));
+            Some(Segment::AnyDepth) if is_directory()? => {
+                pending.extend(names()?.iter().map(|name| (child(name), matched)));
                 pending.push((path, matched + 1));
             }
             _ => {}
         }
     }
     Ok(())
+}
+
+/// Fails if `path` is unavailable. An invalid path, such as a name below a regular file, matches
+/// nothing.
+fn available<T: Default>(path: &str, answer: std::result::Result<T, FileError>) -> Result<T> {
+    match answer {
+        Err(FileError::Invalid(_)) => Ok(T::default()),
+        answer => answer.map_err(|error| inaccessible(&clean(path), error)),
+    }
 }
 
 fn expand_braces(pattern: &str) -> Result<Vec<String>> {

@@ -1,6 +1,6 @@
 //! Tests of the functions that use files, the time or randomness through the `Host` trait.
 
-use anneal_hcl_functions::{FileKind, Host};
+use anneal_hcl_functions::{FileError, FileKind, Host};
 use anneal_hcl_value::{Type, Value};
 
 use crate::support::{call, check_recorded, evaluate};
@@ -32,14 +32,14 @@ fn normalize(path: &str) -> String {
 }
 
 impl Host for FakeHost {
-    fn read_file(&self, path: &str) -> Result<Option<Vec<u8>>, String> {
+    fn read_file(&self, path: &str) -> Result<Option<Vec<u8>>, FileError> {
         let file = FILES
             .iter()
             .find(|(name, _)| normalize(name) == normalize(path));
         Ok(file.map(|(_, content)| content.to_vec()))
     }
 
-    fn file_kind(&self, path: &str) -> Result<Option<FileKind>, String> {
+    fn file_kind(&self, path: &str) -> Result<Option<FileKind>, FileError> {
         Ok(match self.read_file(path)? {
             Some(_) => Some(FileKind::File),
             None => self
@@ -49,7 +49,7 @@ impl Host for FakeHost {
         })
     }
 
-    fn list_directory(&self, path: &str) -> Result<Vec<String>, String> {
+    fn list_directory(&self, path: &str) -> Result<Vec<String>, FileError> {
         let inside = FILES
             .iter()
             .filter_map(|(name, _)| name.strip_prefix(&normalize(path)));
