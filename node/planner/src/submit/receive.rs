@@ -259,8 +259,9 @@ impl PartialFile {
         self.bytes.max(self.announced_bytes)
     }
 
-    fn check(&self, limits: &Limits) -> Result<(), TooLarge> {
+    fn check(&self, limits: &Limits, is_terraform: bool) -> Result<(), TooLarge> {
         let (subject, limit, flag) = match self.kind {
+            Kind::File if is_terraform => ("file", limits.text_bytes, TEMPLATE_FLAG),
             Kind::File => ("file", limits.scalar_bytes, "--max-scalar-bytes"),
             Kind::Environment => ("environment", limits.text_bytes, TEMPLATE_FLAG),
             Kind::PlanRecord => ("plan record", limits.text_bytes, TEMPLATE_FLAG),
@@ -343,6 +344,7 @@ impl SubmissionReceiver {
     }
 
     fn push_part(&mut self, part: v1::TextPart) -> Result<(), SubmitError> {
+        let is_terraform = (self.header.iter()).any(|header| header.configuration.is_some());
         if part.offset == 0 {
             self.start_file(&part)?;
         }
@@ -358,7 +360,7 @@ impl SubmissionReceiver {
             )));
         };
         text.append(&part.data);
-        text.check(&self.limits)?;
+        text.check(&self.limits, is_terraform)?;
         self.bytes += part.data.len();
         if kind == Kind::Export {
             let separators = part.data.iter().filter(|byte| b",[{".contains(byte));
@@ -392,10 +394,7 @@ impl SubmissionReceiver {
             );
             return Err(SubmitError::Argument(message));
         }
-        let text = PartialFile::new(part);
-        // Check the announced size before accepting any data.
-        text.check(&self.limits)?;
-        self.files.push(text);
+        self.files.push(PartialFile::new(part));
         Ok(())
     }
 
