@@ -1,18 +1,23 @@
 //! Selects and reads the files that a cluster needs to plan and apply a configuration.
 
 mod ignore;
+mod reads;
+mod scan;
+mod sites;
 mod walk;
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-use anneal_hcl_config::{Config, ModuleNode, Resource};
+use anneal_definition::{Budget, Limits};
+use anneal_hcl_config::{Config, Loaded, ModuleNode, Resource};
 use anneal_hcl_eval::evaluate_constant;
 use anneal_hcl_host::providers::LOCK_FILE;
 use anneal_hcl_syntax::{Diagnostic, Source, parse_expression};
-use anneal_proto::v1::InstalledModule;
+use anneal_proto::v1::{self, InstalledModule};
 
+use self::reads::RecordingHost;
 pub use self::walk::SAVED_PLAN_MAGIC;
 use self::walk::{Selection, unreadable};
 use crate::identity::repository_root;
@@ -26,14 +31,6 @@ pub(crate) struct Layout<'a> {
     /// Files that must be uploaded even if an ignore rule, such as in `.terraformignore`, matches
     /// them.
     required: BTreeSet<PathBuf>,
-}
-
-/// A file of an upload.
-pub(crate) struct UploadedFile {
-    /// The path relative to the top directory of the upload. See `Layout::top`.
-    pub(crate) name: String,
-    pub(crate) data: Vec<u8>,
-    pub(crate) is_executable: bool,
 }
 
 impl<'a> Layout<'a> {
@@ -56,7 +53,7 @@ impl<'a> Layout<'a> {
         }
     }
 
-    /// Chooses the directory to which the paths in the upload are relative. Returns that directory,
+    /// Chooses the lowest directory above the root module that holds all modules. Returns that directory,
     /// and the path from there to the root module.
     ///
     /// The directory must contain every relative path that the configuration uses. For example, a
@@ -79,46 +76,111 @@ impl<'a> Layout<'a> {
         (top, root.display().to_string())
     }
 
-    /// Reads the files to upload. Skips `inputs`, which are the command's variable and state files.
+    /// Reads the files to upload: the directories of the modules, and whatever else the
+    /// configuration reads from its repository. Describes the upload in `configuration`.
+    ///
+    /// `cwd` is the value of `path.cwd`. Skips `inputs`, which are the command's variable and state files.
     pub(crate) fn read(
         &self,
+        loaded: &Loaded,
+        cwd: &Path,
         inputs: &[PathBuf],
-        max_file_bytes: usize,
-    ) -> Result<Vec<UploadedFile>, Diagnostic> {
+        limits: &Limits,
+        configuration: &mut v1::Configuration,
+    ) -> Result<Vec<(String, Vec<u8>)>, Diagnostic> {
         if let Some(directory) = self.directories.iter().find(|it| it.is_absolute()) {
             let summary = format!("cannot upload the module in {}", directory.display());
             let detail = "On a cluster, TF_DATA_DIR must be a relative path.";
             return Err(Diagnostic::error(summary).with_detail(detail));
         }
-        let (top, root) = self.top();
-        let name = |path| {
-            normalized(&Path::new(&root).join(path))
+        let modules_top = self.top().0;
+        let repository = repository_root(self.root);
+        let top = repository.filter(|path| modules_top.starts_with(path));
+        let top = top.unwrap_or(modules_top);
+        let [root, parents] = [self.root, modules_top].map(|path| below(top, path));
+        let cwd = name_of_cwd(&loaded.config, top, cwd)?.unwrap_or(root);
+        let host = RecordingHost::new(self.select_modules(top, inputs)?, top, root);
+        // The scan has its own budget, because an incomplete scan is not an error.
+        Budget::new(limits).run(|| scan::scan(loaded, &configuration.workspace, cwd, &host));
+        let Selection {
+            files, inventory, ..
+        } = host.finish()?;
+
+        // Name the files from the lowest possible directory. A stack that an earlier release has
+        // created keeps its paths only as long as the name of the root module stays the same.
+        let fits = cwd.starts_with(parents) && files.keys().all(|name| name.starts_with(parents));
+        let parents = if fits { parents } else { Path::new("") };
+        let entries = inventory
+            .into_iter()
+            .filter(|(name, _)| !files.contains_key(name));
+        let entries = entries.map(|(name, kind)| v1::InventoryEntry {
+            kind: kind.into(),
+            path: name.display().to_string(),
+        });
+        configuration.root = below(parents, root).display().to_string();
+        if cwd != root {
+            configuration.cwd = Path::new(".")
+                .join(below(parents, cwd))
                 .display()
-                .to_string()
+                .to_string();
+        }
+        configuration.inventory = Some(v1::Inventory {
+            parents: parents.display().to_string(),
+            entries: entries.collect(),
+        });
+        let read = |(name, is_executable): (PathBuf, bool)| {
+            let path = top.join(&name);
+            let data = fs::read(&path).map_err(|error| unreadable(&path, &error))?;
+            let name = below(parents, &name).display().to_string();
+            configuration
+                .executables
+                .extend(is_executable.then(|| name.clone()));
+            Ok((name, data))
         };
+        files.into_iter().map(read).collect()
+    }
+
+    fn select_modules(&self, top: &Path, inputs: &[PathBuf]) -> Result<Selection, Diagnostic> {
+        let name = |path| normalized(&below(top, self.root).join(path));
+        let repository = repository_root(self.root);
         let boundaries = self.directories.iter().map(|it| self.root.join(it));
-        let boundaries = boundaries.chain(repository_root(self.root).map(Path::to_owned));
+        let boundaries = boundaries.chain(repository.map(Path::to_owned));
         let boundaries = boundaries.filter_map(|it| it.canonicalize().ok()).collect();
         let inputs = inputs.iter().filter_map(|it| it.canonicalize().ok());
-        let mut selection =
-            Selection::new(top, boundaries, inputs.collect(), max_file_bytes as u64);
+        let mut selection = Selection::new(top, repository, boundaries, inputs.collect());
         for file in &self.required {
             selection.add_required(&name(file))?;
         }
         for directory in &self.directories {
             selection.add_tree(&name(directory))?;
         }
-        let read = |(name, is_executable): (String, bool)| {
-            let path = top.join(&name);
-            let data = fs::read(&path).map_err(|error| unreadable(&path, &error))?;
-            Ok(UploadedFile {
-                name,
-                data,
-                is_executable,
-            })
-        };
-        selection.files.into_iter().map(read).collect()
+        Ok(selection)
     }
+}
+
+/// Returns the path from `top` to `cwd`, or `None` if the configuration does not use `path.cwd`.
+fn name_of_cwd<'a>(
+    config: &Config,
+    top: &Path,
+    cwd: &'a Path,
+) -> Result<Option<&'a Path>, Diagnostic> {
+    let mut sources = config.modules().flat_map(|node| &node.module.sources);
+    if !sources.any(|source| source.text().contains("path.cwd")) {
+        return Ok(None);
+    }
+    cwd.strip_prefix(top).map(Some).map_err(|_| {
+        let summary = format!(
+            "`path.cwd` is {}, which a cluster cannot see",
+            cwd.display()
+        );
+        let detail = "Run the command in the configuration's directory or Git repository.";
+        Diagnostic::error(summary).with_detail(detail)
+    })
+}
+
+/// Returns the part of `path` below its ancestor `top`.
+fn below<'a>(top: &Path, path: &'a Path) -> &'a Path {
+    path.strip_prefix(top).unwrap_or(path)
 }
 
 /// Removes `.`, and every `..` that follows a name.
@@ -151,3 +213,6 @@ fn local_state_file(node: &ModuleNode, resource: &Resource) -> Option<PathBuf> {
     let path = PathBuf::from(config.get("path")?.as_str()?);
     (backend.as_str() == Some("local") && path.is_relative()).then_some(path)
 }
+
+#[cfg(test)]
+mod tests;

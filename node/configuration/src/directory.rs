@@ -13,6 +13,8 @@
 //!     lock            held during a plan
 //! ```
 //!
+//! `CLUSTER` is the id that the cluster had before any restore, so that a restore changes no path.
+//!
 //! Expressions always see paths under `apply/`, even during a plan, because a path may be saved in
 //! a resource's attributes.
 //!
@@ -22,6 +24,7 @@
 
 mod copies;
 mod head;
+mod layout;
 mod owner;
 mod storage;
 mod tree;
@@ -36,8 +39,10 @@ use anneal_proto::v1;
 
 use self::copies::{Copies, Upload};
 pub(crate) use self::head::Pin;
+use self::layout::Layout;
 use self::storage::StackKey;
 pub use self::upkeep::{Cleanup, WorkingDirectories};
+use crate::files::UploadView;
 
 pub(crate) struct WorkingDirectory<'a> {
     /// The path of the root module's directory during the plan.
@@ -49,6 +54,8 @@ pub(crate) struct WorkingDirectory<'a> {
     /// Identifies the working directory of the stack's current revision, if any: the host that
     /// stores the directory, and the upload that the directory contains.
     pub(crate) pin: Option<Pin>,
+    /// What functions may know about the paths in and around the upload.
+    pub(crate) view: Option<UploadView>,
     host: &'a str,
     copies: Option<Copies<'a>>,
 }
@@ -70,6 +77,7 @@ impl<'a> WorkingDirectory<'a> {
             plan_root: root,
             apply_root,
             pin: None,
+            view: None,
             host: "",
             copies: None,
         })
@@ -83,6 +91,10 @@ impl<'a> WorkingDirectory<'a> {
         configuration: &'a v1::Configuration,
     ) -> Result<Self, SubmitError> {
         let root = root_module(configuration)?;
+        let inventory = configuration.inventory.as_ref();
+        if let Some(inventory) = inventory.filter(|inventory| !inventory.parents.is_empty()) {
+            check_relative(&inventory.parents)?;
+        }
         for path in request.files.keys() {
             check_relative(path)?;
             let mut parents = Path::new(path).ancestors().filter_map(Path::to_str).skip(1);
@@ -105,23 +117,38 @@ impl<'a> WorkingDirectory<'a> {
                 name: name.clone(),
                 id: request.stack.map_or(0, |it| it.id),
             },
-            root,
+            layout: Layout::new(root, inventory, request.stack.map(|stack| &*stack.head)),
             files: request.files,
             sandbox: request.sandbox,
             executables: configuration.executables.iter().map(|it| &**it).collect(),
         };
         let pin = request.stack.and_then(|it| Pin::stored(&it.head));
         let local_pin = pin.as_ref().filter(|it| it.host == request.host);
+        let root = upload.layout.root.clone();
+        let cwd = match configuration.cwd.strip_prefix("./") {
+            None => root.clone(),
+            Some("") => upload.layout.prefix.clone(),
+            Some(cwd) => check_relative(cwd).map(|()| upload.layout.prefix.join(cwd))?,
+        };
         let copies = Copies::prepare(storage, upload, local_pin).map_err(disk_error)?;
         let [plan_root, apply_root] = [&copies.plan, &copies.apply].map(|top| {
             let mut path = top.clone();
-            path.extend(root);
+            path.extend(&root);
             path
         });
         let apply_root = apply_root.display().to_string();
+        let depth = root.iter().count();
         Ok(Self {
+            view: Some(UploadView::new(
+                configuration,
+                request.files,
+                &apply_root,
+                depth,
+            )),
             plan_root,
-            cwd: apply_root.clone(),
+            cwd: PathBuf::from_iter(copies.apply.iter().chain(&cwd))
+                .display()
+                .to_string(),
             apply_root,
             pin,
             host: request.host,
@@ -152,6 +179,13 @@ impl<'a> WorkingDirectory<'a> {
             host: self.host.to_owned(),
             upload,
         }))
+    }
+
+    /// Records the root module's place in the working directory in the new revision's `head`.
+    pub(crate) fn store_layout(&self, head: &mut String) {
+        if let Some(copies) = &self.copies {
+            copies.layout().store(head);
+        }
     }
 
     /// Records that a destroy was requested, so that the directory is considered for removal once

@@ -1,12 +1,17 @@
 //! Finds the files to upload. Sizes are checked before any file is read.
+//!
+//! Also takes an inventory of the paths that are left out, so that a member does not mistake them
+//! for paths that do not exist.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, Metadata};
+use std::ffi::OsString;
+use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anneal_hcl_syntax::Diagnostic;
+use anneal_proto::v1::inventory_entry::Kind;
 
 use super::ignore::Rules;
 
@@ -18,6 +23,10 @@ const MAX_BYTES: u64 = 256 << 20;
 /// Maximum number of files in an upload. The server accepts 10,000 documents per request, and a few
 /// of those are needed for the plan and the state.
 const MAX_FILES: usize = 9_990;
+/// Maximum size of the inventory, which must fit into one gRPC message with the variables.
+const MAX_INVENTORY_BYTES: usize = 2 << 20;
+/// The size of an encoded inventory entry, apart from its path.
+const ENTRY_BYTES: usize = 8;
 
 const IGNORE_FILE: &str = ".terraformignore";
 const IGNORE_HINT: &str = "To exclude files from the upload, list them in .terraformignore.";
@@ -26,125 +35,246 @@ const IGNORE_HINT: &str = "To exclude files from the upload, list them in .terra
 /// archive whose first entry is named `tfplan`.
 const TERRAFORM_PLAN_ENTRY: (&[u8], usize) = (b"tfplan", 30);
 
-/// The files found so far.
-pub(super) struct Selection<'a> {
-    top: &'a Path,
+/// The files found so far. All names are relative to `top`.
+pub(super) struct Selection {
+    top: PathBuf,
+    /// The name of the top of the Git repository. Without a repository, nothing outside the modules'
+    /// directories is uploaded.
+    repository: Option<PathBuf>,
     /// Canonical paths of the directories that make up the project. A symbolic link is followed
     /// only if its target is inside one of them.
     boundaries: Vec<PathBuf>,
     /// The canonical paths of the command's input files: variable files and any Terraform state
     /// file.
     inputs: Vec<PathBuf>,
-    max_file_bytes: u64,
-    bytes: u64,
-    /// The selected files. Maps each path, relative to `top`, to whether the file is executable.
-    pub(super) files: BTreeMap<String, bool>,
+    file_bytes: u64,
+    inventory_bytes: usize,
+    /// The selected files, and whether each is executable.
+    pub(super) files: BTreeMap<PathBuf, bool>,
+    /// What is known about other paths. An entry for a selected file is obsolete.
+    pub(super) inventory: BTreeMap<PathBuf, Kind>,
 }
 
 /// A directory that is being walked.
 struct Level {
+    name: PathBuf,
     canonical: PathBuf,
     rules: Rules,
 }
 
-impl<'a> Selection<'a> {
+impl Selection {
     pub(super) fn new(
-        top: &'a Path,
+        top: &Path,
+        repository: Option<&Path>,
         boundaries: Vec<PathBuf>,
         inputs: Vec<PathBuf>,
-        max_file_bytes: u64,
     ) -> Self {
         Self {
-            top,
+            top: top.to_owned(),
+            repository: repository.and_then(|path| Some(path.strip_prefix(top).ok()?.to_owned())),
             boundaries,
             inputs,
-            max_file_bytes,
-            bytes: 0,
+            file_bytes: 0,
+            inventory_bytes: 0,
             files: BTreeMap::new(),
+            inventory: BTreeMap::new(),
         }
     }
 
     /// Adds a file whatever the ignore rules say, if the file exists.
-    pub(super) fn add_required(&mut self, name: &str) -> Result<(), Diagnostic> {
+    pub(super) fn add_required(&mut self, name: &Path) -> Result<(), Diagnostic> {
         match fs::metadata(self.top.join(name)) {
-            Ok(metadata) if metadata.is_file() => self.add(name, &metadata),
+            Ok(metadata) if metadata.is_file() => self.add(name),
+            Err(error) if is_absent(&error) => self.record(name, Kind::Absent),
             _ => Ok(()),
         }
     }
 
     /// Adds the files below `directory` that are not ignored.
-    pub(super) fn add_tree(&mut self, directory: &str) -> Result<(), Diagnostic> {
-        self.walk(directory, &mut Vec::new(), &mut Vec::new())
+    pub(super) fn add_tree(&mut self, directory: &Path) -> Result<(), Diagnostic> {
+        self.walk(directory, &mut Vec::new())
     }
 
-    /// Adds the files below `directory` to the upload, recursively.
-    ///
-    /// `levels` is the stack of parent directories that are being walked. `names` holds the path
-    /// components from the start of the walk to `directory`.
-    fn walk(
-        &mut self,
-        directory: &str,
-        levels: &mut Vec<Level>,
-        names: &mut Vec<String>,
-    ) -> Result<(), Diagnostic> {
-        let path = self.top.join(directory);
-        let failed = |error| unreadable(&path, &error);
-        let canonical = path.canonicalize().map_err(failed)?;
-        // A symbolic link has led back to a directory that is already being walked. Stop to avoid
-        // an endless loop.
-        if levels.iter().any(|level| level.canonical == canonical) {
+    /// Adds the file or the tree at `name`, if the path is in the repository and is not excluded.
+    pub(super) fn add_path(&mut self, name: &Path) -> Result<(), Diagnostic> {
+        if self.known(name).is_some() && !self.has_unread(name) {
             return Ok(());
         }
+        let mut levels = Vec::new();
+        match self.descend(name, &mut levels)? {
+            Some((found, Kind::UnreadFile)) if found == name => self.add(name),
+            Some((_, Kind::UnreadDirectory)) => self.walk(name, &mut levels),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns what is at `name`, and records the answer. A file that may be uploaded is
+    /// `UnreadFile`, and a path outside the repository is `Unspecified`.
+    pub(super) fn examine(&mut self, name: &Path) -> Result<Kind, Diagnostic> {
+        if self.known(name).is_none()
+            && let Some((found, kind)) = self.descend(name, &mut Vec::new())?
+        {
+            self.record(&found, kind)?;
+        }
+        Ok(self.known(name).unwrap_or_default())
+    }
+
+    /// Records the `children` of a directory without adding them. Returns the names that a wildcard
+    /// may match.
+    pub(super) fn list(
+        &mut self,
+        directory: &Path,
+        children: impl Iterator<Item = OsString>,
+    ) -> Result<Vec<String>, Diagnostic> {
+        let mut names = Vec::new();
+        for child in children {
+            if self.examine(&directory.join(&child))? != Kind::ToolData {
+                names.push(child.to_string_lossy().into_owned());
+            }
+        }
+        self.record(directory, Kind::Directory)?;
+        Ok(names)
+    }
+
+    /// Returns what the selection so far says about `name`.
+    fn known(&self, name: &Path) -> Option<Kind> {
+        let entry = |path| {
+            let selected = self.files.contains_key(path).then_some(Kind::UnreadFile);
+            selected.or_else(|| self.inventory.get(path).copied())
+        };
+        entry(name).or_else(|| match name.ancestors().find_map(entry)? {
+            Kind::UnreadDirectory => None,
+            kind @ (Kind::ExcludedDirectory | Kind::ToolData) => Some(kind),
+            _ => Some(Kind::Absent),
+        })
+    }
+
+    /// Returns whether the inventory has a path at or below `directory` that could still be added.
+    fn has_unread(&self, directory: &Path) -> bool {
+        let below = self.inventory.range(directory.to_owned()..);
+        let mut below = below.take_while(|(name, _)| name.starts_with(directory));
+        below.any(|(name, kind)| {
+            matches!(kind, Kind::UnreadFile | Kind::UnreadDirectory)
+                && !self.files.contains_key(name)
+        })
+    }
+
+    /// Follows `name` from the top of the repository, and adds each directory on the way to `levels`.
+    /// Returns the first path that is not a plain directory, or else `name`, with its kind. Returns
+    /// `None` if `name` is outside the repository.
+    fn descend(
+        &self,
+        name: &Path,
+        levels: &mut Vec<Level>,
+    ) -> Result<Option<(PathBuf, Kind)>, Diagnostic> {
+        let Some(mut current) = self.repository.clone() else {
+            return Ok(None);
+        };
+        let Ok(parts) = name.strip_prefix(&current) else {
+            return Ok(None);
+        };
+        for part in parts {
+            levels.push(self.level(&current)?);
+            current.push(part);
+            // The configuration may never open this path, so a link that leaves the repository is
+            // not an error yet.
+            match self
+                .classify(&current, levels)
+                .unwrap_or(Kind::ExcludedDirectory)
+            {
+                Kind::UnreadDirectory => {}
+                kind => return Ok(Some((current, kind))),
+            }
+        }
+        Ok(Some((current, Kind::UnreadDirectory)))
+    }
+
+    /// Adds the files below `directory` to the upload, recursively. `levels` is the stack of parent
+    /// directories whose rules apply.
+    fn walk(&mut self, directory: &Path, levels: &mut Vec<Level>) -> Result<(), Diagnostic> {
+        let path = self.top.join(directory);
+        let failed = |error| unreadable(&path, &error);
+        levels.push(self.level(directory)?);
+        for entry in fs::read_dir(&path).map_err(failed)? {
+            let name = directory.join(entry.map_err(failed)?.file_name());
+            if !self.files.contains_key(&name) {
+                match self.classify(&name, levels)? {
+                    Kind::UnreadDirectory => self.walk(&name, levels)?,
+                    Kind::UnreadFile => self.add(&name)?,
+                    Kind::Absent => {}
+                    kind => self.record(&name, kind)?,
+                }
+            }
+        }
+        levels.pop();
+        self.record(directory, Kind::Directory)
+    }
+
+    fn level(&self, directory: &Path) -> Result<Level, Diagnostic> {
+        let path = self.top.join(directory);
         let rules = match fs::read_to_string(path.join(IGNORE_FILE)) {
             Ok(text) => Rules::parse(&text),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Rules::default(),
             Err(error) => return Err(unreadable(&path.join(IGNORE_FILE), &error)),
         };
-        levels.push(Level { canonical, rules });
-        for entry in fs::read_dir(&path).map_err(failed)? {
-            let entry = entry.map_err(failed)?.file_name();
-            let entry = entry.to_string_lossy();
-            let name = Path::new(directory).join(&*entry).display().to_string();
-            if !is_private(&entry) && !self.files.contains_key(&name) {
-                names.push(entry.into_owned());
-                self.visit(&name, levels, names)?;
-                names.pop();
-            }
-        }
-        levels.pop();
-        Ok(())
+        Ok(Level {
+            name: directory.to_owned(),
+            canonical: path
+                .canonicalize()
+                .map_err(|error| unreadable(&path, &error))?,
+            rules,
+        })
     }
 
-    fn visit(
-        &mut self,
-        name: &str,
-        levels: &mut Vec<Level>,
-        names: &mut Vec<String>,
-    ) -> Result<(), Diagnostic> {
+    /// Decides whether `name`, a child of the last of `levels`, may be uploaded. If so, the result
+    /// is `UnreadFile` or `UnreadDirectory`.
+    fn classify(&self, name: &Path, levels: &[Level]) -> Result<Kind, Diagnostic> {
         let path = self.top.join(name);
-        // Skip dangling symbolic links, which some editors create as lock files.
-        let (Ok(metadata), Ok(target)) = (fs::metadata(&path), path.canonicalize()) else {
-            return Ok(());
+        let found = fs::metadata(&path).and_then(|metadata| Ok((metadata, path.canonicalize()?)));
+        let (metadata, target) = match found {
+            Ok(found) => found,
+            // This includes dangling symbolic links, which some editors create as lock files.
+            Err(error) if is_absent(&error) => return Ok(Kind::Absent),
+            Err(_) => return Ok(Kind::ExcludedDirectory),
         };
         let is_directory = metadata.is_dir();
-        let mut decisions = levels.iter().enumerate().rev();
-        let is_ignored =
-            decisions.find_map(|(at, it)| it.rules.ignores(&names[at..], is_directory));
-        let is_ignored = is_ignored == Some(true);
-        let may_include = is_directory && levels.iter().any(|it| it.rules.has_negations());
-        if is_ignored && (!may_include || path.is_symlink()) {
-            return Ok(());
-        }
-        if path.is_symlink() && !self.may_follow(&path, &target)? {
-            return Ok(());
-        }
-        if is_directory {
-            self.walk(name, levels, names)
-        } else if metadata.is_file() && !self.inputs.contains(&target) && !is_saved_plan(&path) {
-            self.add(name, &metadata)
+        let (included, excluded) = if is_directory {
+            (Kind::UnreadDirectory, Kind::ExcludedDirectory)
         } else {
-            Ok(())
+            (Kind::UnreadFile, Kind::ExcludedFile)
+        };
+        let Some(file_name) = name.file_name().and_then(|name| name.to_str()) else {
+            return Ok(excluded);
+        };
+        if is_tool_data(file_name) {
+            return Ok(Kind::ToolData);
         }
+        let is_ignored = levels.iter().rev().find_map(|level| {
+            let parts = name.iter().skip(level.name.iter().count());
+            let parts: Vec<_> = parts
+                .map(|part| part.to_string_lossy().into_owned())
+                .collect();
+            level.rules.ignores(&parts, is_directory)
+        });
+        let is_link = path.is_symlink();
+        let may_include =
+            is_directory && !is_link && levels.iter().any(|level| level.rules.has_negations());
+        let is_excluded = is_private(file_name)
+            || (is_ignored == Some(true) && !may_include)
+            || (is_link && !self.may_follow(&path, &target)?)
+            // A symbolic link leads back to a directory that is being walked.
+            || levels.iter().any(|level| level.canonical == target)
+            || self.inputs.contains(&target);
+        Ok(if is_excluded {
+            excluded
+        } else if !is_directory && !metadata.is_file() {
+            // Patterns do not match sockets and pipes.
+            Kind::Absent
+        } else if !is_directory && is_saved_plan(&path) {
+            excluded
+        } else {
+            included
+        })
     }
 
     /// Returns whether to upload a link's target. Fails if the target is not part of the project.
@@ -163,23 +293,64 @@ impl<'a> Selection<'a> {
         Ok(!within.iter().any(|it| is_private(&it.to_string_lossy())))
     }
 
-    fn add(&mut self, name: &str, metadata: &Metadata) -> Result<(), Diagnostic> {
+    fn add(&mut self, name: &Path) -> Result<(), Diagnostic> {
+        let path = self.top.join(name);
+        let metadata = fs::metadata(&path).map_err(|error| unreadable(&path, &error))?;
         let is_executable = metadata.permissions().mode() & 0o111 != 0;
         if self.files.insert(name.to_owned(), is_executable).is_none() {
-            self.bytes += metadata.len();
+            self.file_bytes += metadata.len();
         }
-        let excess = if metadata.len() > self.max_file_bytes {
-            let limit = self.max_file_bytes;
-            format!("the file is larger than {limit} bytes (--max-scalar-bytes)")
-        } else if self.bytes > MAX_BYTES {
+        self.check_limits(name)
+    }
+
+    /// Adds an entry to the inventory. Only a complete listing replaces an earlier entry.
+    fn record(&mut self, name: &Path, kind: Kind) -> Result<(), Diagnostic> {
+        let is_new = !self.inventory.contains_key(name);
+        if is_new {
+            self.inventory_bytes += name.as_os_str().len() + ENTRY_BYTES;
+        }
+        if is_new || kind == Kind::Directory {
+            self.inventory.insert(name.to_owned(), kind);
+        }
+        self.check_limits(name)
+    }
+
+    fn check_limits(&self, name: &Path) -> Result<(), Diagnostic> {
+        let excess = if self.file_bytes > MAX_BYTES {
             format!("the configuration is larger than {} MiB", MAX_BYTES >> 20)
         } else if self.files.len() > MAX_FILES {
             format!("the configuration has more than {MAX_FILES} files")
+        } else if self.inventory_bytes > MAX_INVENTORY_BYTES {
+            let limit = MAX_INVENTORY_BYTES >> 20;
+            let summary =
+                format!("the names of the searched and excluded paths exceed {limit} MiB");
+            return Err(
+                Diagnostic::error(format!("cannot upload {}: {summary}", name.display()))
+                    .with_detail(
+                        "Use narrower patterns in `fileset`, or exclude whole directories.",
+                    ),
+            );
         } else {
             return Ok(());
         };
-        Err(Diagnostic::error(format!("cannot upload {name}: {excess}")).with_detail(IGNORE_HINT))
+        let summary = format!("cannot upload {}: {excess}", name.display());
+        Err(Diagnostic::error(summary).with_detail(IGNORE_HINT))
     }
+}
+
+fn is_absent(error: &io::Error) -> bool {
+    use io::ErrorKind::{InvalidFilename, InvalidInput, NotADirectory, NotFound};
+    matches!(
+        error.kind(),
+        NotFound | NotADirectory | InvalidFilename | InvalidInput
+    )
+}
+
+fn is_tool_data(name: &str) -> bool {
+    matches!(
+        name,
+        ".git" | ".anneal" | ".terraform" | ".terraform.tfstate.lock.info"
+    )
 }
 
 /// Returns whether `name` should be left out of an upload: a state, plan or variable file, or a
@@ -192,10 +363,8 @@ fn is_private(name: &str) -> bool {
         ".tfstate.backup",
         ".tfplan",
     ];
-    matches!(
-        name,
-        ".git" | ".anneal" | ".terraform" | ".terraform.tfstate.lock.info"
-    ) || name.starts_with("terraform.tfstate")
+    is_tool_data(name)
+        || name.starts_with("terraform.tfstate")
         || suffixes.iter().any(|suffix| name.ends_with(suffix))
 }
 

@@ -10,13 +10,14 @@ use anneal_definition::Files;
 use anneal_provider::Sandbox;
 
 use super::head::Pin;
+use super::layout::Layout;
 use super::owner;
 use super::storage::{APPLY, Manifest, PLAN, StackKey, Storage};
 use super::tree::{self, Entry, Tree};
 
 pub(super) struct Upload<'a> {
     pub(super) stack: StackKey,
-    pub(super) root: Option<&'a str>,
+    pub(super) layout: Layout,
     pub(super) files: &'a Files,
     pub(super) sandbox: &'a Sandbox,
     pub(super) executables: BTreeSet<&'a str>,
@@ -74,6 +75,10 @@ impl<'a> Copies<'a> {
         self.previous.is_some()
     }
 
+    pub(super) fn layout(&self) -> &Layout {
+        &self.upload.layout
+    }
+
     pub(super) fn mark_destroyed(&self) -> io::Result<()> {
         self.storage.mark_destroyed(&self.upload.stack)
     }
@@ -90,10 +95,7 @@ impl<'a> Copies<'a> {
         };
         let uploaded = previous.paths();
         for (old, entry) in tree::scan(&self.apply)? {
-            let new = match old.strip_prefix(&previous.root) {
-                Ok(inner) => self.manifest.root.join(inner),
-                Err(_) => old.clone(),
-            };
+            let new = relocate(&old, &previous.root, &self.manifest.root);
             let is_implied = entry == Entry::Directory && uploaded.contains(&*old);
             if !is_implied && previous.files.get(&old) == self.manifest.files.get(&new) {
                 survivors.insert(new, (old, entry));
@@ -123,9 +125,10 @@ impl<'a> Copies<'a> {
             }
         }
         for (path, content) in self.upload.files {
-            if !survivors.contains_key(Path::new(path)) {
+            let target = self.upload.layout.prefix.join(path);
+            if !survivors.contains_key(&target) {
                 let executable = self.upload.executables.contains(&**path);
-                tree::write(&self.plan, Path::new(path), content, executable)?;
+                tree::write(&self.plan, &target, content, executable)?;
             }
         }
         tree::create_directory(&self.plan, &self.manifest.root)
@@ -174,16 +177,27 @@ impl<'a> Copies<'a> {
     }
 }
 
+/// Returns the new path of an entry after the root module has moved from `old_root` to `new_root`.
+/// The entry keeps its position relative to the root module, if the copy has room for that.
+fn relocate(path: &Path, old_root: &Path, new_root: &Path) -> PathBuf {
+    let mut ancestors = old_root.ancestors().zip(new_root.ancestors());
+    let moved = ancestors.find_map(|(old, new)| Some((new, path.strip_prefix(old).ok()?)));
+    moved.map_or_else(
+        || path.to_owned(),
+        |(new, inner)| new.iter().chain(inner).collect(),
+    )
+}
+
 impl Upload<'_> {
     fn manifest(&self) -> Manifest {
         let files = self.files.iter().map(|(path, content)| {
             let mut hasher = blake3::Hasher::new();
             hasher.update(&[u8::from(self.executables.contains(&**path))]);
             let digest = hasher.update(content).finalize();
-            (PathBuf::from(path), digest.to_string())
+            (self.layout.prefix.join(path), digest.to_string())
         });
         Manifest {
-            root: self.root.unwrap_or_default().into(),
+            root: self.layout.root.clone(),
             files: files.collect(),
             stack: self.stack.clone(),
             ..Manifest::default()

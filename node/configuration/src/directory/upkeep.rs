@@ -24,19 +24,48 @@ type WasDestroyed<'a> = &'a dyn Fn(u64) -> io::Result<bool>;
 
 /// The working directories of a cluster's stacks on this host.
 pub struct WorkingDirectories {
+    /// The directory for the id that the cluster had before any restore or recovery.
     top: PathBuf,
+    /// The directories for the cluster's later ids, newest first. Earlier releases put the files of
+    /// a restored cluster there, and a stack that has files there keeps its path.
+    later_tops: Vec<PathBuf>,
 }
 
 impl WorkingDirectories {
     pub fn new(host_directory: &Path, cluster_id: &str) -> Self {
-        let top = host_directory.join(CONFIGURATIONS_DIR);
-        let top = top.join(directory_name(cluster_id));
-        Self { top }
+        let top = |id| {
+            host_directory
+                .join(CONFIGURATIONS_DIR)
+                .join(directory_name(id))
+        };
+        let (mut id, mut later_tops) = (cluster_id, Vec::new());
+        // Each restore or recovery appends a dot and a number to the id.
+        while let Some((earlier, _)) = id.rsplit_once('.') {
+            later_tops.push(top(id));
+            id = earlier;
+        }
+        Self {
+            top: top(id),
+            later_tops,
+        }
     }
 
     pub(super) fn storage(&self, namespace: &str, name: &str) -> Storage {
-        let namespace = self.top.join(directory_name(namespace));
-        Storage(namespace.join(directory_name(name)))
+        let (namespace, name) = (directory_name(namespace), directory_name(name));
+        let storage = |top: &PathBuf| Storage(top.join(&namespace).join(&name));
+        let has_files =
+            |storage: &Storage| storage.path(MANIFEST).exists() || storage.path(STAGED).exists();
+        let later = self.later_tops.iter().map(storage).find(has_files);
+        later.unwrap_or_else(|| storage(&self.top))
+    }
+
+    /// Lists the subdirectories of `path` in the directories of all the cluster's ids.
+    fn list(&self, path: &str) -> io::Result<Vec<PathBuf>> {
+        let mut found = Vec::new();
+        for top in self.later_tops.iter().chain([&self.top]) {
+            found.extend(subdirectories(&top.join(path))?);
+        }
+        Ok(found)
     }
 
     /// Brings a stack's working directory up to date before an action runs. Installs the files
@@ -78,7 +107,7 @@ impl WorkingDirectories {
         let mut result = Ok(());
         for namespace in stacks.namespaces_with_policy() {
             let sandbox = stacks.sandbox(&namespace);
-            for stack in subdirectories(&self.top.join(directory_name(&namespace)))? {
+            for stack in self.list(&directory_name(&namespace))? {
                 result = result.and(Storage(stack).assign(&sandbox));
             }
         }
@@ -92,7 +121,7 @@ impl WorkingDirectories {
     /// Returns an error if a directory cannot be read.
     pub fn scan(&self) -> io::Result<Cleanup> {
         let mut candidates = Vec::new();
-        for namespace in subdirectories(&self.top)? {
+        for namespace in self.list("")? {
             for storage in subdirectories(&namespace)?.into_iter().map(Storage) {
                 let destroyed = read_json(&storage.path(DESTROYED))?;
                 let staged = subdirectories(&storage.path(STAGED))?;
@@ -240,4 +269,27 @@ fn subdirectories(path: &Path) -> io::Result<Vec<PathBuf>> {
 fn is_expired(path: &Path) -> bool {
     let modified = fs::symlink_metadata(path).and_then(|it| it.modified());
     modified.is_ok_and(|it| it.elapsed().is_ok_and(|age| age > UNUSED_FILES_TTL))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restore_changes_no_path() {
+        let host = tempfile::tempdir().unwrap();
+        let path = |id| {
+            WorkingDirectories::new(host.path(), id)
+                .storage("team", "app")
+                .0
+        };
+        assert_eq!(path("c0ffee.3e8"), path("c0ffee"));
+
+        let released = host.path().join(CONFIGURATIONS_DIR);
+        let released = released.join(directory_name("c0ffee.3e8")).join("team/app");
+        fs::create_dir_all(&released).unwrap();
+        fs::write(released.join(MANIFEST), "").unwrap();
+        assert_eq!(path("c0ffee.3e8"), released);
+        assert_eq!(path("c0ffee.3e8.1388"), released);
+    }
 }

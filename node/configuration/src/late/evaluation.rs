@@ -30,6 +30,7 @@ use serde_json::Value as Json;
 use super::reads::{LazyProviders, Reads};
 use super::sources::{self, StoredLoader};
 use super::{LateInputs, LateSettings};
+use crate::files::TrackingHost;
 use crate::stored::{self, Stored};
 use crate::thread::on_large_stack;
 
@@ -154,6 +155,7 @@ impl Evaluation<'_> {
         let host = LocalHost::new(root, Phase::Console)
             .with_access(access.clone())
             .with_plan_time(settings.time);
+        let host = TrackingHost::new(host, settings.upload.clone());
         let (mut loader, mut errors) = (
             StoredLoader {
                 files: &files,

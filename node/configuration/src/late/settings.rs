@@ -11,6 +11,8 @@ use anneal_hcl_value::{Type, json};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
+use crate::files::UploadView;
+
 /// Settings saved from a plan, so that arguments such as ephemeral values can be evaluated later,
 /// during the apply. Holds only the settings that the stack does not store elsewhere. **This format
 /// is persisted.**
@@ -31,6 +33,9 @@ pub(crate) struct LateSettings {
     pub(crate) secret_variables: BTreeSet<String>,
     /// The path of the root module's directory on the member's host.
     pub(crate) directory: String,
+    /// What is known about the paths around `directory`, if the files were uploaded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) upload: Option<UploadView>,
     pub(crate) cwd: String,
     pub(crate) workspace: String,
     /// The result of `plantimestamp`, in seconds since the Unix epoch.

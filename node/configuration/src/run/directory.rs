@@ -14,15 +14,23 @@ impl Run<'_> {
 
     /// If the stack is pinned to this host, copies the files that the apply needs to `staged/`.
     /// Records the host and the upload id in the new revision, so that its actions can find the
-    /// files.
+    /// files. Also records where the root module lies, which later plans must keep.
     pub(super) fn stage_directory(&self, changes: Option<&mut Changes>) -> Result<(), SubmitError> {
         if self.configuration.destroy && self.configuration.targets.is_empty() {
             self.directory.mark_destroyed()?;
         }
-        let pinned = changes.filter(|it| it.is_pinned);
-        let Some(compiled) = pinned.and_then(|it| it.compiled.as_mut()) else {
+        let Some(Changes {
+            compiled: Some(compiled),
+            is_pinned,
+            ..
+        }) = changes
+        else {
             return Ok(());
         };
+        self.directory.store_layout(&mut compiled.head.text);
+        if !*is_pinned {
+            return Ok(());
+        }
         let pin = match self.keeps_directory() {
             true => self.directory.pin.clone(),
             false => self.directory.stage()?,

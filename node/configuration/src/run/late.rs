@@ -45,6 +45,7 @@ impl Run<'_> {
             variables: record.run.ephemeral_variables.iter().cloned().collect(),
             secret_variables: from_secrets.map(|(name, _)| name.to_string()).collect(),
             directory: self.directory.apply_root.clone(),
+            upload: self.directory.view.clone(),
             cwd: session.context.cwd.to_owned(),
             workspace: session.context.workspace.to_owned(),
             time: record.run.time,

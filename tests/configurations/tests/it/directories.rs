@@ -4,6 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use anneal_test_configurations::{Project, ROOT};
+use serde_json::json;
 
 const SOURCE: &str = r#"
 resource "terraform_data" "a" {
@@ -69,4 +70,65 @@ fn new_stack_does_not_inherit_the_files_of_a_destroyed_stack() {
     project.destroy();
     let log = fs::read_to_string(apply(&project).join("log.txt")).unwrap();
     assert_eq!(log, "one\n");
+}
+
+#[test]
+fn cluster_reads_the_repository_and_never_takes_a_missing_upload_for_an_absent_file() {
+    let main = r#"
+        locals { teams = "${path.module}/../teams" }
+        resource "terraform_data" "team" {
+          for_each = fileset(local.teams, "*.json")
+          input    = file("${abspath(local.teams)}/${each.key}")
+        }
+        output "teams" { value = { for name, team in terraform_data.team : name => team.input } }
+        output "optional" { value = try(file("../optional"), "absent") }
+    "#;
+    let project = Project::new(main).served();
+    for name in ["../teams/a.json", "../teams/b.md", "a.log"] {
+        project.write(name, "text");
+    }
+    assert!(project.fails(&["plan"]).contains("was not uploaded"));
+
+    project.write("../.git/HEAD", "");
+    project.write(".terraformignore", "*.log");
+    project.ok(&["plan", "-out=../saved"]);
+    project.write("../teams/a.json", "edited");
+    project.ok(&["apply", "--yes", "../saved"]);
+    assert_eq!(project.output("teams"), json!({ "a.json": "text" }));
+    assert_eq!(project.output("optional"), "absent");
+
+    for (expression, reason) in [
+        (r#"fileset(".", "*")"#, "is excluded"),
+        (r#"can(file("a.log"))"#, "is excluded"),
+        (r#"fileset("../..", "*.json")"#, "was not uploaded"),
+        (r#"fileexists("~/anneal-absent")"#, "on the member's host"),
+        (
+            r#"try(file("../teams/${terraform_data.team["a.json"].input == "" ? "" : "b.md"}"), "")"#,
+            "was not uploaded",
+        ),
+    ] {
+        project.write("a.tf", &format!("output \"a\" {{ value = {expression} }}"));
+        let error = project.fails(&["plan"]);
+        assert!(error.contains(reason), "{expression}: {error}");
+    }
+}
+
+#[test]
+fn root_module_keeps_its_parents_in_the_repository() {
+    let project = project();
+    project.write("../.git/HEAD", "");
+    project.write("iam/note.txt", "");
+    project.write("iam/main.tf", SOURCE);
+    project.ok(&["apply", "--yes", "./iam"]);
+    let directory = project.ok(&["-chdir=iam", "output", "-raw", "cwd"]).out;
+    assert!(directory.ends_with("/apply/app/iam"), "{directory}");
+
+    project.write("note.txt", "outer");
+    project.ok(&["-chdir=iam", "apply", "--yes"]);
+    let cwd = project.ok(&["-chdir=iam", "output", "-raw", "cwd"]).out;
+    assert_eq!(format!("{cwd}/iam"), directory);
+    assert_eq!(
+        fs::read_to_string(format!("{cwd}/note.txt")).unwrap(),
+        "outer"
+    );
 }

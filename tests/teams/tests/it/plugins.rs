@@ -115,16 +115,20 @@ fn team_cannot_read_the_file_or_the_credential_of_another_team() {
 
     let ssh = TcpListener::bind("127.0.0.1:0").unwrap();
     let others = ["file(\"link\")", "file(\"/proc/self/status\")"].map(output);
-    for source in others.into_iter().chain(readers(&planted, &ssh)) {
-        cluster.rejects("blue", &(source + THING), "ermission denied");
+    let readers = readers(&planted, &ssh);
+    let (functions, provisioners) = readers.split_at(3);
+    for source in others.iter().chain(provisioners) {
+        cluster.rejects("blue", &format!("{source}{THING}"), "ermission denied");
     }
     let listing = output(&format!("try(join(\",\", fileset({red:?}, \"*\")), \"\")")) + THING;
-    for (team, is_listed) in [("red", true), ("blue", false)] {
-        cluster.apply(team, &listing);
-        assert_eq!(
-            cluster.output(team, "result").contains("planted"),
-            is_listed
-        );
+    cluster.apply("red", &listing);
+    assert!(cluster.output("red", "result").contains("planted"));
+    for source in functions {
+        cluster.rejects("blue", &format!("{source}{THING}"), "was not uploaded");
+    }
+    cluster.rejects("blue", &listing, "was not uploaded");
+    cluster.apply("blue", THING);
+    for team in ["red", "blue"] {
         cluster.team(team).ok(&["destroy", "--yes"]);
     }
 }

@@ -8,6 +8,9 @@ use anneal_test_support::{TEST_TIMEOUT, eventually};
 
 use super::Cluster;
 
+/// More than a Raft log entry or a file of a template may hold.
+const ARCHIVE_BYTES: u64 = 41 << 20;
+
 const SOURCE: &str = r#"
 resource "terraform_data" "a" {
   triggers_replace = file("note.txt")
@@ -95,6 +98,8 @@ fn directory_stays_on_its_host_until_the_stack_is_destroyed() {
 fn plan_names_a_host_that_is_down_and_resumes_when_the_host_returns() {
     let mut cluster = pinned_to_follower();
     cluster.project.write("note.txt", "two\n");
+    let archive = fs::File::create(cluster.project.path("lambda.zip")).unwrap();
+    archive.set_len(ARCHIVE_BYTES).unwrap();
     cluster.anneal().ok(&["plan", "-out=saved"]);
     cluster.kill(0);
     for command in [&["plan"][..], &["apply", "--yes", "saved"]] {
@@ -107,6 +112,8 @@ fn plan_names_a_host_that_is_down_and_resumes_when_the_host_returns() {
     cluster.restart(0);
     cluster.anneal().ok(&["apply", "--yes", "saved"]);
     assert_eq!(log(&cluster), "one\ntwo\n");
+    let archive = fs::metadata(directory(&cluster).join("lambda.zip")).unwrap();
+    assert_eq!(archive.len(), ARCHIVE_BYTES);
 }
 
 #[test]

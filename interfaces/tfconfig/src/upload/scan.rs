@@ -1,0 +1,392 @@
+//! Evaluates as much of a configuration as is known without providers and state, to learn which
+//! files the plan will read.
+//!
+//! Errors are ignored, and the attributes of resources are unknown. Missing a file is safe: the
+//! member then fails, instead of treating the file as absent.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::rc::Rc;
+
+use anneal_definition::budget;
+use anneal_hcl_config::address::{ModulePath, Name, ResourceAddress, ResourceMode};
+use anneal_hcl_config::{Config, InputValues, Loaded, ModuleCall, ModuleNode, Repetition};
+use anneal_hcl_eval::{ProviderCallError, ProviderFunction, Resolved, Scope, evaluate_with};
+use anneal_hcl_functions::Host;
+use anneal_hcl_syntax::{Diagnostic, Expr, ExprKind, Traversal};
+use anneal_hcl_value::{Type, Value, convert};
+
+use super::reads::{RecordingHost, reported};
+use super::sites::{Sites, file_calls};
+
+/// Maximum length of a chain of references, which bounds the stack. Longer chains are unknown.
+const MAX_REFERENCE_DEPTH: usize = 200;
+/// Evaluation steps charged for each instance of a block, which bounds the memory.
+const STEPS_PER_INSTANCE: usize = 100;
+
+/// The values of `each`, `count` and the iterators of `dynamic` blocks.
+type Bindings = Vec<(Name, Value)>;
+
+/// The instances of a block by their keys, or `None` if they are unknown.
+type Instances<T> = Option<Vec<(Value, T)>>;
+
+/// Evaluates the expressions that read files, with `host`. `cwd` is the name of `path.cwd` in
+/// the upload.
+pub(super) fn scan(loaded: &Loaded, workspace: &str, cwd: &Path, host: &RecordingHost) {
+    let config = &loaded.config;
+    let sites = config
+        .modules()
+        .map(|node| (&node.path, Sites::of(&node.module)));
+    let mut sites: BTreeMap<_, _> = sites.collect();
+    sites.retain(|_, sites| !sites.is_empty());
+    // A plan first validates every block once, even if the block has no instances.
+    for inputs in [None, Some(&loaded.inputs)] {
+        let scanner = Scanner {
+            config,
+            sites: &sites,
+            inputs,
+            workspace,
+            cwd,
+            host,
+            modules: RefCell::default(),
+            depth: Cell::new(0),
+        };
+        scanner.add_module(config.root(), None).visit();
+    }
+}
+
+struct Scanner<'a> {
+    config: &'a Config,
+    sites: &'a BTreeMap<&'a ModulePath, Sites>,
+    /// `None` while validating, when the root variables and all instances are unknown.
+    inputs: Option<&'a InputValues>,
+    workspace: &'a str,
+    cwd: &'a Path,
+    host: &'a RecordingHost,
+    modules: RefCell<Vec<Rc<ModuleInstance<'a>>>>,
+    depth: Cell<usize>,
+}
+
+struct ModuleInstance<'a> {
+    id: usize,
+    node: &'a ModuleNode,
+    caller: Option<Caller<'a>>,
+    /// The values computed so far, by the prefix and the name in a reference.
+    values: RefCell<BTreeMap<(Name, Name), Value>>,
+    /// The ids of the instances of each module call.
+    children: RefCell<BTreeMap<Name, Rc<Expansion>>>,
+}
+
+struct Caller<'a> {
+    module: usize,
+    call: &'a ModuleCall,
+    bindings: Bindings,
+}
+
+struct Expansion {
+    /// If `false`, `instances` holds one placeholder with an unknown key.
+    is_known: bool,
+    instances: Vec<(Value, usize)>,
+}
+
+struct ModuleScope<'s, 'a> {
+    scanner: &'s Scanner<'a>,
+    module: Rc<ModuleInstance<'a>>,
+}
+
+impl<'a> Scanner<'a> {
+    fn add_module(&self, node: &'a ModuleNode, caller: Option<Caller<'a>>) -> ModuleScope<'_, 'a> {
+        let id = self.modules.borrow().len();
+        self.modules.borrow_mut().push(Rc::new(ModuleInstance {
+            id,
+            node,
+            caller,
+            values: RefCell::default(),
+            children: RefCell::default(),
+        }));
+        self.scope(id)
+    }
+
+    fn scope(&self, id: usize) -> ModuleScope<'_, 'a> {
+        ModuleScope {
+            scanner: self,
+            module: Rc::clone(&self.modules.borrow()[id]),
+        }
+    }
+}
+
+impl<'a> ModuleScope<'_, 'a> {
+    fn visit(&self) {
+        let (scanner, node) = (self.scanner, self.module.node);
+        if let Some(sites) = scanner.sites.get(&node.path) {
+            self.visit_block(sites, &Bindings::new());
+        }
+        for (call, child) in scanner.config.children(node) {
+            let is_inside = |path: &&ModulePath| path.names().starts_with(child.path.names());
+            if scanner.sites.keys().any(is_inside) {
+                for (_, id) in &self.expand_module(call).instances {
+                    scanner.scope(*id).visit();
+                }
+            }
+        }
+    }
+
+    fn visit_block(&self, sites: &Sites, outer: &Bindings) {
+        let instances = self.expand(&sites.repetition, sites.iterator.as_ref(), outer);
+        for (_, bindings) in instances.unwrap_or_else(|| vec![(Value::dynamic(), outer.clone())]) {
+            for expr in &sites.calls {
+                if !self.evaluate(expr, &bindings).is_wholly_known() {
+                    self.visit_calls(expr, &bindings);
+                }
+            }
+            // Validation does not open the paths in arguments.
+            for (name, expr) in sites.paths.iter().filter(|_| self.scanner.inputs.is_some()) {
+                let value = self.evaluate(expr, &bindings);
+                for path in value
+                    .items()
+                    .iter()
+                    .chain([&value])
+                    .filter_map(Value::as_str)
+                {
+                    self.scanner.host.add_argument(name, path);
+                }
+            }
+            for block in &sites.blocks {
+                self.visit_block(block, &bindings);
+            }
+        }
+    }
+
+    /// Evaluates each file function in `expr` by itself. An unknown value may have kept the
+    /// evaluator from reaching a call whose path is known.
+    fn visit_calls(&self, expr: &Expr, bindings: &Bindings) {
+        for expr in file_calls(expr) {
+            self.evaluate(expr, bindings);
+            if let ExprKind::Call(call) = expr.kind()
+                && call.name.as_str().ends_with("templatefile")
+                && let Some(path) = call.args.first()
+                && let Some(path) = self.evaluate(path, bindings).as_str()
+            {
+                let _ = self.scanner.host.file_kind(path);
+            }
+        }
+    }
+
+    fn evaluate(&self, expr: &Expr, bindings: &Bindings) -> Value {
+        let bindings = bindings
+            .iter()
+            .map(|(name, value)| (&**name, value.clone()));
+        let value = evaluate_with(expr, self, &bindings.collect::<Vec<_>>());
+        value.map_or_else(|_| Value::dynamic(), |value| value.unmark_deep().0)
+    }
+
+    fn expand(
+        &self,
+        repetition: &Repetition,
+        iterator: Option<&Name>,
+        outer: &Bindings,
+    ) -> Instances<Bindings> {
+        let single = || (Value::dynamic(), outer.clone());
+        let instance = |key: Value, name: Name, value: Value| {
+            budget::spend(STEPS_PER_INSTANCE).ok()?;
+            Some((key, [&outer[..], &[(name, value)]].concat()))
+        };
+        let Some(expr) = repetition.expr() else {
+            return Some(vec![single()]);
+        };
+        self.scanner.inputs?;
+        let value = self.evaluate(expr, outer);
+        match repetition {
+            Repetition::Count(_) => {
+                let count = convert(&value, &Type::Number).ok()?;
+                let indexes = (0..count.as_number()?.to_usize()?).map(Value::number);
+                let count = |index: Value| Value::object([("index", index)]);
+                indexes
+                    .map(|index| instance(index.clone(), "count".into(), count(index)))
+                    .collect()
+            }
+            Repetition::ForEach(_) if value.is_known() => {
+                let name = iterator.cloned().unwrap_or_else(|| "each".into());
+                let each = |(key, value): (Value, &Value)| {
+                    let each = Value::object([("key", key.clone()), ("value", value.clone())]);
+                    instance(key, name.clone(), each)
+                };
+                value.pairs().map(each).collect()
+            }
+            _ => Some(value.as_bool()?.then(single).into_iter().collect()),
+        }
+    }
+
+    fn expand_module(&self, call: &'a ModuleCall) -> Rc<Expansion> {
+        if let Some(expansion) = self.module.children.borrow().get(&call.name) {
+            return Rc::clone(expansion);
+        }
+        let instances = self.expand(&call.repetition, None, &Bindings::new());
+        let is_known = instances.is_some();
+        let node = self
+            .scanner
+            .config
+            .module(&self.module.node.path.child(call.name.clone()));
+        let add = |(key, bindings)| {
+            let caller = Caller {
+                module: self.module.id,
+                call,
+                bindings,
+            };
+            Some((key, self.scanner.add_module(node?, Some(caller)).module.id))
+        };
+        let instances = instances.unwrap_or_else(|| vec![(Value::dynamic(), Bindings::new())]);
+        let instances = instances.into_iter().filter_map(add).collect();
+        let expansion = Rc::new(Expansion {
+            is_known,
+            instances,
+        });
+        let mut children = self.module.children.borrow_mut();
+        children.insert(call.name.clone(), Rc::clone(&expansion));
+        expansion
+    }
+
+    /// Computes a named value once. A value that refers to itself is unknown.
+    fn cached(
+        &self,
+        prefix: &str,
+        name: &str,
+        compute: impl FnOnce() -> Option<Value>,
+    ) -> Option<Value> {
+        let (key, depth) = ((prefix.into(), name.into()), &self.scanner.depth);
+        let values = &self.module.values;
+        if let Some(value) = values.borrow().get(&key) {
+            return Some(value.clone());
+        }
+        if depth.get() >= MAX_REFERENCE_DEPTH {
+            return None;
+        }
+        values.borrow_mut().insert(key.clone(), Value::dynamic());
+        depth.update(|depth| depth + 1);
+        let value = compute();
+        depth.update(|depth| depth - 1);
+        values.borrow_mut().insert(key, value.clone()?);
+        value
+    }
+
+    fn variable(&self, name: &str) -> Option<Value> {
+        let variable = self.module.node.module.variables.get(name)?;
+        let given = match &self.module.caller {
+            Some(caller) => caller.call.arguments.get(name).map(|argument| {
+                let scope = self.scanner.scope(caller.module);
+                scope.evaluate(&argument.expr, &caller.bindings)
+            }),
+            None => self
+                .scanner
+                .inputs?
+                .get(name)
+                .map(|input| input.value.clone()),
+        };
+        match given.filter(|value| variable.nullable || !value.is_null()) {
+            Some(value) => variable.convert(&value).ok(),
+            None => variable.default.clone(),
+        }
+    }
+
+    fn output(&self, name: &str) -> Option<Value> {
+        let output = self.module.node.module.outputs.get(name)?;
+        self.cached("output", name, || {
+            Some(self.evaluate(&output.value, &Bindings::new()))
+        })
+    }
+
+    /// Returns the outputs of all instances of a module call.
+    fn outputs(&self, call: &'a ModuleCall) -> Option<Value> {
+        let expansion = self.expand_module(call);
+        let instances = expansion.instances.iter().map(|(key, id)| {
+            let child = self.scanner.scope(*id);
+            let output = |name: &Name| {
+                (
+                    name.clone(),
+                    child.output(name).unwrap_or_else(Value::dynamic),
+                )
+            };
+            let outputs = child.module.node.module.outputs.keys().map(output);
+            (key.clone(), Value::object(outputs))
+        });
+        collect(
+            &call.repetition,
+            expansion.is_known.then(|| instances.collect()),
+        )
+    }
+
+    /// Returns the instances of a resource, each unknown. Their keys matter to a block that uses the
+    /// resource as its `for_each`.
+    fn resource(&self, type_name: &str, name: &str) -> Option<Value> {
+        let address = ResourceAddress::new(ResourceMode::Managed, type_name, name);
+        let repetition = &self.module.node.module.resources.get(&address)?.repetition;
+        let instances = self.expand(repetition, None, &Bindings::new())?.into_iter();
+        collect(
+            repetition,
+            Some(instances.map(|(key, _)| (key, Value::dynamic())).collect()),
+        )
+    }
+
+    /// Returns the value of a reference's prefix, and the number of steps in that prefix.
+    fn lookup(&self, traversal: &Traversal) -> Option<(Value, usize)> {
+        let (prefix, name) = (traversal.root.as_str(), traversal.attr(0)?);
+        let node = self.module.node;
+        let value = match (prefix, name) {
+            ("path", "module") => Value::string(&*node.directory),
+            ("path", "root") => Value::string(&*self.scanner.config.root().directory),
+            ("path", "cwd") => Value::string(reported(self.scanner.cwd)),
+            ("terraform" | "tofu", "workspace") => Value::string(self.scanner.workspace),
+            ("var", _) => self.cached(prefix, name, || self.variable(name))?,
+            ("local", _) => {
+                let local = node.module.locals.get(name)?;
+                self.cached(prefix, name, || {
+                    Some(self.evaluate(&local.expr, &Bindings::new()))
+                })?
+            }
+            ("module", _) => {
+                let call = node.module.module_calls.get(name)?;
+                // Evaluate a single output if possible, because the others may depend on this value.
+                if let (Repetition::Single, Some(output)) = (&call.repetition, traversal.attr(1)) {
+                    let id = self.expand_module(call).instances.first()?.1;
+                    return Some((self.scanner.scope(id).output(output)?, 2));
+                }
+                self.cached(prefix, name, || self.outputs(call))?
+            }
+            _ => self.cached(prefix, name, || self.resource(prefix, name))?,
+        };
+        Some((value, 1))
+    }
+}
+
+/// Builds the value of a reference to a block from the values of the block's instances.
+fn collect(repetition: &Repetition, instances: Instances<Value>) -> Option<Value> {
+    let mut instances = instances?.into_iter();
+    match repetition {
+        Repetition::Count(_) => Some(Value::tuple(instances.map(|(_, value)| value))),
+        Repetition::ForEach(_) => {
+            let entries = instances.map(|(key, value)| Some((Name::from(key.as_str()?), value)));
+            Some(Value::object(entries.collect::<Option<Vec<_>>>()?))
+        }
+        Repetition::Single | Repetition::Enabled(_) => instances.next().map(|(_, value)| value),
+    }
+}
+
+impl Scope for ModuleScope<'_, '_> {
+    fn resolve(&self, traversal: &Traversal) -> Result<Resolved, Diagnostic> {
+        let (value, consumed) = self.lookup(traversal).unwrap_or((Value::dynamic(), 0));
+        Ok(Resolved { value, consumed })
+    }
+
+    fn host(&self) -> &dyn Host {
+        self.scanner.host
+    }
+
+    fn call_provider(
+        &self,
+        _: ProviderFunction<'_>,
+        _: &[Value],
+    ) -> Result<Value, ProviderCallError> {
+        Ok(Value::dynamic())
+    }
+}

@@ -1,0 +1,189 @@
+//! Finds the expressions of a module that may read files, without provider schemas.
+
+use anneal_hcl_config::address::{Name, ResourceMode};
+use anneal_hcl_config::{Condition, Module, Provisioner, Repetition, Resource};
+use anneal_hcl_syntax::{Block, Body, Expr, ExprKind};
+
+/// Words in the name of an argument whose value a provider or a provisioner reads from disk, as in
+/// `source_dir`. Schemas do not say which strings are paths.
+const INPUT_WORDS: [&str; 14] = [
+    "chart",
+    "context",
+    "dir",
+    "directory",
+    "dockerfile",
+    "file",
+    "filename",
+    "files",
+    "path",
+    "paths",
+    "program",
+    "script",
+    "scripts",
+    "source",
+];
+/// Words in the name of an argument whose value is written, as in `output_path`.
+const OUTPUT_WORDS: [&str; 2] = ["destination", "output"];
+
+/// Expressions that are evaluated once for each instance of a block.
+#[derive(Default)]
+pub(super) struct Sites {
+    pub(super) repetition: Repetition,
+    /// The iterator of a `dynamic` block, which takes the place of `each`.
+    pub(super) iterator: Option<Name>,
+    /// Expressions that call a file function.
+    pub(super) calls: Vec<Expr>,
+    /// Arguments that hold paths, with their names.
+    pub(super) paths: Vec<(Name, Expr)>,
+    pub(super) blocks: Vec<Self>,
+}
+
+impl Sites {
+    pub(super) fn of(module: &Module) -> Self {
+        let mut sites = Self::default();
+        sites.add(module.locals.values().map(|local| &local.expr));
+        for variable in module.variables.values() {
+            sites.add_conditions(&variable.validations);
+        }
+        for output in module.outputs.values() {
+            sites.add([&output.value]);
+            sites.add_conditions(&output.preconditions);
+        }
+        for check in module.checks.values() {
+            sites.add_conditions(&check.assertions);
+        }
+        for removed in &module.removed {
+            sites.add_provisioners(&removed.provisioners);
+        }
+        let for_each =
+            |expr: &Option<Expr>| expr.clone().map_or(Repetition::Single, Repetition::ForEach);
+        for import in &module.imports {
+            sites.add_block(for_each(&import.for_each), |block| block.add([&import.id]));
+        }
+        for provider in module.providers.values() {
+            sites.add_block(for_each(&provider.for_each), |block| {
+                block.add_body(&provider.body)
+            });
+        }
+        for call in module.module_calls.values() {
+            sites.add([&call.source].into_iter().chain(&call.version));
+            sites.add_block(call.repetition.clone(), |block| {
+                block.add(call.arguments.values().map(|argument| &argument.expr));
+            });
+        }
+        for resource in module.resources.values() {
+            sites.add_block(resource.repetition.clone(), |block| {
+                block.add_resource(resource)
+            });
+        }
+        sites
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.calls.is_empty() && self.paths.is_empty() && self.blocks.is_empty()
+    }
+
+    fn add<'a>(&mut self, exprs: impl IntoIterator<Item = &'a Expr>) {
+        let reading = exprs
+            .into_iter()
+            .filter(|expr| !file_calls(expr).is_empty());
+        self.calls.extend(reading.cloned());
+    }
+
+    fn add_conditions(&mut self, conditions: &[Condition]) {
+        for condition in conditions {
+            self.add([&condition.condition, &condition.error_message]);
+        }
+    }
+
+    fn add_block(&mut self, repetition: Repetition, fill: impl FnOnce(&mut Self)) {
+        self.add(repetition.expr());
+        let mut block = Self {
+            repetition,
+            ..Self::default()
+        };
+        fill(&mut block);
+        if !block.is_empty() {
+            self.blocks.push(block);
+        }
+    }
+
+    fn add_resource(&mut self, resource: &Resource) {
+        self.add_body(&resource.body);
+        let address = &resource.address;
+        if address.mode == ResourceMode::Managed && address.implied_provider() == "local" {
+            // `local_file` writes its `filename`.
+            self.paths.retain(|(name, _)| &**name != "filename");
+        }
+        self.add_conditions(&resource.lifecycle.preconditions);
+        self.add_conditions(&resource.lifecycle.postconditions);
+        if let Some(connection) = &resource.connection {
+            self.add_body(&connection.body);
+        }
+        self.add_provisioners(&resource.provisioners);
+    }
+
+    fn add_provisioners(&mut self, provisioners: &[Provisioner]) {
+        for provisioner in provisioners {
+            self.add_body(&provisioner.body);
+            if let Some(connection) = &provisioner.connection {
+                self.add_body(&connection.body);
+            }
+        }
+    }
+
+    fn add_body(&mut self, body: &Body) {
+        let content = body.content(|name| (name == "dynamic").then_some(1), &mut Vec::new());
+        for attribute in content.attributes {
+            self.add([&attribute.expr]);
+            let has = |words: &[&str]| {
+                attribute
+                    .name
+                    .as_str()
+                    .split('_')
+                    .any(|word| words.contains(&word))
+            };
+            if has(&INPUT_WORDS) && !has(&OUTPUT_WORDS) {
+                self.paths.push((attribute.name.name, attribute.expr));
+            }
+        }
+        for block in &content.blocks {
+            if block.kind.as_str() == "dynamic" {
+                self.add_dynamic(block);
+            } else {
+                self.add_body(&block.body);
+            }
+        }
+    }
+
+    fn add_dynamic(&mut self, dynamic: &Block) {
+        let labels = |name: &str| (name == "content").then_some(0);
+        let content = dynamic.body.content(labels, &mut Vec::new());
+        let Some(for_each) = content.expr("for_each") else {
+            return;
+        };
+        let iterator = content.expr("iterator").and_then(Expr::as_keyword);
+        let iterator = iterator.or(dynamic.labels.first().map(|label| label.name.clone()));
+        self.add_block(Repetition::ForEach(for_each.clone()), |block| {
+            block.iterator = iterator;
+            for nested in &content.blocks {
+                block.add_body(&nested.body);
+            }
+        });
+    }
+}
+
+/// Returns the calls in `expr` that may read files. The template of `templatestring` may call such
+/// a function.
+pub(super) fn file_calls(expr: &Expr) -> Vec<&Expr> {
+    let mut calls = Vec::new();
+    expr.walk(&mut |expr| {
+        if let ExprKind::Call(call) = expr.kind() {
+            let name = call.name.as_str().trim_start_matches("core::");
+            if name.starts_with("file") || name.starts_with("template") {
+                calls.push(expr);
+            }
+        }
+    });
+    calls
+}

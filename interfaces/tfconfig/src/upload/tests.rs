@@ -1,0 +1,136 @@
+use anneal_hcl_config::MemoryLoader;
+use anneal_hcl_functions::NoHost;
+use v1::inventory_entry::Kind;
+
+use super::*;
+
+struct Upload {
+    configuration: v1::Configuration,
+    /// The names of the files, except for the modules' sources.
+    names: Vec<String>,
+}
+
+impl Upload {
+    /// Uploads `repo/envs/app`, whose `main.tf` is `main` and whose module `./child` is `child`.
+    /// `files` are relative to `repo`, and contain their own names.
+    fn of(main: &str, child: &str, files: &str) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let repository = directory.path().canonicalize().unwrap().join("repo");
+        let write = |name: &str, text: &str| {
+            let path = repository.join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        };
+        files.split_whitespace().for_each(|name| write(name, name));
+        write("envs/app/main.tf", main);
+        write(".git/HEAD", "");
+        write(".terraformignore", "*.log");
+        std::os::unix::fs::symlink("..", repository.join("out")).unwrap();
+        let mut loader = MemoryLoader::new([("main.tf", main), ("child/main.tf", child)]);
+        let mut errors = Vec::new();
+        let loaded = anneal_hcl_config::load(&mut loader, &[], &NoHost, "default", &mut errors);
+        let loaded = loaded.unwrap_or_else(|| panic!("{errors:?}"));
+        let (root, mut configuration) = (repository.join("envs/app"), v1::Configuration::default());
+        let layout = Layout::new(&root, &loaded.config, &[]);
+        let files = layout.read(
+            &loaded,
+            &repository,
+            &[],
+            &Limits::default(),
+            &mut configuration,
+        );
+        let names = files.unwrap().into_iter().map(|(name, _)| name);
+        Self {
+            names: names.filter(|name| !name.ends_with(".tf")).collect(),
+            configuration,
+        }
+    }
+
+    fn kind(&self, path: &str) -> Option<Kind> {
+        let entries = &self.configuration.inventory.as_ref()?.entries;
+        let entry = entries.iter().find(|entry| entry.path == path);
+        entry.map(v1::InventoryEntry::kind)
+    }
+}
+
+#[test]
+fn computed_paths_select_only_the_files_that_are_read() {
+    let main = r#"
+        variable "top" { default = "../.." }
+        locals { teams = "${path.module}/${var.top}/teams" }
+        resource "a_team" "a" { for_each = fileset(local.teams, "*.json") }
+        resource "a_note" "a" {
+          for_each = a_team.a
+          text     = file("${path.cwd}/teams/${each.key}.md")
+          dynamic "rule" {
+            for_each = ["rule"]
+            content { text = templatefile(abspath("../../${rule.value}"), data.a_b.c.values) }
+          }
+        }
+        module "child" {
+          source = "./child"
+          count  = 2
+          name   = "n${count.index}"
+        }
+        resource "a_off" "a" {
+          count = 0
+          text  = file("${var.top}/unread")
+        }
+        output "a" { value = [for _ in data.a_b.c.ids : file("../${module.child[1].name}")] }
+    "#;
+    let child = r#"
+        variable "name" {}
+        output "name" { value = var.name }
+        output "text" { value = filemd5("${path.module}/../../../${var.name}") }
+    "#;
+    let read = "envs/n1 n0 n1 rule teams/a.json teams/a.json.md";
+    let upload = Upload::of(
+        main,
+        child,
+        &format!("{read} n2 unread teams/b.md teams/c/d.json"),
+    );
+    assert_eq!(upload.names.join(" "), read);
+    assert_eq!(upload.configuration.root, "envs/app");
+    assert_eq!(upload.kind("teams"), Some(Kind::Directory));
+    assert_eq!(upload.kind("teams/b.md"), Some(Kind::UnreadFile));
+    assert_eq!(upload.kind("teams/c"), Some(Kind::UnreadDirectory));
+}
+
+#[test]
+fn excluded_files_and_files_outside_the_repository_stay_behind() {
+    let main = r#"
+        locals {
+          paths = ["../a.log", "../a.tfvars", "../../.git/HEAD", "../../../key", "../../out/key"]
+          texts = [for path in local.paths : try(file(path), "")]
+          gone  = fileexists("../../gone/a")
+        }
+    "#;
+    let upload = Upload::of(main, "", "envs/a.log envs/a.tfvars ../key");
+    assert_eq!(upload.names, [""; 0]);
+    assert_eq!(upload.configuration.root, "app");
+    assert_eq!(upload.kind("envs/a.log"), Some(Kind::ExcludedFile));
+    assert_eq!(upload.kind("envs/a.tfvars"), Some(Kind::ExcludedFile));
+    assert_eq!(upload.kind(".git"), Some(Kind::ToolData));
+    assert_eq!(upload.kind("out"), Some(Kind::ExcludedDirectory));
+    assert_eq!(upload.kind("gone"), Some(Kind::Absent));
+}
+
+#[test]
+fn paths_that_providers_read_are_uploaded() {
+    let main = r#"
+        data "archive_file" "a" {
+          source_dir  = "${path.module}/../../src"
+          output_path = "../../a.zip"
+        }
+        data "external" "a" {
+          program     = ["sh", "../../run.sh"]
+          working_dir = "../.."
+          query       = { files = join(",", fileset("../../src", "*.py")) }
+        }
+        resource "local_file" "a" { filename = "../../written" }
+        resource "terraform_data" "a" { input = "../../unread" }
+    "#;
+    let read = "run.sh src/a.py src/b/c.txt";
+    let upload = Upload::of(main, "", &format!("{read} src/a.log a.zip written unread"));
+    assert_eq!(upload.names.join(" "), read);
+}
