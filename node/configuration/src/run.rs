@@ -240,7 +240,8 @@ impl Run<'_> {
     fn host(&self, time: i64) -> TrackingHost {
         let host = LocalHost::new(&self.directory.plan_root, Phase::Plan).with_plan_time(time);
         let host = host.with_access(self.files.clone());
-        TrackingHost::new(host.with_reported_directory(self.directory.apply_root.clone()))
+        let host = host.with_reported_directory(self.directory.apply_root.clone());
+        TrackingHost::new(host, self.directory.view.clone())
     }
 
     /// Reads the prior state, and starts the plugins that the state and the configuration need.

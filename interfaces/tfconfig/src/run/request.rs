@@ -78,11 +78,8 @@ pub(super) fn prepare(
     if options.is_upload {
         let mut private = session.variable_files();
         private.extend(options.state_file.clone());
-        for file in layout.read(&private, session.invocation.limits.scalar_bytes)? {
-            let executable = file.is_executable.then(|| file.name.clone());
-            configuration.executables.extend(executable);
-            files.push((file.name, file.data));
-        }
+        let (cwd, limits) = (Path::new(&session.cwd), &session.invocation.limits);
+        files = layout.read(&loaded, cwd, &private, limits, &mut configuration)?;
     } else {
         configuration.local_directory = top.display().to_string();
         configuration.cwd.clone_from(&session.cwd);

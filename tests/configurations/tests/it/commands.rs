@@ -275,7 +275,10 @@ fn yes_covers_deferred_creations_but_no_deferred_deletion() {
 fn upload_omits_private_and_ignored_files() {
     let main = r#"
         module "shared" { source = "../shared" }
-        output "files" { value = sort(fileset(path.module, "**")) }
+        resource "terraform_data" "files" {
+          provisioner "local-exec" { command = "find * .[!.]* -type f | LC_ALL=C sort > ../files" }
+        }
+        output "directory" { value = abspath("..") }
         output "shared" { value = module.shared.text }
     "#;
     let project = Project::new(main).served();
@@ -292,8 +295,9 @@ fn upload_omits_private_and_ignored_files() {
     symlink(".", project.path("loop")).unwrap();
     ok(&project, "plan -out=saved -var-file=values");
     ok(&project, "apply --yes -var-file=values");
-    let files = json!([".terraformignore", "build/kept", "link", "main.tf"]);
-    assert_eq!(project.output("files"), files);
+    let directory = project.output("directory");
+    let files = fs::read_to_string(format!("{}/files", directory.as_str().unwrap())).unwrap();
+    assert_eq!(files, ".terraformignore\nbuild/kept\nlink\nmain.tf\n");
     assert_eq!(project.output("shared"), "shared");
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anneal_client::{Error, Goal, PlanOptions, RequestId, Submission, v1};
 use clap::{Args, Subcommand};
+use prost::Message as _;
 
 use super::apply::check_cluster;
 use super::directory::{refuse_duplicates, rejection};
@@ -21,6 +22,10 @@ use crate::exit::{Failure, Outcome};
 use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
 use crate::output::listing::Listing;
 use crate::output::{self, Out, review};
+
+/// The size of the largest review that a member accepts, in bytes. A larger request would fail with
+/// a transport error.
+const MAX_REVIEW_BYTES: usize = 16 << 20;
 
 /// Subcommands of `anneal review`.
 #[derive(Debug, Subcommand)]
@@ -256,6 +261,13 @@ pub(super) async fn request(
     if session.is_embedded() {
         let problem = "a review needs a cluster: pass --endpoints or set ANNEAL_ENDPOINTS";
         return Err(Failure::Usage(problem.into()));
+    }
+    if message.encoded_len() > MAX_REVIEW_BYTES {
+        let limit = MAX_REVIEW_BYTES >> 20;
+        return Err(Failure::with_hint(
+            format!("the plan's files and inputs exceed the limit of {limit} MiB for a review"),
+            "keep large files, such as archives, in an object store, and refer to them by name",
+        ));
     }
     let lifetime_ms = expiry.expires_in.map_or(0, |it| it.as_millis().max(1));
     message.lifetime_ms = lifetime_ms.try_into().unwrap_or(u64::MAX);
