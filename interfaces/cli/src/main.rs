@@ -28,6 +28,7 @@ mod submission;
 mod suggestions;
 #[cfg(feature = "openstack")]
 mod tenants;
+mod terraform_arguments;
 mod tls;
 mod token;
 mod traces;

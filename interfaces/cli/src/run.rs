@@ -4,13 +4,13 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::{CommandFactory, Parser};
+use clap::{CommandFactory, FromArgMatches};
 
 use crate::cli::OutputChoice;
 use crate::command::{Cli, Command, settings};
 use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
-use crate::{exit, log, suggestions};
+use crate::{exit, log, suggestions, terraform_arguments};
 
 /// Default timeout for a single request to a member. `--timeout` overrides this value.
 const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -73,7 +73,13 @@ const TERRAFORM_COMMANDS: [&str; 7] = [
 /// Parses `arguments`, runs the selected command and returns its exit code.
 pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     let arguments = suggestions::rewrite_help(arguments.into_iter().collect());
-    let arguments = rewrite_terraform_flags(arguments);
+    let (arguments, variables) = match add_environment_arguments(arguments.clone()) {
+        Ok(added) => added,
+        Err(failure) => {
+            crate::output::print_failure(&failure);
+            return adjust_exit_code(failure.code(), &arguments);
+        }
+    };
     let arguments = match settings::merge_into_arguments(arguments) {
         Ok(arguments) => arguments,
         Err(problems) => {
@@ -82,12 +88,16 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
             return failure.code();
         }
     };
-    let cli = match Cli::try_parse_from(&arguments) {
+    let cli = match parse(&arguments, !variables.is_empty()) {
         Ok(cli) => cli,
         Err(error) => {
             let error = suggestions::with_tip(error);
             // Ignore a closed pipe, as in `anneal --help | head -1`.
             let _ = error.print();
+            if error.use_stderr() && !variables.is_empty() {
+                let variables = variables.join(" and ");
+                crate::output::note(&format!("note: the arguments include those in {variables}"));
+            }
             return match error.use_stderr() {
                 true => adjust_exit_code(exit::USAGE, &arguments),
                 false => 0,
@@ -108,6 +118,33 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     }
 }
 
+/// Inserts the arguments from `TF_CLI_ARGS*` after the command's name, and rewrites Terraform's
+/// flags. Also returns the names of the variables that were used.
+fn add_environment_arguments(
+    mut arguments: Vec<OsString>,
+) -> Outcome<(Vec<OsString>, Vec<String>)> {
+    let given = rewrite_terraform_flags(arguments.clone());
+    let command = subcommand_name(&given).filter(|name| TERRAFORM_COMMANDS.contains(&&**name));
+    let variables = command.map_or_else(Vec::new, |name| terraform_arguments::variables(&name));
+    if variables.is_empty() || !terraform_arguments::selects_configuration(&given) {
+        return Ok((given, Vec::new()));
+    }
+    // The rewrite of a leading `-chdir` is needed to find the command's name.
+    arguments[1].clone_from(&given[1]);
+    let start = subcommand(&arguments).map_or(0, |(position, _)| position + 1);
+    for name in variables.iter().rev() {
+        arguments.splice(start..start, terraform_arguments::words(name)?);
+    }
+    Ok((rewrite_terraform_flags(arguments), variables))
+}
+
+/// With `allows_repeats`, a flag on the command line overrides the same flag in `TF_CLI_ARGS*`.
+fn parse(arguments: &[OsString], allows_repeats: bool) -> Result<Cli, clap::Error> {
+    let mut root = Cli::command().args_override_self(allows_repeats);
+    let mut matches = root.try_get_matches_from_mut(arguments)?;
+    Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut root))
+}
+
 /// Rewrites [`TERRAFORM_FLAGS`] to their two-dash form, such as `-out` to `--out`. Clap would
 /// otherwise parse `-out` as `-o ut`.
 fn rewrite_terraform_flags(mut arguments: Vec<OsString>) -> Vec<OsString> {
@@ -121,7 +158,7 @@ fn rewrite_terraform_flags(mut arguments: Vec<OsString>) -> Vec<OsString> {
         command.as_deref(),
         Some("plan" | "apply" | "destroy" | "init")
     ) {
-        arguments.retain_mut(rewrite_switch);
+        arguments = rewrite_switches(arguments);
     }
     if command.is_some_and(|command| TERRAFORM_COMMANDS.contains(&command.as_str())) {
         for word in arguments.iter_mut().take_while(|word| *word != "--") {
@@ -147,18 +184,21 @@ fn is_terraform_flag(word: &str) -> bool {
     })
 }
 
-/// Converts a Terraform-style boolean flag for clap: `-flag=true` becomes `-flag`.
-///
-/// Returns whether to keep `word` in the arguments. `-flag=false` and `-get=true` only restate a
-/// default, so they are dropped.
-fn rewrite_switch(word: &mut OsString) -> bool {
-    match word.to_str().and_then(|word| word.split_once('=')) {
-        Some(("-get", "true")) => return false,
-        Some((name, "false")) if TERRAFORM_SWITCHES.contains(&name) => return false,
-        Some((name, "true")) if TERRAFORM_SWITCHES.contains(&name) => *word = name.into(),
-        _ => {}
+/// Converts Terraform-style boolean flags for clap. `-flag=true` becomes `-flag`, and `-flag=false`
+/// cancels an earlier `-flag`. `-get=true` only restates a default, so the flag is dropped.
+fn rewrite_switches(arguments: Vec<OsString>) -> Vec<OsString> {
+    let mut kept = Vec::<OsString>::new();
+    for word in arguments {
+        match word.to_str().and_then(|word| word.split_once('=')) {
+            Some(("-get", "true")) => {}
+            Some((name, "false")) if TERRAFORM_SWITCHES.contains(&name) => {
+                kept.retain(|earlier| earlier != name && *earlier != *format!("-{name}"));
+            }
+            Some((name, "true")) if TERRAFORM_SWITCHES.contains(&name) => kept.push(name.into()),
+            _ => kept.push(word),
+        }
     }
-    true
+    kept
 }
 
 /// Maps the exit codes of `plan`, `apply` and `destroy` to those of Terraform. Terraform reserves
@@ -173,6 +213,11 @@ fn adjust_exit_code(code: u8, arguments: &[OsString]) -> u8 {
 
 /// Finds the top-level subcommand, even if the arguments do not parse.
 fn subcommand_name(arguments: &[OsString]) -> Option<String> {
+    subcommand(arguments).map(|(_, name)| name)
+}
+
+/// Returns the position and the name of the top-level subcommand.
+fn subcommand(arguments: &[OsString]) -> Option<(usize, String)> {
     let root = Cli::command();
     // Every top-level flag takes a value, which may look like a subcommand, as in `anneal
     // --namespace plan up`. Recognize these flags, so that the loop can skip their values.
@@ -183,12 +228,12 @@ fn subcommand_name(arguments: &[OsString]) -> Option<String> {
             long.into_iter().chain(short).any(|it| *word == *it)
         })
     };
-    let mut words = arguments.iter().skip(1);
-    while let Some(word) = words.next() {
+    let mut words = arguments.iter().enumerate().skip(1);
+    while let Some((position, word)) = words.next() {
         if is_flag(word) {
             words.next();
         } else if let Some(command) = root.find_subcommand(word) {
-            return Some(command.get_name().to_owned());
+            return Some((position, command.get_name().to_owned()));
         }
     }
     None

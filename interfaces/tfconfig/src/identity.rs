@@ -1,18 +1,40 @@
-//! Links a directory of `.tf` files to its stack. The stack's default name comes from the
-//! directory's name. A tag on the stack records the directory's location, because two directories
-//! can have the same name.
+//! Links a directory of `.tf` files to its stack.
+//!
+//! A stack has the identity of the state that Terraform would use: the backend's effective settings
+//! and the workspace. Without a remote backend, the identity also includes the repository and the
+//! path. A tag on the stack holds a digest of the identity, so the stack's name is only a label.
+
+mod init;
+mod repository;
+mod select;
+mod settings;
+mod stack;
+#[cfg(test)]
+mod tests;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
+pub use self::init::BackendOptions;
+pub(crate) use self::init::remember;
+use self::repository::Remote;
+pub use self::select::{Choice, Refusal, Related, Selection, is_link_tag};
+pub(crate) use self::stack::Request;
+pub use self::stack::StackIdentity;
 use crate::install;
 
-/// The start of the tag that records the directory from which a stack was created.
-pub const SOURCE_TAG: &str = "tf-source=";
+/// The start of the tag that holds the digest of a stack's identity.
+const IDENTITY_TAG: &str = "tf-identity=";
 
-/// Maximum number of characters in a stack's tag.
-const MAX_TAG_CHARS: usize = 80;
+/// The start of the tag that shows the directory from which a stack was created.
+const SOURCE_TAG: &str = "tf-source=";
+
+/// The start of the tag that shows the state that Terraform would use.
+const BACKEND_TAG: &str = "tf-backend=";
+
+/// Number of hexadecimal digits in a digest. 128 bits rule out collisions, and fit in a tag.
+const DIGEST_CHARS: usize = 32;
 
 pub(crate) const DEFAULT_WORKSPACE: &str = "default";
 
@@ -29,10 +51,11 @@ impl Identity {
     /// from the file that `terraform workspace select` writes.
     pub fn of(directory: &Path) -> io::Result<Self> {
         let directory = directory.canonicalize()?;
-        let selection = directory.join(data_dir()).join("environment");
-        let workspace = setting("TF_WORKSPACE")
-            .map(|name| name.display().to_string())
-            .or_else(|| fs::read_to_string(selection).ok())
+        let name = match setting("TF_WORKSPACE") {
+            Some(name) => Some(name.display().to_string()),
+            None => read_optional(&directory.join(data_dir()).join("environment"))?,
+        };
+        let workspace = name
             .map(|name| name.trim().to_owned())
             .filter(|name| !name.is_empty())
             .unwrap_or_else(|| DEFAULT_WORKSPACE.into());
@@ -42,52 +65,41 @@ impl Identity {
         })
     }
 
-    /// Derives a valid stack name from the directory's name and the workspace. For example, the
-    /// directory `web` gives `web` in the default workspace, and `web-prod` in the workspace
-    /// `prod`.
-    pub fn stack_name(&self) -> String {
-        let directory = self.directory.file_name().unwrap_or("root".as_ref());
-        let name = self.with_workspace(&directory.to_string_lossy(), '-');
-        let name = name.replace(
+    fn directory_name(&self) -> String {
+        let name = self.directory.file_name().unwrap_or("root".as_ref());
+        name.to_string_lossy().into_owned()
+    }
+
+    /// Derives a valid stack name from `base` and the workspace. For example, `web` gives `web` in
+    /// the default workspace, and `web-prod` in the workspace `prod`.
+    fn stack_name(&self, base: &str) -> String {
+        let name = self.with_workspace(base, '-').replace(
             |c: char| !c.is_ascii_alphanumeric() && !"_.".contains(c),
             "-",
         );
-        match name.starts_with(|c: char| c.is_ascii_alphabetic()) {
-            true => name,
-            false => format!("tf-{name}"),
+        if name.starts_with(|c: char| c.is_ascii_alphabetic()) {
+            name
+        } else {
+            format!("tf-{name}")
         }
     }
 
-    /// Returns the `tf-source=` tag that links a stack to this root module when using local state.
-    /// The state is stored inside the module's directory, so the tag uses the path `.` and stays
-    /// valid if the directory is moved.
-    pub fn local_tag(&self) -> String {
-        self.tag(".")
-    }
-
-    /// Returns the `tf-source=` tag that links a stack on a remote cluster to this root module.
-    /// Inside a Git repository, the tag uses the path within the repository, so every clone gets
-    /// the same tag.
-    pub fn cluster_tag(&self) -> String {
-        self.tag(&self.location())
-    }
-
-    /// Returns the path of the root module: `REPOSITORY_NAME/PATH` inside a Git repository, and the
-    /// absolute path otherwise.
+    /// Returns the path of the root module: `REPOSITORY_NAME/PATH` inside a Git repository with the
+    /// remote `origin`, and the absolute path otherwise.
     pub(crate) fn location(&self) -> String {
-        let in_repository = repository_root(&self.directory).and_then(|top| {
-            let name = repository_name(top)?;
-            Some(Path::new(&name).join(self.directory.strip_prefix(top).ok()?))
-        });
-        let location = in_repository.unwrap_or_else(|| self.directory.clone());
+        let location = match self.remote() {
+            Ok(Some((remote, path))) if remote.is_origin => Path::new(remote.name()).join(path),
+            _ => self.directory.clone(),
+        };
         location.to_string_lossy().trim_end_matches('/').to_owned()
     }
 
-    fn tag(&self, location: &str) -> String {
-        let source = self.with_workspace(location, '@');
-        let source = source.replace(|c: char| c == ',' || !c.is_ascii_graphic(), "_");
-        let excess = (SOURCE_TAG.len() + source.len()).saturating_sub(MAX_TAG_CHARS);
-        format!("{SOURCE_TAG}{}", &source[excess..])
+    /// Returns the remote of the root module's repository, and the path within the repository.
+    fn remote(&self) -> io::Result<Option<(Remote, &Path)>> {
+        let Some(top) = repository_root(&self.directory) else {
+            return Ok(None);
+        };
+        Ok(Remote::of(top)?.zip(self.directory.strip_prefix(top).ok()))
     }
 
     fn with_workspace(&self, name: &str, separator: char) -> String {
@@ -112,22 +124,24 @@ pub(crate) fn repository_root(directory: &Path) -> Option<&Path> {
     directory.ancestors().find(|it| it.join(".git").exists())
 }
 
-/// Returns the name of a Git repository, taken from the end of its `origin` URL. The directory's
-/// name is not used, because it can differ between clones.
-fn repository_name(top: &Path) -> Option<String> {
-    let mut git = top.join(".git");
-    // In a linked work tree or a submodule, `.git` is a file that names the actual directory.
-    if let Ok(link) = fs::read_to_string(&git) {
-        git = top.join(link.strip_prefix("gitdir:")?.trim());
+/// Reads a text file. Returns `None` only if the file does not exist, because mistaking an
+/// unreadable file for a missing one would select another stack.
+fn read_optional(path: &Path) -> io::Result<Option<String>> {
+    match fs::read(path) {
+        Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => {
+            let message = format!("cannot read {}: {error}", path.display());
+            Err(io::Error::new(error.kind(), message))
+        }
     }
-    if let Ok(common) = fs::read_to_string(git.join("commondir")) {
-        git = git.join(common.trim());
+}
+
+fn digest(parts: &[&str]) -> String {
+    let mut hasher = blake3::Hasher::new_derive_key("anneal stack identity 1");
+    for part in parts {
+        hasher.update(&(part.len() as u64).to_le_bytes());
+        hasher.update(part.as_bytes());
     }
-    let settings = fs::read_to_string(git.join("config")).ok()?;
-    let (_, section) = settings.split_once("[remote \"origin\"]")?;
-    let lines = section.lines().take_while(|line| !line.starts_with('['));
-    let mut entries = lines.filter_map(|line| line.split_once('='));
-    let (_, url) = entries.find(|(key, _)| key.trim() == "url")?;
-    let name = url.trim().trim_end_matches('/').rsplit(['/', ':']).next()?;
-    Some(name.trim_end_matches(".git").to_owned())
+    hasher.finalize().to_hex()[..DIGEST_CHARS].to_owned()
 }

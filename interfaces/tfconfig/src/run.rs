@@ -19,6 +19,7 @@ use tokio::runtime::Handle;
 
 pub use self::request::{Prepared, RequestOptions, StorableVariables, add_ephemeral_variables};
 use self::session::Session;
+use crate::identity::{BackendOptions, StackIdentity};
 pub use crate::load::VariableOption;
 
 /// Stack size of the thread that evaluates a configuration, in bytes.
@@ -48,6 +49,7 @@ pub enum Task {
     Init {
         upgrade: bool,
         read_only_lock_file: bool,
+        backend: BackendOptions,
     },
     Validate {
         json: bool,
@@ -109,6 +111,17 @@ pub fn prepare(invocation: &Invocation, options: &RequestOptions<'_>) -> Option<
         report::print(&diagnostics);
         note_step_limit();
         prepared.ok()
+    })
+}
+
+/// Returns the identity of the configuration's stack, which is in the local state if `is_local` is
+/// set. Reads only the root module. Returns `None` after printing errors.
+///
+/// Blocks, and changes the working directory of the process to the root module.
+pub fn identify(invocation: &Invocation, is_local: bool) -> Option<StackIdentity> {
+    evaluate(invocation, || {
+        let identity = enter(invocation).and_then(|session| session.identify(is_local));
+        identity.map_err(|errors| report::print(&errors)).ok()
     })
 }
 
@@ -204,7 +217,14 @@ fn run_task(
         Task::Init {
             upgrade,
             read_only_lock_file,
-        } => tasks::init(&session, *upgrade, *read_only_lock_file, diagnostics),
+            backend,
+        } => tasks::init(
+            &session,
+            *upgrade,
+            *read_only_lock_file,
+            backend,
+            diagnostics,
+        ),
         Task::Validate { json } => tasks::validate(&session, *json, diagnostics),
         Task::Console => tasks::console(&session, diagnostics),
     }

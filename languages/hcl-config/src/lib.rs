@@ -7,6 +7,7 @@
 //! This crate knows nothing about provider schemas, instances or state.
 
 pub mod address;
+pub mod backend;
 mod config;
 mod decode;
 mod inputs;
@@ -19,7 +20,7 @@ pub use decode::{decode_module, select_files};
 pub use inputs::{InputSource, InputValue, InputValues, resolve_inputs};
 pub use load::{
     Loaded, MAX_MODULE_DEPTH, MAX_MODULES, MemoryLoader, ModuleLoader, ModuleLocation,
-    ModuleRequest, load,
+    ModuleRequest, backend_settings, load,
 };
 pub use module::*;
 pub use version::{LANGUAGE_VERSION, VersionConstraints};

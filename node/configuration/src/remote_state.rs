@@ -1,16 +1,15 @@
 //! The data source `terraform_remote_state`, which reads another stack or a local state file.
 
-mod backend;
 mod stacks;
 mod usage;
 
 use anneal_definition::Compiled;
+use anneal_hcl_config::backend::Backend;
 use anneal_hcl_functions::Host;
 use anneal_hcl_plan::Response;
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::{Name, Value};
 
-use self::backend::Backend;
 pub(crate) use self::stacks::SourceStacks;
 use crate::state_file;
 

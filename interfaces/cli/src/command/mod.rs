@@ -41,7 +41,9 @@ use crate::context::CliContext;
 use crate::exit::Outcome;
 use crate::limits::TemplateLimits;
 
+pub(crate) use plan::is_configuration_plan;
 pub(crate) use root::Cli;
+pub(crate) use target::DEFAULT_TEMPLATE;
 
 /// Top-level subcommands.
 #[derive(Debug, Subcommand)]

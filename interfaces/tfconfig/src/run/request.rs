@@ -13,8 +13,9 @@ use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::{Value, json};
 use anneal_proto::v1::{self, variable_source::Kind};
 
-use super::session::{ROOT, Session, ignored_arguments};
+use super::session::{ROOT, Session};
 use super::tasks::check;
+use crate::identity::StackIdentity;
 use crate::load::{VariableOption, variable_sources};
 use crate::upload::Layout;
 
@@ -37,6 +38,7 @@ pub struct RequestOptions<'a> {
 #[derive(Debug)]
 pub struct Prepared {
     pub configuration: v1::Configuration,
+    pub stack: StackIdentity,
     /// The non-ephemeral variables, which may be written to a saved plan. `None` if no variable is
     /// ephemeral, in which case all variables may be written.
     pub storable_variables: Option<StorableVariables>,
@@ -58,8 +60,10 @@ pub(super) fn prepare(
     let (loaded, inputs, _) = session.load(&host, false, diagnostics)?;
     check(diagnostics)?;
     // Discard the warnings from loading the configuration, because the plan will report the same
-    // warnings. Warn only about ignored arguments.
-    *diagnostics = ignored_arguments().collect();
+    // warnings.
+    diagnostics.clear();
+    let root = &loaded.config.root().module;
+    let stack = session.stack_identity(root, &loaded.inputs, !options.is_upload)?;
     let (config, identity) = (&loaded.config, &session.identity);
     let layout = Layout::new(&identity.directory, config, &inputs.modules);
     let (top, root) = layout.top();
@@ -68,6 +72,7 @@ pub(super) fn prepare(
     let mut configuration = v1::Configuration {
         root,
         location: identity.location(),
+        backend: stack.reference.clone(),
         workspace: identity.workspace.clone(),
         modules: inputs.modules,
         variables: variables.filter_map(|it| encode(it, is_declared)).collect(),
@@ -89,6 +94,7 @@ pub(super) fn prepare(
     }
     Ok(Prepared {
         configuration,
+        stack,
         storable_variables: storable_variables(&loaded),
         files,
         terraform_state: session.unused_state(config),

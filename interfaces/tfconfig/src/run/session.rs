@@ -2,18 +2,20 @@
 //! Terraform workspace and the variables.
 
 use std::path::{self, Path, PathBuf};
+use std::sync::Arc;
 use std::{env, fs, io};
 
-use anneal_hcl_config::{Config, Loaded};
+use anneal_hcl_config::{Config, InputValues, Loaded, Module, decode_module, resolve_inputs};
 use anneal_hcl_plan::Context;
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, printable};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors, printable};
 
 use super::{Invocation, report};
-use crate::identity::{self, DEFAULT_WORKSPACE, Identity, setting};
+use crate::identity::{self, BackendOptions, DEFAULT_WORKSPACE, Identity, StackIdentity, setting};
 use crate::install::{self, Installer};
 use crate::load::{self, Inputs, VariableOption};
-use anneal_hcl_host::files::LocalHost;
+use anneal_hcl_host::files::{LocalHost, Phase};
 use anneal_hcl_host::providers::Plugins;
+use anneal_hcl_host::sources::Reader;
 
 /// Path of the root module's directory. Valid after [`Session::enter`] has made that directory the
 /// working directory.
@@ -85,6 +87,48 @@ impl<'a> Session<'a> {
         Ok((loaded, inputs, installer))
     }
 
+    /// Records the backend arguments of `init`. Reads only the root module, so that the arguments
+    /// take effect even if a module or a provider cannot be installed.
+    pub(super) fn remember_backend(&self, options: &BackendOptions) -> Result<(), Diagnostics> {
+        let (root, mut diagnostics) = (Path::new(ROOT), Diagnostics::new());
+        let module = decode_module(Reader::new(root).module(ROOT)?, &mut diagnostics);
+        if has_errors(&diagnostics) {
+            return Err(diagnostics);
+        }
+        Ok(identity::remember(&self.data_dir, &module, options)?)
+    }
+
+    /// Identifies the stack without loading the whole configuration. Ignores errors outside the
+    /// backend block, so that a stack's outputs can be read while its files are being edited.
+    pub(super) fn identify(&self, is_local: bool) -> Result<StackIdentity, Diagnostics> {
+        let (mut reader, mut ignored) = (Reader::new(Path::new(ROOT)), Diagnostics::new());
+        let root = Arc::new(decode_module(reader.module(ROOT)?, &mut ignored));
+        let mut inputs = InputValues::new();
+        if root.backend.is_some() {
+            let environment: Vec<_> = env::vars_os().collect();
+            let sources = load::variable_sources(&mut reader, &self.variables, &environment)?;
+            inputs = resolve_inputs(&root, &sources, &mut ignored);
+        }
+        Ok(self.stack_identity(&root, &inputs, is_local)?)
+    }
+
+    pub(super) fn stack_identity(
+        &self,
+        root: &Arc<Module>,
+        inputs: &InputValues,
+        is_local: bool,
+    ) -> Result<StackIdentity, Diagnostic> {
+        StackIdentity::new(&identity::Request {
+            module: &self.identity,
+            root,
+            inputs,
+            host: &LocalHost::new(ROOT, Phase::Plan),
+            data_dir: &self.data_dir,
+            environment: &setting,
+            is_local,
+        })
+    }
+
     /// Returns the arguments of `-var-file`.
     pub(super) fn variable_files(&self) -> Vec<PathBuf> {
         let file = |option: &VariableOption| match option {
@@ -137,20 +181,4 @@ fn may_have_objects(path: &Path) -> bool {
     let is_managed = |it: &serde_json::Value| it["mode"] != "data" && !it["instances"][0].is_null();
     let resources = state["resources"].as_array();
     resources.is_none_or(|resources| resources.iter().any(is_managed))
-}
-
-/// Returns a warning for each `TF_CLI_ARGS*` environment variable that is set. Terraform reads
-/// extra flags from these variables, but Anneal ignores them.
-pub(super) fn ignored_arguments() -> impl Iterator<Item = Diagnostic> {
-    let names = [
-        "TF_CLI_ARGS",
-        "TF_CLI_ARGS_plan",
-        "TF_CLI_ARGS_apply",
-        "TF_CLI_ARGS_destroy",
-    ]
-    .into_iter();
-    names.filter(|name| setting(name).is_some()).map(|name| {
-        Diagnostic::warning(format!("the environment variable {name} is ignored"))
-            .with_detail("Pass the flags on the command line instead.")
-    })
 }

@@ -8,11 +8,12 @@ use std::path::Path;
 use anneal_definition::budget;
 use anneal_hcl_config::{Config, InputValues};
 use anneal_hcl_plan::{Context, Options, State};
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors, printable};
 
 use super::session::{ROOT, Session};
 use super::{Status, report};
 use crate::console;
+use crate::identity::BackendOptions;
 use anneal_hcl_host::files::{LocalHost, Phase};
 use anneal_hcl_host::providers::{self, LOCK_FILE, PluginOptions, Plugins};
 
@@ -20,8 +21,10 @@ pub(super) fn init(
     session: &Session<'_>,
     upgrade: bool,
     read_only_lock_file: bool,
+    backend: &BackendOptions,
     diagnostics: &mut Diagnostics,
 ) -> Result<Status, Diagnostics> {
+    session.remember_backend(backend)?;
     let host = LocalHost::new(ROOT, Phase::Validate);
     let (loaded, _, installer) = session.load(&host, upgrade, diagnostics)?;
     installer.save()?;
@@ -32,7 +35,12 @@ pub(super) fn init(
     let installed = providers::init(&loaded.config.provider_requirements(), &options, upgrade)?;
     diagnostics.extend(installed.warnings);
     conclude(diagnostics)?;
+    // The backend may need variables that only `plan` receives, so an error is left to `plan`.
+    let stack = session.stack_identity(&loaded.config.root().module, &loaded.inputs, true);
     report::output(|out| {
+        if let Some(state) = stack.ok().and_then(|stack| stack.backend) {
+            writeln!(out, "Using the stack for the state {}", printable(&state))?;
+        }
         for provider in &installed.providers {
             let version = provider.version.as_deref().unwrap_or("(dev_overrides)");
             writeln!(out, "Using provider {} {version}", provider.address)?;

@@ -9,11 +9,13 @@ use std::sync::Arc;
 
 use anneal_hcl_functions::Host;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
+use anneal_hcl_value::Value;
 
 pub use loader::{MemoryLoader, ModuleLoader, ModuleLocation, ModuleRequest};
 use static_values::StaticValues;
 
 use crate::address::ModulePath;
+use crate::backend;
 use crate::config::{Config, ModuleNode};
 use crate::decode::decode_module;
 use crate::inputs::{InputSource, InputValues, resolve_inputs, secret_input};
@@ -68,6 +70,37 @@ pub fn load(
     loaded.filter(|_| is_valid)
 }
 
+/// Evaluates the `backend` or `cloud` block of the root module to an object. As in OpenTofu, the
+/// arguments may use variables and locals.
+///
+/// An argument is unknown if its evaluation fails, or if `is_wanted` rejects its name. Unwanted
+/// arguments are not evaluated, because they may read credentials from files.
+pub fn backend_settings(
+    root: &Arc<Module>,
+    inputs: &InputValues,
+    host: &dyn Host,
+    workspace: &str,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Option<Value> {
+    let block = root.backend.as_ref()?;
+    let mut values = StaticValues::new(inputs, host, workspace);
+    values.enter(root_node(root.clone()));
+    Some(backend::settings(&block.body, &mut |name, expr| {
+        let value = is_wanted(name).then(|| values.evaluate(expr, "the backend"));
+        value?.ok()
+    }))
+}
+
+fn root_node(module: Arc<Module>) -> ModuleNode {
+    ModuleNode {
+        path: ModulePath::root(),
+        module,
+        directory: ROOT_DIRECTORY.into(),
+        source: String::new(),
+        version_constraint: None,
+    }
+}
+
 struct Builder<'a> {
     loader: &'a mut dyn ModuleLoader,
     /// The module in each directory that was read, or `None` if the module has errors.
@@ -87,18 +120,11 @@ impl Builder<'_> {
         let mut module = module
             .map_err(|error| self.diagnostics.push(error))
             .ok()??;
-        self.diagnostics.extend(ignored_settings(&module));
+        self.diagnostics.extend(ignored_encryption(&module));
         let mut inputs = resolve_inputs(&module, sources, &mut self.diagnostics);
         self.add_secrets(&mut module, &mut inputs);
-        let root = ModuleNode {
-            path: ModulePath::root(),
-            module,
-            directory: ROOT_DIRECTORY.into(),
-            source: String::new(),
-            version_constraint: None,
-        };
         let mut values = StaticValues::new(&inputs, host, workspace);
-        let added = self.add(root, None, &mut values);
+        let added = self.add(root_node(module), None, &mut values);
         added.map_err(|error| self.diagnostics.push(error)).ok()?;
         let modules = std::mem::take(&mut self.modules);
         let config = Config { modules };
@@ -235,22 +261,11 @@ impl Builder<'_> {
     }
 }
 
-fn ignored_settings(root: &Module) -> impl Iterator<Item = Diagnostic> {
-    let backend = root.backend.as_ref().map(|block| &block.span);
-    let blocks = [
-        (
-            backend,
-            "the backend is ignored, because Anneal stores state itself",
-        ),
-        (
-            root.encryption.as_ref(),
-            "the `encryption` block is ignored, because it applies only to OpenTofu's files",
-        ),
-    ];
-    blocks.into_iter().filter_map(|(span, summary)| {
-        let detail = "Anneal does not read or write Terraform state.";
-        Some(Diagnostic::warning(summary).with_detail(detail).at(span?))
-    })
+fn ignored_encryption(root: &Module) -> Option<Diagnostic> {
+    let summary = "the `encryption` block is ignored, because it applies only to OpenTofu's files";
+    let detail = "Anneal does not read or write Terraform state.";
+    let span = root.encryption.as_ref()?;
+    Some(Diagnostic::warning(summary).with_detail(detail).at(span))
 }
 
 fn version_constraint(

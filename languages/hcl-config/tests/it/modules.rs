@@ -181,11 +181,11 @@ fn misspelled_names_get_suggestions() {
 }
 
 #[test]
-fn backend_and_cloud_are_ignored_with_a_note() {
+fn backend_and_cloud_load_without_being_evaluated() {
     for block in ["backend \"s3\" { bucket = var.any }", "cloud {}"] {
         let root = format!("terraform {{\n{block}\n}}");
         let (loaded, diagnostics) = try_load(&[("main.tf", &root)], &[]);
         assert!(loaded.is_some());
-        assert!(render(&diagnostics).starts_with("warning: the backend is ignored"));
+        assert_eq!(render(&diagnostics), "");
     }
 }

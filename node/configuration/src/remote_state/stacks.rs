@@ -10,6 +10,7 @@ use anneal_definition::source_stack::{
     BACKEND, OutputValue, SourceOutput, SourceStack, hidden, is_record,
 };
 use anneal_hcl_config::Config;
+use anneal_hcl_config::backend::{Backend, LOCAL_PREFIX};
 use anneal_hcl_plan::{ReadRequest, Response};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::{Marks, Value, convert, json};
@@ -17,7 +18,6 @@ use anneal_planner::configuration::ConfigurationRequest;
 use anneal_planner::submit::SourceSelector;
 use anneal_proto::v1;
 
-use super::backend::{Backend, LOCAL_PREFIX};
 use super::usage::Usage;
 use super::with_outputs;
 use crate::load;
@@ -157,8 +157,8 @@ impl<'a> SourceStacks<'a> {
                 ),
                 format!(
                     "Anneal does not read Terraform's backends, so first use Anneal to apply \
-                     the configuration that owns this state. If that configuration's `backend` \
-                     block is partial or uses variables, {NAME_THE_STACK}"
+                     the configuration that owns this state. If that configuration's backend \
+                     settings are incomplete, {NAME_THE_STACK}"
                 ),
             ),
         };
@@ -280,6 +280,9 @@ impl<'a> SourceStacks<'a> {
     }
 
     fn own_backend(&self) -> Option<String> {
+        if !self.configuration.backend.is_empty() {
+            return Some(self.configuration.backend.clone());
+        }
         let block = self.config.root().module.backend.as_ref();
         let backend = Backend::of_block(block, load::workspace(self.configuration));
         let location = &self.configuration.location;

@@ -13,6 +13,7 @@ mod blocks;
 mod cache;
 mod declare;
 mod host;
+mod identity;
 mod incremental;
 mod interface;
 mod order;

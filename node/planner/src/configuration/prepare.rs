@@ -18,7 +18,7 @@ use super::{
     },
     cache::{CachedModules, ModuleCache},
     declare::Declarer,
-    planning_host, retained, running,
+    identity, planning_host, retained, running,
     stacks::isolation,
     stored,
 };
@@ -110,6 +110,7 @@ impl ConfigurationSources<'_> {
             return Err(SubmitError::stack_changed());
         }
         let options = stack_options(header, job.base.as_ref())?;
+        identity::check(header, job.base.as_ref().zip(stack))?;
         let (policy, sandbox) = replica.read(|state| isolation(state, &header.namespace));
         let deleted_stack = stack
             .is_none()
@@ -182,6 +183,7 @@ impl ConfigurationSources<'_> {
             check_unfinished_deletions_are_targeted(replica, stack, &plan, &difference)?;
         }
         stage::check(&difference)?;
+        identity::check_unique(replica, header, base.as_ref())?;
         Ok(PreparedConfiguration {
             plan,
             base,

@@ -161,9 +161,10 @@ fn directories_with_the_same_name_do_not_share_a_stack_unnoticed() {
     ok(&project, "plan two/prod/web -detailed-exitcode");
     for command in ["apply", "destroy"] {
         let line = format!("{command} one/test/web --yes");
-        assert_fails(&project, &line, "was created from infra/prod/web");
+        assert_fails(&project, &line, "--stack web --move-identity");
     }
-    ok(&project, "plan one/test/web --stack web -detailed-exitcode");
+    let line = "plan one/test/web --stack web";
+    assert_fails(&project, line, "belongs to `infra/prod/web`");
     let text = ok(&project, "apply one/test/web --stack web-test --yes");
     assert_contains(&text, "2 to add");
 }

@@ -8,6 +8,7 @@ mod deferral;
 mod directories;
 mod expressions;
 mod failures;
+mod identity;
 mod incremental;
 mod lifecycle;
 mod messages;

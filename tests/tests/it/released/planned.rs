@@ -104,6 +104,7 @@ fn finish_everything(recording: &mut Recording, objects: &ObjectDirectory) {
     for stack in ["tf-converged", "tf-reader", "tf-killed", "tf-paused"] {
         anneal.ok(&["plan", stack, "--refresh", "--detailed-exitcode"]);
     }
+    assert_stack_gains_an_identity(&anneal, &sources);
     assert_final_objects(objects, &before);
 
     anneal.ok(&["destroy", "tf-converged", "--yes", WAIT]);
@@ -111,6 +112,22 @@ fn finish_everything(recording: &mut Recording, objects: &ObjectDirectory) {
     left.retain(|name| name.starts_with("tf-converged-"));
     assert_eq!(left, [""; 0]);
     recording.stop();
+}
+
+/// A recorded stack has no identity, and accepts one only from the backend that the stack last had.
+fn assert_stack_gains_an_identity(anneal: &Anneal, sources: &Path) {
+    let (apply, backend) = (
+        ["apply", "tf-killed", "--yes", WAIT],
+        sources.join("tf-killed/backend.tf"),
+    );
+    let block = "terraform {\n backend \"gcs\" { bucket = \"other\" }\n}";
+    fs::write(&backend, block).expect("the sources are writable");
+    let refused = anneal.run(&apply);
+    assert!(refused.err.contains("--move-identity"), "{refused:?}");
+    fs::remove_file(backend).expect("the file exists");
+    anneal.ok(&apply);
+    let shown = anneal.ok(&["stack", "show", "tf-killed"]);
+    assert!(shown.out.contains("tf-identity="), "{shown:?}");
 }
 
 fn in_team(anneal: &Anneal, arguments: &[&str]) -> CommandOutput {

@@ -142,6 +142,11 @@ pub(crate) struct PlanFlags {
     #[arg(long = "target", value_name = "ADDRESS", help_heading = HEADING)]
     pub(crate) targets: Vec<String>,
 
+    /// Link the stack that --stack names to this configuration, after the directory, the repository
+    /// or the backend has moved
+    #[arg(long, requires = "stack", help_heading = HEADING)]
+    pub(crate) move_identity: bool,
+
     #[command(flatten)]
     pipeline: PipelineFlags,
 }
@@ -159,9 +164,12 @@ impl PlanFlags {
         !self.targets.is_empty() || !self.variables.0.is_empty()
     }
 
-    /// Fails if `--target`, `--var` or `--var-file` was given. Call this when planning a template,
-    /// because these flags apply only to `.tf` files.
+    /// Fails if a flag was given that applies only to `.tf` files. Call this when planning a
+    /// template.
     pub(crate) fn reject_for_template(&self) -> Outcome {
+        if self.move_identity {
+            return Err(needs_configuration("--move-identity"));
+        }
         match self.targets.is_empty() {
             true => self.variables.reject_for_template(),
             false => Err(needs_configuration("--target")),
@@ -173,6 +181,7 @@ fn needs_configuration(flag: &str) -> Failure {
     let tip = match flag {
         "--var" => "to set a template parameter, pass -p NAME=VALUE",
         "--var-file" => "to read template parameters from an environment file, pass -e FILE",
+        "--move-identity" => "the stack of a template is selected only by its name",
         "--target" => "the plan of a template always covers the whole stack",
         _ => "to convert a Terraform state to a template, run: anneal stack import --tfstate FILE",
     };

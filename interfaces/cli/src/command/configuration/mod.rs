@@ -3,6 +3,7 @@
 //!
 //! `anneal_tfconfig` reads the directory.
 
+mod environment;
 mod flags;
 mod output;
 mod selection;
@@ -10,16 +11,18 @@ mod stack;
 
 use std::path::{Path, PathBuf};
 
+use anneal_tfconfig::identity::{BackendOptions, StackIdentity};
 use anneal_tfconfig::run::{self, Invocation, Prepared, RequestOptions, Status, Task};
 use clap::Args;
 
+pub(crate) use self::environment::warn_about_unused_variables;
 pub(crate) use self::flags::{PipelineFlags, PlanFlags, StateFlags, Variables};
 pub(crate) use self::output::Output;
 pub(crate) use self::selection::{
     could_be_stack_name, implicit_directory, no_configuration, reject, reject_missing, select,
     wrong_path,
 };
-pub(crate) use self::stack::{enter, find_stack, selects_template, source_tag, stack_of_directory};
+pub(crate) use self::stack::{enter, related_hint, select_stack, selects_template};
 use crate::cli::OutputFormat;
 use crate::context::CliContext;
 use crate::exit::{FAILURE, Failure, Outcome};
@@ -48,13 +51,17 @@ pub(crate) struct Init {
     #[arg(long, value_name = "MODE", value_parser = ["readonly"], hide_possible_values = true)]
     lockfile: Option<String>,
 
-    // Terraform's backend flags are accepted but ignored, because Anneal uses no state backend.
+    /// Backend settings, which select the stack of later commands. May be repeated
+    #[arg(long, value_name = "FILE|NAME=VALUE")]
+    backend_config: Vec<String>,
+
+    /// Forget the settings of an earlier --backend-config
+    #[arg(long)]
+    reconfigure: bool,
+
+    // With `false`, the remembered backend settings stay unchanged, as in Terraform.
     #[arg(long, hide = true, num_args = 0..=1, require_equals = true)]
     backend: Option<Option<bool>>,
-    #[arg(long, hide = true)]
-    backend_config: Vec<String>,
-    #[arg(long, hide = true)]
-    reconfigure: bool,
 
     #[command(flatten)]
     pipeline: PipelineFlags,
@@ -76,9 +83,23 @@ impl Init {
         let task = Task::Init {
             upgrade: self.upgrade,
             read_only_lock_file: self.lockfile.is_some(),
+            backend: self.backend_options()?,
         };
         let limits = TemplateLimits::default();
         execute(ctx, &self.directory, self.variables, limits, task)
+    }
+
+    fn backend_options(&self) -> Outcome<BackendOptions> {
+        if self.backend == Some(Some(false)) {
+            return Ok(BackendOptions::default());
+        }
+        Ok(BackendOptions {
+            arguments: self.backend_config.clone(),
+            directory: std::env::current_dir().map_err(|error| {
+                Failure::new(format!("cannot use the working directory: {error}"))
+            })?,
+            reconfigure: self.reconfigure,
+        })
     }
 }
 
@@ -146,6 +167,13 @@ pub(super) fn prepare(
     let invocation = invocation(ctx, directory, variables, ctx.template_limits());
     let prepared = tokio::task::block_in_place(|| run::prepare(&invocation, options));
     prepared.ok_or(Failure::Silent(FAILURE))
+}
+
+/// Returns the identity of the stack of the `.tf` files in the working directory.
+fn identify(ctx: &CliContext, variables: &Variables) -> Outcome<StackIdentity> {
+    let invocation = invocation(ctx, Path::new("."), variables, ctx.template_limits());
+    let identity = tokio::task::block_in_place(|| run::identify(&invocation, !ctx.has_endpoints()));
+    identity.ok_or(Failure::Silent(FAILURE))
 }
 
 fn invocation(

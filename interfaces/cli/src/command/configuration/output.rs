@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use anneal_client::{Read, StackName, v1};
-use anneal_tfconfig::identity::Identity;
+use anneal_tfconfig::identity::{Choice, StackIdentity};
 use anneal_tfconfig::outputs;
 use clap::Args;
 
-use super::{PipelineFlags, enter, implicit_directory, stack_of_directory};
+use super::{PipelineFlags, Variables, identify, implicit_directory, related_hint, select_stack};
 use crate::cli::{OutputFormat, RequestTimeout};
 use crate::client_error::failure;
 use crate::command::target::{DEFAULT_TEMPLATE, default_stack_name};
@@ -41,6 +41,10 @@ pub(crate) struct Output {
     #[command(flatten)]
     pipeline: PipelineFlags,
 
+    // The `backend` block may use variables.
+    #[command(flatten)]
+    variables: Variables,
+
     #[command(flatten)]
     pub(crate) limit: RequestTimeout,
 }
@@ -60,15 +64,15 @@ impl Output {
         self.print(ctx.format(), &found?)
     }
 
-    /// Determines which stack to read the outputs from. If the stack's name was derived from a
-    /// directory of `.tf` files, also returns that directory and its Terraform workspace.
-    fn select(&self, ctx: &CliContext) -> Outcome<(StackName, Option<Identity>)> {
+    /// Determines which stack to read the outputs from. For a directory of `.tf` files, also
+    /// returns the identity by which to find the stack.
+    fn select(&self, ctx: &CliContext) -> Outcome<(StackName, Option<StackIdentity>)> {
         let template = Path::new(DEFAULT_TEMPLATE);
         match (&self.stack, implicit_directory()) {
             (Some(name), _) => Ok((ctx.stack(name), None)),
-            (None, Some(directory)) => {
-                let identity = enter(ctx, &directory)?;
-                Ok((ctx.stack(&identity.stack_name()), Some(identity)))
+            (None, Some(_)) => {
+                let identity = identify(ctx, &self.variables)?;
+                Ok((ctx.stack(identity.default_name()), Some(identity)))
             }
             _ if template.exists() => Ok((ctx.stack(&default_stack_name(template)?), None)),
             _ => Err(Failure::Usage(format!(
@@ -82,12 +86,19 @@ impl Output {
         ctx: &CliContext,
         session: &Session,
         mut stack: StackName,
-        identity: Option<Identity>,
+        identity: Option<StackIdentity>,
     ) -> Outcome<Vec<v1::Output>> {
-        if let Some(identity) = identity
-            && let Some(found) = stack_of_directory(session, &stack, &identity).await?
-        {
-            stack.name = found.name;
+        if let Some(identity) = identity {
+            let choice = &Choice::ByIdentity;
+            let found = select_stack(&session.client, &stack.namespace, &identity, choice).await?;
+            stack.name = match &found.related[..] {
+                [] => found.name,
+                [only] if only.is_selectable && session.is_embedded() => only.name.clone(),
+                [first, ..] => {
+                    let message = "this configuration has no stack";
+                    return Err(Failure::with_hint(message, related_hint(first)));
+                }
+            };
         }
         let names = self.name.as_slice();
         let mut read = Read::default();

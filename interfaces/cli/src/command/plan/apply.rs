@@ -23,7 +23,7 @@ use crate::output::{self, Out};
 
 /// Maximum number of attempts to plan and apply with `--yes`. The command plans again if a
 /// concurrent change to the stack makes the plan stale.
-const MAX_ATTEMPTS: usize = 5;
+pub(super) const MAX_ATTEMPTS: usize = 5;
 
 pub(super) const REPLANNING_NOTE: &str =
     "note: the stack has changed since this plan; planning again\n";
@@ -122,7 +122,9 @@ impl Apply {
         //
         // A plan for `.tf` files (`request` is `None`) still accepts `--var` and `--var-file`. The
         // plan file omits ephemeral variables, so the user must pass them again.
-        let has_flags = !flags.targets.is_empty() || (request.is_some() && flags.has_inputs());
+        let has_flags = !flags.targets.is_empty()
+            || flags.move_identity
+            || (request.is_some() && flags.has_inputs());
         if change.has_inputs() || has_flags {
             return Err(Failure::Usage(
                 "a saved plan contains its template, inputs and options; pass these flags to \

@@ -88,6 +88,11 @@ pub(super) fn is_plan_file(path: &Path) -> bool {
         && start == MAGIC.as_bytes()
 }
 
+/// Returns `true` if `path` is a saved plan of a Terraform configuration.
+pub(crate) fn is_configuration_plan(path: &Path) -> bool {
+    is_plan_file(path) && read(path).is_ok_and(|saved| saved.template.is_none())
+}
+
 /// Fails if saving a plan at `path` would replace anything but an earlier plan or an empty file.
 pub(super) fn check_destination(path: &Path) -> Outcome {
     match fs::metadata(path) {

@@ -15,6 +15,7 @@ use clap::Args;
 
 use self::args::ChangeArgs;
 use self::file::SavedPlan;
+pub(crate) use self::file::is_configuration_plan;
 use self::request::PlanRequest;
 use crate::cli::{OutputChoice, OutputFormat};
 use crate::client_error::{failure, with_sources};

@@ -179,7 +179,7 @@ fn several_stacks_with_the_same_backend_are_ambiguous() {
     let project = reader(BY_BACKEND, SERVER);
     apply_sibling(&project, "foreign", NET, &["--namespace", "other"]);
     project.ok(&["plan"]);
-    apply_sibling(&project, "copy", NET, &[]);
+    apply_sibling(&project, "copy", NET, &["--stack", "copy"]);
     let error = project.fails(&["plan"]);
     assert_contains(&error, "default/copy,");
     assert_contains(&error, "default/net;");

@@ -11,7 +11,9 @@ use super::change::{Change, has_setting};
 use super::{print, running};
 use crate::cli::OutputFormat;
 use crate::command::configuration::{self, PlanFlags};
-use crate::command::plan::apply::{Execution, REPLANNING_NOTE, check_cluster, check_stack};
+use crate::command::plan::apply::{
+    Execution, MAX_ATTEMPTS, REPLANNING_NOTE, check_cluster, check_stack,
+};
 use crate::command::plan::args::ChangeArgs;
 use crate::command::plan::file::SavedPlan;
 use crate::command::plan::request::{Submitted, stale_plan};
@@ -47,7 +49,7 @@ pub(in crate::command::plan) async fn apply(
         if args.destroy {
             return Err(no_stack(&change));
         }
-        refuse_duplicates(change.unused_state())?;
+        change.refuse_duplicates()?;
     }
     let session = ctx.open_or_create(Purpose::ChangeThenExecute).await?;
     let applier = Applier::new(ctx, &session, flags, execution);
@@ -84,6 +86,8 @@ pub(in crate::command::plan) async fn apply_saved(
         refuse_duplicates(saved.unused_state.as_deref())?;
     }
     let settings = saved.header.configuration.as_ref();
+    check_workspace(settings.map_or("", |settings| &settings.workspace), path)?;
+    configuration::warn_about_unused_variables(ctx);
     if let Some(local) = settings.filter(|it| !it.local_directory.is_empty()) {
         configuration::enter(ctx, &Path::new(&local.local_directory).join(&local.root))?;
     }
@@ -100,6 +104,21 @@ pub(in crate::command::plan) async fn apply_saved(
     .await;
     session.close().await;
     outcome
+}
+
+/// Fails if `TF_WORKSPACE` selects another workspace than that of the saved plan at `path`.
+fn check_workspace(workspace: &str, path: &Path) -> Outcome {
+    let selected = std::env::var("TF_WORKSPACE").unwrap_or_default();
+    if ["", workspace].contains(&selected.trim()) {
+        return Ok(());
+    }
+    Err(Failure::with_hint(
+        format!(
+            "{} is a plan for the workspace {workspace}, not {selected}",
+            path.display()
+        ),
+        "nothing was changed; check TF_WORKSPACE",
+    ))
 }
 
 /// Fails if creating the stack could duplicate existing infrastructure.
@@ -122,20 +141,24 @@ pub(in crate::command::plan) fn refuse_duplicates(unused_state: Option<&str>) ->
 
 fn no_stack(change: &Change) -> Failure {
     let mut hint = "check --stack, --endpoints and the selected workspace".to_owned();
-    if let Some(state) = change.unused_state() {
+    if let Some(state) = change.unused_state().filter(|_| change.related.is_none()) {
         hint.push_str(&format!(
             "; Anneal does not manage the objects recorded in {state}"
         ));
     }
     let stack = change.request.stack();
-    Failure::with_hint(
-        format!("nothing to destroy: stack {stack} does not exist"),
-        hint,
-    )
+    let message = format!("nothing to destroy: stack {stack} does not exist");
+    change.add_hint(Failure::with_hint(message, hint))
 }
 
 fn destroys_stack(request: &ConfigurationRequest) -> bool {
     has_setting(request, |it| it.destroy && it.targets.is_empty())
+}
+
+fn is_outdated(error: &Error) -> bool {
+    error
+        .refusal()
+        .is_some_and(|refusal| refusal.reason == "plan_stale")
 }
 
 /// Checks whether the cluster rejected a plan as out of date, for example because the stack changed
@@ -151,7 +174,7 @@ fn staleness(error: &Error, stack: &StackName) -> Option<Failure> {
             hint,
         ));
     }
-    let refusal = error.refusal().filter(|it| it.reason == "plan_stale")?;
+    let refusal = error.refusal().filter(|_| is_outdated(error))?;
     let hint = "nothing was changed; create and review a new plan";
     Some(Failure::with_hint(refusal.message.clone(), hint))
 }
@@ -177,16 +200,24 @@ impl<'a> Applier<'a> {
         let attempts = self.execution.max_attempts();
         let mut attempt = 1;
         loop {
-            change.select_stack(self.session).await?;
+            change.select_stack(self.session, true).await?;
             if !change.stack_exists && has_setting(&change.request, |it| it.destroy) {
                 return Err(no_stack(change));
             }
-            refuse_duplicates(change.unused_state())?;
-            let plan = change.plan(self.session).await?;
+            change.refuse_duplicates()?;
+            let plan = match running::try_plan(self.session, &change.request).await? {
+                // A concurrent apply took the selected name or identity. Nothing has been shown
+                // yet, so another attempt needs no `--yes`.
+                Err(error) if is_outdated(&error) && attempt < MAX_ATTEMPTS => {
+                    attempt += 1;
+                    continue;
+                }
+                result => result.map_err(print::rejection)?,
+            };
             self.review(&change.request, &plan).await?;
             match self.submit(&change.request, &plan).await? {
                 Submitted::Applied => return Ok(plan),
-                Submitted::Stale(failure) if attempt == attempts => return Err(failure),
+                Submitted::Stale(failure) if attempt >= attempts => return Err(failure),
                 Submitted::Stale(_) => attempt += 1,
             }
             output::note(REPLANNING_NOTE);

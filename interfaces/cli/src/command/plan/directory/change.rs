@@ -4,10 +4,10 @@
 use std::path::Path;
 
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, Text, v1};
-use anneal_tfconfig::identity::{Identity, SOURCE_TAG};
+use anneal_tfconfig::identity::{Choice, Related, StackIdentity, is_link_tag};
 use anneal_tfconfig::run::{RequestOptions, StorableVariables};
 
-use super::{absolute, running};
+use super::{absolute, refuse_duplicates, running};
 use crate::cli::OutputChoice;
 use crate::command::change::Imports;
 use crate::command::configuration::{self, PlanFlags};
@@ -16,6 +16,7 @@ use crate::command::plan::file::SavedPlan;
 use crate::context::{CliContext, Session};
 use crate::embedded::Embedded;
 use crate::exit::{Failure, Outcome};
+use crate::output;
 use crate::submission::read_document;
 
 /// A request to plan or apply a directory of `.tf` files, with the data needed to find the
@@ -23,14 +24,18 @@ use crate::submission::read_document;
 pub(super) struct Change {
     pub(super) request: ConfigurationRequest,
     storable_variables: Option<StorableVariables>,
-    identity: Identity,
-    is_name_derived: bool,
+    identity: StackIdentity,
+    choice: Choice,
     /// The arguments of `--tag`, if any.
     tags: Option<Vec<String>>,
     /// Description of an existing Terraform state or local Anneal state in the directory, for use
     /// in warnings. A new stack would duplicate the objects recorded in that state.
     other_state: Option<String>,
+    /// Whether the user passed `--import-state` or `--start-empty`.
+    is_start_decided: bool,
     pub(super) stack_exists: bool,
+    /// If the stack does not exist, another stack that may already manage the same objects.
+    pub(super) related: Option<Related>,
 }
 
 impl Change {
@@ -61,9 +66,26 @@ impl Change {
             terraform_json: ctx.output_choice() == OutputChoice::TerraformJson,
             ..prepared.configuration
         };
-        let identity = configuration::enter(ctx, directory)?;
-        let name = args.selection.stack.clone();
-        let stack = ctx.stack(&name.unwrap_or_else(|| identity.stack_name()));
+        configuration::enter(ctx, directory)?;
+        if flags.move_identity && !ctx.has_endpoints() && !Embedded::exists() {
+            let message = "cannot move the identity: this directory has no local state";
+            return Err(Failure::with_hint(
+                message,
+                "select a cluster with --endpoints",
+            ));
+        }
+        configuration::warn_about_unused_variables(ctx);
+        let identity = prepared.stack;
+        let choice = match args.selection.stack.clone() {
+            None => Choice::ByIdentity,
+            Some(name) if flags.move_identity => Choice::Move(name),
+            Some(name) => Choice::Named(name),
+        };
+        let stack = ctx.stack(
+            choice
+                .name()
+                .map_or(identity.default_name(), String::as_str),
+        );
         let mut request = ConfigurationRequest::new(&stack, settings);
         let files = prepared.files.into_iter();
         request.files = files.map(|(name, data)| Text::new(name, data)).collect();
@@ -76,57 +98,88 @@ impl Change {
         request.header.refresh = args.refresh.unwrap_or(!ctx.has_endpoints());
         let has_local_state = ctx.has_endpoints() && Embedded::exists_in(directory);
         let local_state = has_local_state.then(|| "the local state in .anneal".to_owned());
-        let is_decided = state_file.is_some() || args.state.start_empty;
         Ok(Self {
             request,
             storable_variables: prepared.storable_variables,
             identity,
-            is_name_derived: args.selection.stack.is_none(),
+            choice,
             tags: args.options.tags(),
-            other_state: local_state
-                .or(prepared.terraform_state)
-                .filter(|_| !is_decided),
+            other_state: local_state.or(prepared.terraform_state),
+            is_start_decided: state_file.is_some() || args.state.start_empty,
             stack_exists: false,
+            related: None,
         })
     }
 
-    /// Finds the stack for this directory, and sets `stack_exists`.
+    /// Finds the stack for this configuration, and sets `stack_exists`.
     ///
-    /// A stack records its source directory in a tag. For a new stack, this method adds that tag to
-    /// `self.request`. The tag is also added if `--tag` was given, because `--tag` replaces all
-    /// existing tags.
-    pub(super) async fn select_stack(&mut self, session: &Session) -> Outcome {
-        let (name, identity) = (self.request.stack(), &self.identity);
-        let stack = match self.is_name_derived {
-            true => configuration::stack_of_directory(session, &name, identity).await?,
-            false => configuration::find_stack(&session.client, &name).await?,
-        };
-        self.stack_exists = stack.is_some();
-        let header = &mut self.request.header;
-        header.tags = (self.tags.is_some() || stack.is_none()).then(|| {
-            let mut tags = self.tags.clone().unwrap_or_default();
-            tags.retain(|tag| !tag.starts_with(SOURCE_TAG));
-            tags.push(configuration::source_tag(session, identity));
+    /// An existing stack without an identity receives one if `is_applicable` is set. A plan that is
+    /// only displayed omits the identity, which would otherwise count as a change.
+    pub(super) async fn select_stack(&mut self, session: &Session, is_applicable: bool) -> Outcome {
+        let (client, header) = (&session.client, &mut self.request.header);
+        let found =
+            configuration::select_stack(client, &header.namespace, &self.identity, &self.choice);
+        let found = found.await?;
+        let settings = header.configuration.get_or_insert_default();
+        settings.identity = found.identity;
+        settings.moves_identity = matches!(self.choice, Choice::Move(_));
+        let is_adopted = is_applicable && !settings.destroy;
+        let links =
+            found.gains_identity && (!found.exists || settings.moves_identity || is_adopted);
+        if links && found.exists {
+            output::note(&format!(
+                "note: applying links stack {} to this configuration and its backend\n",
+                found.name
+            ));
+        }
+        header.tags = (links || self.tags.is_some()).then(|| {
+            let mut tags = self.tags.clone().unwrap_or(found.user_tags);
+            tags.retain(|tag| !is_link_tag(tag));
+            tags.extend(found.link_tags);
             v1::Tags { tags }
         });
-        if let Some(stack) = stack {
-            header.name = stack.name;
-        }
+        header.name = found.name;
+        self.stack_exists = found.exists;
+        self.related = found
+            .related
+            .into_iter()
+            .min_by_key(|stack| !stack.is_selectable);
         Ok(())
     }
 
-    /// Returns a description of a Terraform state or local Anneal state that exists in the
-    /// directory but is not used. A new stack would create that state's objects a second time.
+    /// Returns a description of a Terraform state, local Anneal state or related stack that the
+    /// plan does not use. A new stack would create that state's objects a second time.
     ///
     /// Returns `None` if the stack already exists, in which case the other state is considered
     /// obsolete.
-    pub(super) fn unused_state(&self) -> Option<&str> {
-        self.other_state.as_deref().filter(|_| !self.stack_exists)
+    pub(super) fn unused_state(&self) -> Option<String> {
+        let related = self
+            .related
+            .as_ref()
+            .map(|stack| format!("stack {}", stack.name));
+        let state = match (self.other_state.clone(), related) {
+            (Some(state), Some(stack)) => Some(format!("{state} or in {stack}")),
+            (state, stack) => state.or(stack),
+        };
+        state.filter(|_| !self.stack_exists && !self.is_start_decided)
+    }
+
+    /// Fails if creating the stack could duplicate existing objects.
+    pub(super) fn refuse_duplicates(&self) -> Outcome {
+        refuse_duplicates(self.unused_state().as_deref()).map_err(|failure| self.add_hint(failure))
+    }
+
+    /// Adds to `failure` how to continue with the related stack, if there is one.
+    pub(super) fn add_hint(&self, mut failure: Failure) -> Failure {
+        if let (Failure::General { hint, .. }, Some(stack)) = (&mut failure, &self.related) {
+            *hint = format!("{hint}\n  {}", configuration::related_hint(stack));
+        }
+        failure
     }
 
     pub(super) fn saved(&self, cluster_id: String, plan: &ConfigurationPlan) -> SavedPlan {
         let mut saved = SavedPlan::of_configuration(cluster_id, &self.request, plan);
-        saved.unused_state = self.unused_state().map(str::to_owned);
+        saved.unused_state = self.unused_state();
         // A plan in Terraform's JSON format contains secrets, and `anneal apply FILE` would print
         // them. Save a one-line summary as the plan's text instead.
         if has_setting(&self.request, |it| it.terraform_json) {

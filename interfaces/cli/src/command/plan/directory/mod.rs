@@ -72,8 +72,8 @@ impl Plan {
         let mut change = Change::load(ctx, path, &self.change, &self.configuration)?;
         let session = ctx.open(Purpose::RequestOnly).await?;
         let outcome = async {
-            change.select_stack(&session).await?;
-            refuse_duplicates(change.unused_state())?;
+            change.select_stack(&session, true).await?;
+            change.refuse_duplicates()?;
             let saved = change.saved(String::new(), &ConfigurationPlan::default());
             let mut message = saved.review_request();
             if !saved.ephemeral_variables.is_empty() {
@@ -125,7 +125,7 @@ async fn plan_on_member(
 ) -> Outcome<ConfigurationPlan> {
     let session = ctx.open_or_create(Purpose::ReadObjects).await?;
     let outcome = async {
-        change.select_stack(&session).await?;
+        change.select_stack(&session, destination.is_some()).await?;
         let plan = change.plan(&session).await?;
         if let Some(path) = destination {
             print::require_applicable(&plan)?;

@@ -5,6 +5,7 @@ use anneal_client::{ConfigurationPlan, Error, v1};
 use super::change::{Change, has_setting};
 use crate::cli::OutputChoice;
 use crate::client_error::failure;
+use crate::command::configuration::related_hint;
 use crate::context::CliContext;
 use crate::exit::{FAILURE, Failure, Outcome};
 use crate::output::problems::{self, Sources};
@@ -21,7 +22,11 @@ const UNUSED_STATE: &str = "The plan therefore proposes to create objects that T
 /// Prints the result of `anneal plan`.
 pub(super) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) -> Outcome {
     let mut out = Out::new();
-    let note = |state| format!("the plan does not use {state}.\n{UNUSED_STATE}");
+    let advice = match &change.related {
+        Some(stack) => format!("The plan starts a new stack; {}", related_hint(stack)),
+        None => UNUSED_STATE.to_owned(),
+    };
+    let note = |state| format!("the plan does not use {state}.\n{advice}");
     let mut note = change.unused_state().map(note);
     match ctx.output_choice() {
         OutputChoice::TerraformJson => out.bytes(&plan.document)?,

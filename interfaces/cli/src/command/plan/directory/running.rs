@@ -29,6 +29,14 @@ pub(super) async fn plan(
     session: &Session,
     request: &ConfigurationRequest,
 ) -> Outcome<ConfigurationPlan> {
+    try_plan(session, request).await?.map_err(print::rejection)
+}
+
+/// Like [`plan`], but returns the member's error instead of printing it.
+pub(super) async fn try_plan(
+    session: &Session,
+    request: &ConfigurationRequest,
+) -> Outcome<Result<ConfigurationPlan, Error>> {
     let attempts = async {
         let (start, mut pause) = (Instant::now(), FIRST_PAUSE);
         loop {
@@ -48,6 +56,5 @@ pub(super) async fn plan(
             pause = MAX_PAUSE.min(pause * 2);
         }
     };
-    let plan = session.unless_interrupted(attempts).await?;
-    plan.map_err(print::rejection)
+    session.unless_interrupted(attempts).await
 }

@@ -6,25 +6,26 @@
 use std::path::{Component, Path, PathBuf};
 
 use anneal_hcl_eval::evaluate_constant;
-use anneal_hcl_syntax::{Block, Body};
+use anneal_hcl_syntax::{Block, Body, Expr};
 use anneal_hcl_value::Value;
 
 const DEFAULT_WORKSPACE: &str = "default";
 const DEFAULT_FILE: &str = "terraform.tfstate";
 
 /// A state file in the `local` backend is identified by this prefix followed by the file's path.
-pub(super) const LOCAL_PREFIX: &str = "local:";
+pub const LOCAL_PREFIX: &str = "local:";
 
 /// The location of a Terraform state: a backend type, its settings and a workspace.
-pub(super) struct Backend<'a> {
-    pub(super) kind: &'a str,
-    settings: Value,
-    workspace: &'a str,
+pub struct Backend<'a> {
+    pub kind: &'a str,
+    /// An object. A nested `workspaces` block is an attribute of the object.
+    pub settings: Value,
+    pub workspace: &'a str,
 }
 
 impl<'a> Backend<'a> {
     /// Reads the arguments of a `terraform_remote_state` data source.
-    pub(super) fn of_data_source(arguments: &'a Value) -> Self {
+    pub fn of_data_source(arguments: &'a Value) -> Self {
         let text = |name| arguments.get(name).and_then(Value::as_str);
         Self {
             kind: text("backend").unwrap_or_default(),
@@ -33,12 +34,15 @@ impl<'a> Backend<'a> {
         }
     }
 
-    /// Reads the `backend` or `cloud` block of a root module.
-    pub(super) fn of_block(block: Option<&'a Block>, workspace: &'a str) -> Self {
+    /// Reads the `backend` or `cloud` block of a root module. An argument that is not a constant
+    /// becomes an unknown value.
+    pub fn of_block(block: Option<&'a Block>, workspace: &'a str) -> Self {
         let kind = |block: &'a Block| block.labels.first().unwrap_or(&block.kind).as_str();
         Self {
             kind: block.map_or("local", kind),
-            settings: block.map_or_else(no_settings, |block| constants(&block.body)),
+            settings: block.map_or_else(no_settings, |block| {
+                settings(&block.body, &mut |_, expr| evaluate_constant(expr).ok())
+            }),
             workspace,
         }
     }
@@ -46,7 +50,7 @@ impl<'a> Backend<'a> {
     /// Returns a string that identifies the Terraform state in this backend, built from settings
     /// such as the bucket and the key. Returns an error message if the settings are insufficient.
     /// `location` is the path of the root module.
-    pub(super) fn identity(&self, location: &Path) -> Result<String, String> {
+    pub fn identity(&self, location: &Path) -> Result<String, String> {
         let (required, workspace) = (|name| self.required(name), self.workspace);
         let or = |name, default| Ok::<_, String>(self.optional(name)?.unwrap_or(default));
         let parts = match self.kind {
@@ -75,12 +79,12 @@ impl<'a> Backend<'a> {
 
     /// Returns the backend identity of a local state file: `local:` followed by the normalized
     /// path.
-    pub(super) fn local_identity(path: &Path) -> String {
+    pub fn local_identity(path: &Path) -> String {
         format!("{LOCAL_PREFIX}{}", normalized(path).display())
     }
 
     /// Returns the state file of the `local` backend.
-    pub(super) fn local_path(&self) -> Result<String, String> {
+    pub fn local_path(&self) -> Result<String, String> {
         if self.workspace == DEFAULT_WORKSPACE {
             return Ok(self.optional("path")?.unwrap_or(DEFAULT_FILE).to_owned());
         }
@@ -91,7 +95,7 @@ impl<'a> Backend<'a> {
 
     /// Returns the directory of the configuration that owns this `local` state file. Assumes that
     /// the file is at Terraform's default location for the workspace.
-    pub(super) fn local_directory(&self) -> Option<PathBuf> {
+    pub fn local_directory(&self) -> Option<PathBuf> {
         let depth = if self.workspace == DEFAULT_WORKSPACE {
             1
         } else {
@@ -171,11 +175,11 @@ impl<'a> Backend<'a> {
         Ok(format!("pg:{database}/{schema}/{table}@{}", self.workspace))
     }
 
-    pub(super) fn optional(&self, name: &str) -> Result<Option<&str>, String> {
+    pub fn optional(&self, name: &str) -> Result<Option<&str>, String> {
         setting(Some(&self.settings), name)
     }
 
-    pub(super) fn required(&self, name: &str) -> Result<&str, String> {
+    pub fn required(&self, name: &str) -> Result<&str, String> {
         self.optional(name)?
             .ok_or_else(|| format!("`{name}` is not set"))
     }
@@ -193,17 +197,21 @@ fn no_settings() -> Value {
     Value::object::<&str>([])
 }
 
-/// Evaluates the body of a backend block to an object. An argument that is not a constant
-/// expression becomes an unknown value.
-fn constants(body: &Body) -> Value {
+/// Converts the body of a backend block to an object. `evaluate` receives the name and the
+/// expression of each argument, and returns `None` if the value is unknown.
+pub fn settings(body: &Body, evaluate: &mut dyn FnMut(&str, &Expr) -> Option<Value>) -> Value {
     let labels = |name: &str| (name == "workspaces").then_some(0);
     let content = body.content(labels, &mut Vec::new());
-    let attributes = content.attributes.iter().map(|attribute| {
-        let value = evaluate_constant(&attribute.expr).unwrap_or_else(|_| Value::dynamic());
-        (attribute.name.as_str(), value)
-    });
-    let blocks = content.blocks.iter();
-    Value::object(attributes.chain(blocks.map(|it| (it.kind.as_str(), constants(&it.body)))))
+    let mut entries = Vec::new();
+    for attribute in &content.attributes {
+        let name = attribute.name.as_str();
+        let value = evaluate(name, &attribute.expr);
+        entries.push((name, value.unwrap_or_else(Value::dynamic)));
+    }
+    for block in &content.blocks {
+        entries.push((block.kind.as_str(), settings(&block.body, evaluate)));
+    }
+    Value::object(entries)
 }
 
 fn join(parts: &[&str]) -> String {
@@ -212,7 +220,7 @@ fn join(parts: &[&str]) -> String {
 }
 
 /// Returns the host and the path of a URL.
-fn url_location(url: &str) -> &str {
+pub fn url_location(url: &str) -> &str {
     let rest = url.split_once("://").map_or(url, |it| it.1);
     let rest = rest.split_once('?').map_or(rest, |it| it.0);
     let authority = &rest[..rest.find('/').unwrap_or(rest.len())];
@@ -221,7 +229,7 @@ fn url_location(url: &str) -> &str {
 
 /// Normalizes a path without accessing the file system: `./a/../b` becomes `b`. A leading `..` is
 /// kept.
-fn normalized(path: &Path) -> PathBuf {
+pub fn normalized(path: &Path) -> PathBuf {
     let mut result = PathBuf::new();
     for component in path.components() {
         match component {

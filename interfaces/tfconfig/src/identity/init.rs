@@ -1,0 +1,230 @@
+//! Remembers the `-backend-config` arguments of `init` in the data directory.
+//!
+//! Only identifying settings are stored, so the record contains no credentials.
+
+use std::fs;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use anneal_hcl_config::Module;
+use anneal_hcl_config::backend::Backend;
+use anneal_hcl_eval::evaluate_constant;
+use anneal_hcl_host::sources::Reader;
+use anneal_hcl_syntax::{Body, Diagnostic, Source, closest, parse_expression, parse_file};
+use anneal_hcl_value::{Value, json};
+use serde::{Deserialize, Serialize};
+
+use super::read_optional;
+use super::settings::{self, Settings};
+
+const RECORD_FILE: &str = "anneal-backend.json";
+
+/// The file in which `terraform init` records all settings of the backend.
+const TERRAFORM_FILE: &str = "terraform.tfstate";
+
+const FORMAT: u32 = 1;
+
+const RECONFIGURE: &str = "Run `anneal init -reconfigure`, with the -backend-config arguments of \
+    the environment that you want to change.";
+
+/// The backend arguments of `init`.
+#[derive(Debug, Default)]
+pub struct BackendOptions {
+    /// The arguments of `-backend-config`: `NAME=VALUE`, or a file.
+    pub arguments: Vec<String>,
+    /// The directory to which files are relative.
+    pub directory: PathBuf,
+    /// Whether to forget the remembered settings even if there are no `arguments`.
+    pub reconfigure: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Record {
+    format: u32,
+    kind: String,
+    settings: Settings,
+    /// The modification time of [`TERRAFORM_FILE`], which reveals a later `terraform init`.
+    terraform_modified: Option<SystemTime>,
+}
+
+/// Records the arguments of `init` for the root module.
+pub(crate) fn remember(
+    data_dir: &Path,
+    root: &Module,
+    options: &BackendOptions,
+) -> Result<(), Diagnostic> {
+    if options.arguments.is_empty() && !options.reconfigure {
+        return Ok(());
+    }
+    let kind = Backend::of_block(root.backend.as_ref(), "").kind;
+    let mut settings = Settings::new();
+    for argument in options.arguments.iter().filter(|text| !text.is_empty()) {
+        if root.backend.is_none() || kind == "cloud" || settings::identifying(kind).is_empty() {
+            let summary = "-backend-config needs a `backend` block of a type that Anneal knows";
+            let detail = "Add such a block, or omit the flag and select a stack with --stack.";
+            return Err(Diagnostic::error(summary).with_detail(detail));
+        }
+        settings.extend(parse_argument(&options.directory, kind, argument)?);
+    }
+    let record = Record {
+        format: FORMAT,
+        kind: kind.to_owned(),
+        settings,
+        terraform_modified: terraform_modified(data_dir),
+    };
+    let path = data_dir.join(RECORD_FILE);
+    let write = || -> io::Result<()> {
+        fs::create_dir_all(data_dir)?;
+        let mut file = tempfile::NamedTempFile::new_in(data_dir)?;
+        file.write_all(&serde_json::to_vec(&record)?)?;
+        file.as_file().sync_all()?;
+        file.persist(&path)?;
+        Ok(())
+    };
+    write().map_err(|error| Diagnostic::error(format!("cannot write {}: {error}", path.display())))
+}
+
+/// Parses one `-backend-config` argument. Errors never quote a value, which may be a credential.
+fn parse_argument(directory: &Path, kind: &str, argument: &str) -> Result<Settings, Diagnostic> {
+    let object = match argument.split_once('=') {
+        Some((name @ ("endpoints" | "workspaces"), text)) => {
+            let expr = parse_expression(&Source::new("", text)).ok();
+            let value = expr.and_then(|expr| evaluate_constant(&expr).ok());
+            Value::object([(name, value.unwrap_or_else(Value::dynamic))])
+        }
+        Some((name, text)) => Value::object([(name.trim(), Value::string(text))]),
+        None => {
+            let (body, errors) = parse_file(&Reader::new(directory).file(Path::new(argument))?);
+            if let Some(error) = errors.iter().find(|error| error.is_error()) {
+                let line = error.span.as_ref().map_or(1, |span| span.start().line);
+                let summary = format!("invalid syntax in {argument}, line {line}");
+                let detail = "Write each setting as `name = \"value\"` on its own line.";
+                return Err(Diagnostic::error(summary).with_detail(detail));
+            }
+            constants(&body)
+        }
+    };
+    (object.entries().keys()).try_for_each(|name| check_name(kind, name))?;
+    let known = |(name, text): (&str, Option<String>)| {
+        let summary = format!("`{name}` in -backend-config must be a constant string");
+        Ok((name.to_owned(), text.ok_or(Diagnostic::error(summary))?))
+    };
+    settings::extract(kind, &object)
+        .into_iter()
+        .map(known)
+        .collect()
+}
+
+fn constants(body: &Body) -> Value {
+    anneal_hcl_config::backend::settings(body, &mut |_, expr| evaluate_constant(expr).ok())
+}
+
+/// Rejects a name that was probably meant to select a state, but that the backend does not have.
+fn check_name(kind: &str, name: &str) -> Result<(), Diagnostic> {
+    let names: Vec<_> = settings::identifying(kind)
+        .iter()
+        .map(|setting| setting.0)
+        .collect();
+    let is_misplaced = kind == "local"
+        || ["terraform", "backend", "bucket", "prefix", "key", "path"].contains(&name)
+        || name.contains('.')
+        || closest(&name.to_lowercase(), names.iter().copied()).is_some();
+    if !is_misplaced || settings::is_identifying(kind, name) {
+        return Ok(());
+    }
+    let summary = format!("`{name}` cannot select a state of the {kind} backend");
+    let detail = format!("These settings select a state: {}.", names.join(", "));
+    Err(Diagnostic::error(summary).with_detail(detail))
+}
+
+/// Adds the settings that `anneal init` or `terraform init` remembered to `block`, the settings of
+/// a backend block of the type `kind`.
+pub(super) fn apply(data_dir: &Path, kind: &str, block: &mut Settings) -> Result<(), Diagnostic> {
+    let record = read_record(data_dir)?;
+    let modified = terraform_modified(data_dir);
+    let is_latest = |record: &Record| record.terraform_modified == modified;
+    let terraform = match &record {
+        Some(record) if is_latest(record) => None,
+        _ => read_terraform(data_dir, kind)?,
+    };
+    let has_record = record.is_some();
+    if let Some(record) = record {
+        if record.kind != kind && !record.settings.is_empty() {
+            let summary = format!(
+                "`anneal init` configured a {} backend, which the configuration no longer has",
+                record.kind
+            );
+            return Err(Diagnostic::error(summary).with_detail(RECONFIGURE));
+        }
+        block.extend(record.settings);
+    }
+    // Terraform's record does not distinguish `-backend-config` from a block that was edited later,
+    // so the record may only fill in missing settings.
+    for (name, text) in terraform.into_iter().flatten() {
+        let current = block.entry(name.clone()).or_insert_with(|| text.clone());
+        if *current != text {
+            let other = if has_record {
+                "`anneal init`"
+            } else {
+                "the configuration"
+            };
+            let summary = format!(
+                "the backend's `{name}` is {text:?} according to `terraform init`, but {current:?} \
+                 according to {other}"
+            );
+            return Err(Diagnostic::error(summary).with_detail(RECONFIGURE));
+        }
+    }
+    Ok(())
+}
+
+fn read_record(data_dir: &Path) -> Result<Option<Record>, Diagnostic> {
+    let path = data_dir.join(RECORD_FILE);
+    let Some(text) = read(&path)? else {
+        return Ok(None);
+    };
+    match serde_json::from_str::<Record>(&text) {
+        Ok(record) if record.format == FORMAT => Ok(Some(record)),
+        _ => Err(damaged(&path)),
+    }
+}
+
+/// Returns the settings that `terraform init` recorded for a backend of the type `kind`.
+fn read_terraform(data_dir: &Path, kind: &str) -> Result<Option<Settings>, Diagnostic> {
+    let path = data_dir.join(TERRAFORM_FILE);
+    let Some(text) = read(&path)?.filter(|text| !text.is_empty()) else {
+        return Ok(None);
+    };
+    let file = json::decode(&text).map_err(|_| damaged(&path))?;
+    let backend = file.get("backend");
+    let backend =
+        backend.filter(|backend| backend.get("type").and_then(Value::as_str) == Some(kind));
+    Ok(backend
+        .and_then(|backend| backend.get("config"))
+        .map(|config| {
+            let settings = settings::extract(kind, config).into_iter();
+            settings
+                .filter_map(|(name, text)| Some((name.to_owned(), text?)))
+                .collect()
+        }))
+}
+
+fn terraform_modified(data_dir: &Path) -> Option<SystemTime> {
+    fs::metadata(data_dir.join(TERRAFORM_FILE))
+        .ok()?
+        .modified()
+        .ok()
+}
+
+fn read(path: &Path) -> Result<Option<String>, Diagnostic> {
+    read_optional(path).map_err(|error| Diagnostic::error(error.to_string()))
+}
+
+fn damaged(path: &Path) -> Diagnostic {
+    let summary = format!(
+        "{} is damaged, or has an unsupported format",
+        path.display()
+    );
+    Diagnostic::error(summary).with_detail(RECONFIGURE)
+}

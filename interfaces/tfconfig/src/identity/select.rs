@@ -1,0 +1,318 @@
+//! Decides which stack a command changes, given the stacks of the namespace.
+//!
+//! A *legacy* stack was created before stacks had identities, and has at most a `tf-source` tag.
+
+use anneal_proto::v1::{ListStacksRequest, Stack};
+
+use super::stack::{INCOMPLETE, NAMED, Scope, StackIdentity};
+use super::{BACKEND_TAG, IDENTITY_TAG, SOURCE_TAG};
+
+/// The flags that select a stack.
+#[derive(Clone, Debug, Default)]
+pub enum Choice {
+    /// No flag.
+    #[default]
+    ByIdentity,
+    /// `--stack NAME`.
+    Named(String),
+    /// `--stack NAME --move-identity`.
+    Move(String),
+}
+
+/// The stack that a command changes.
+#[derive(Clone, Debug, Default)]
+pub struct Selection {
+    pub name: String,
+    pub exists: bool,
+    /// The identity tag that the stack has, or receives when a plan is applied.
+    pub identity: String,
+    /// Whether the stack does not have `identity` yet.
+    pub gains_identity: bool,
+    /// The tags that link the stack to its configuration.
+    pub link_tags: Vec<String>,
+    /// The stack's other tags.
+    pub user_tags: Vec<String>,
+    /// For a new stack, the existing stacks that may already manage the same objects.
+    pub related: Vec<Related>,
+}
+
+/// A stack that has the same directory or default name as a configuration, but another identity.
+#[derive(Clone, Debug)]
+pub struct Related {
+    pub name: String,
+    /// The stack's directory and backend, for messages.
+    pub origin: String,
+    /// Whether `--stack` with this name selects the stack for the configuration.
+    pub is_selectable: bool,
+}
+
+/// The reason why no stack can be selected.
+#[derive(Clone, Debug)]
+pub struct Refusal {
+    pub message: String,
+    pub hint: String,
+}
+
+impl Choice {
+    /// Returns the value of `--stack`.
+    pub fn name(&self) -> Option<&String> {
+        match self {
+            Self::ByIdentity => None,
+            Self::Named(name) | Self::Move(name) => Some(name),
+        }
+    }
+}
+
+/// Returns whether Anneal maintains `tag`, so that `--tag` neither sets nor removes the tag.
+pub fn is_link_tag(tag: &str) -> bool {
+    let prefixes = [IDENTITY_TAG, SOURCE_TAG, BACKEND_TAG];
+    prefixes.iter().any(|prefix| tag.trim().starts_with(prefix))
+}
+
+impl StackIdentity {
+    /// Returns the requests that list every stack that [`Self::select`] needs.
+    pub fn queries(&self, namespace: &str, choice: &Choice) -> [ListStacksRequest; 2] {
+        let all = ListStacksRequest {
+            namespace: namespace.to_owned(),
+            ..Default::default()
+        };
+        let tags = [self.tag(), self.source_tag()].into_iter();
+        let names = self.names.iter().chain([&self.legacy_name]);
+        [
+            ListStacksRequest {
+                tags_any: tags.chain(self.backend_tag()).collect(),
+                ..all.clone()
+            },
+            ListStacksRequest {
+                names: names.chain(choice.name()).cloned().collect(),
+                ..all
+            },
+        ]
+    }
+
+    /// Selects one of `stacks`, or a name for a new stack.
+    ///
+    /// # Errors
+    ///
+    /// Refuses a stack that belongs, or may belong, to another configuration or environment.
+    pub fn select(&self, stacks: &[Stack], choice: &Choice) -> Result<Selection, Refusal> {
+        let Some(name) = choice.name() else {
+            return self.select_by_identity(stacks);
+        };
+        let stack = stacks.iter().find(|stack| stack.name == *name);
+        let is_move = matches!(choice, Choice::Move(_));
+        let Some(stack) = stack else {
+            if is_move {
+                return Err(Refusal {
+                    message: format!("cannot move the identity: stack {name} does not exist"),
+                    hint: "to list the stacks, run: anneal stack list".into(),
+                });
+            }
+            let tag = self.tag_for(stacks, name, self.scope == Scope::Global);
+            return Ok(self.selection(name, None, tag));
+        };
+        let tag = match identity_of(stack) {
+            Some(tag) if tag == self.tag() || tag == self.named_tag(name) => tag.to_owned(),
+            None if is_move => self.tag_for(stacks, name, true),
+            None if self.may_adopt_by_name(stack) => self.tag_for(stacks, name, false),
+            Some(tag) if is_move && tag.contains(NAMED) => self.named_tag(name),
+            Some(_) if is_move => match self.holders(stacks).next() {
+                Some(holder) => return Err(already_taken(holder)),
+                None => self.tag(),
+            },
+            _ => return Err(self.mismatch(stack)),
+        };
+        Ok(self.selection(name, Some(stack), tag))
+    }
+
+    fn select_by_identity(&self, stacks: &[Stack]) -> Result<Selection, Refusal> {
+        let holders: Vec<_> = self.holders(stacks).collect();
+        if let [first, second, ..] = holders[..] {
+            return Err(Refusal {
+                message: format!(
+                    "stacks {} and {} have the same identity",
+                    first.name, second.name
+                ),
+                hint: "select a stack with --stack NAME".into(),
+            });
+        }
+        let has_default_name = |stack: &&Stack| self.is_default_name(&stack.name);
+        let mut named = stacks.iter().filter(has_default_name);
+        let named = named.find(|stack| self.is_named(stack) && self.has_source(stack));
+        if let Some(stack) = holders.first().copied().or(named) {
+            let tag = identity_of(stack).unwrap_or_default().to_owned();
+            return Ok(self.selection(&stack.name, Some(stack), tag));
+        }
+        if let Some(stack) = self.legacy_stack(stacks) {
+            if self.is_parameterized {
+                return Err(self.mismatch(stack));
+            }
+            return Ok(self.selection(&stack.name, Some(stack), self.tag()));
+        }
+        self.check_initialized(stacks)?;
+        let is_free = |name: &&String| stacks.iter().all(|stack| stack.name != **name);
+        let name = self.names.iter().find(is_free).ok_or_else(|| Refusal {
+            message: format!("other stacks have the names {}", self.names.join(", ")),
+            hint: "choose a name with --stack NAME".into(),
+        })?;
+        let is_related = |stack: &&Stack| {
+            self.has_source(stack) || self.is_named(stack) || stack.name == self.default_name()
+        };
+        let related = stacks.iter().filter(is_related).map(|stack| Related {
+            name: stack.name.clone(),
+            origin: describe(stack),
+            is_selectable: self.is_named(stack),
+        });
+        Ok(Selection {
+            related: related.collect(),
+            ..self.selection(name, None, self.tag())
+        })
+    }
+
+    /// Fails if the backend's settings are incomplete, although the directory has a stack with
+    /// complete settings. The user has then skipped `init`, and does not want a new stack.
+    fn check_initialized(&self, stacks: &[Stack]) -> Result<(), Refusal> {
+        let is_complete = |stack: &&Stack| {
+            value(stack, BACKEND_TAG).is_some_and(|state| !state.ends_with(INCOMPLETE))
+        };
+        let mut complete = stacks.iter().filter(is_complete);
+        if self.reference.is_empty() && complete.any(|stack| self.has_source(stack)) {
+            return Err(Refusal {
+                message: "cannot select a stack: the backend's settings are incomplete".into(),
+                hint: "run `anneal init` with the -backend-config arguments of your environment"
+                    .into(),
+            });
+        }
+        Ok(())
+    }
+
+    /// Returns the legacy stack that earlier releases selected without `--stack`.
+    fn legacy_stack<'a>(&self, stacks: &'a [Stack]) -> Option<&'a Stack> {
+        let named = stacks.iter().find(|stack| stack.name == self.legacy_name);
+        let same_source: Vec<_> = stacks
+            .iter()
+            .filter(|stack| self.has_source(stack))
+            .collect();
+        let stack = match (named, &same_source[..]) {
+            (Some(stack), _) if self.has_source(stack) || value(stack, SOURCE_TAG).is_none() => {
+                stack
+            }
+            // The directory of the local state was renamed.
+            (None, [stack]) if self.is_local => stack,
+            _ => return None,
+        };
+        identity_of(stack).is_none().then_some(stack)
+    }
+
+    /// Returns whether `--stack` suffices to give a legacy stack this identity.
+    fn may_adopt_by_name(&self, stack: &Stack) -> bool {
+        let workspace = |source: &str| Some(source.rsplit_once('@')?.1.to_owned());
+        let is_same_source = value(stack, SOURCE_TAG).is_none_or(|source| match self.scope {
+            Scope::Directory(_) => workspace(source) == workspace(&self.source_tag()),
+            _ => self.has_source(stack),
+        });
+        is_same_source && !self.is_parameterized
+    }
+
+    /// Chooses the first identity of the stack `name`, which the user named with `--stack`.
+    ///
+    /// A directory can have several stacks that differ only in their variables. A command without
+    /// `--stack` must not select one of those, so such a stack's name is part of its identity. Set
+    /// `is_main` if the stack is known to be the configuration's main stack.
+    fn tag_for(&self, stacks: &[Stack], name: &str, is_main: bool) -> String {
+        let is_free = self.holders(stacks).next().is_none()
+            && self
+                .legacy_stack(stacks)
+                .is_none_or(|stack| stack.name == name);
+        let is_default = self.is_default_name(name) && !matches!(self.scope, Scope::Directory(_));
+        if is_free && (is_main || is_default) {
+            self.tag()
+        } else {
+            self.named_tag(name)
+        }
+    }
+
+    fn selection(&self, name: &str, stack: Option<&Stack>, identity: String) -> Selection {
+        let tags = stack.into_iter().flat_map(|stack| &stack.tags).cloned();
+        let (mut link_tags, user_tags): (Vec<_>, _) = tags.partition(|tag| is_link_tag(tag));
+        let gains_identity = !link_tags.contains(&identity);
+        if gains_identity {
+            link_tags = vec![identity.clone(), self.source_tag()];
+            link_tags.extend(self.backend_tag());
+        }
+        Selection {
+            name: name.to_owned(),
+            exists: stack.is_some(),
+            identity,
+            gains_identity,
+            link_tags,
+            user_tags,
+            related: Vec::new(),
+        }
+    }
+
+    fn holders<'a>(&self, stacks: &'a [Stack]) -> impl Iterator<Item = &'a Stack> + use<'a> {
+        let tag = self.tag();
+        stacks.iter().filter(move |stack| stack.tags.contains(&tag))
+    }
+
+    fn is_default_name(&self, name: &str) -> bool {
+        name == self.default_name() || name == self.legacy_name
+    }
+
+    fn is_named(&self, stack: &Stack) -> bool {
+        stack.tags.contains(&self.named_tag(&stack.name))
+    }
+
+    fn has_source(&self, stack: &Stack) -> bool {
+        stack.tags.contains(&self.source_tag())
+    }
+
+    fn mismatch(&self, stack: &Stack) -> Refusal {
+        let name = &stack.name;
+        let own = Stack {
+            tags: self.selection(name, None, self.tag()).link_tags,
+            ..Stack::default()
+        };
+        let (theirs, ours) = (describe(stack), describe(&own));
+        let problem = if identity_of(stack).is_none() && self.is_parameterized {
+            format!("has no recorded identity, and may belong to another environment than {ours}")
+        } else if theirs == ours {
+            format!("belongs to another repository, path or server, which is also shown as {ours}")
+        } else {
+            format!("belongs to {theirs}, but this configuration is {ours}")
+        };
+        Refusal {
+            message: format!("stack {name} {problem}; nothing was changed"),
+            hint: format!(
+                "if the stack holds this configuration's objects, run: anneal apply --stack {name} \
+                 --move-identity\n  to use a separate stack, pass --stack with another name"
+            ),
+        }
+    }
+}
+
+fn already_taken(holder: &Stack) -> Refusal {
+    let name = &holder.name;
+    Refusal {
+        message: format!("cannot move the identity: this configuration already has stack {name}"),
+        hint: format!("destroy or abandon stack {name} first, or change the backend"),
+    }
+}
+
+fn identity_of(stack: &Stack) -> Option<&str> {
+    let mut tags = stack.tags.iter().map(String::as_str);
+    tags.find(|tag| tag.starts_with(IDENTITY_TAG))
+}
+
+fn value<'a>(stack: &'a Stack, prefix: &str) -> Option<&'a str> {
+    stack.tags.iter().find_map(|tag| tag.strip_prefix(prefix))
+}
+
+fn describe(stack: &Stack) -> String {
+    let source = value(stack, SOURCE_TAG).unwrap_or("an unknown directory");
+    match value(stack, BACKEND_TAG) {
+        Some(backend) => format!("`{source}` with the state {backend}"),
+        None => format!("`{source}`"),
+    }
+}

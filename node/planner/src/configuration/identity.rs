@@ -1,0 +1,84 @@
+//! Verifies the stack that a client selected for a configuration. The client selects by tags, which
+//! another client may have changed before this member plans.
+
+use anneal_definition::source_stack::BACKEND;
+use anneal_plan::Stale;
+use anneal_proto::v1;
+use anneal_statemachine::id::Text;
+use anneal_store::replica::Replica;
+
+use super::StoredStack;
+use crate::submit::{CurrentStack, SubmitError};
+
+/// Fails if the stack belongs to another configuration or environment.
+pub(super) fn check(
+    header: &v1::SubmitHeader,
+    base: Option<(&CurrentStack, &StoredStack)>,
+) -> Result<(), SubmitError> {
+    let settings = header.configuration.as_ref();
+    let Some(settings) = settings.filter(|settings| !settings.identity.is_empty()) else {
+        return Ok(());
+    };
+    let Some((current, stack)) = base else {
+        // A client sends tags for a new stack, so the selected stack has been deleted.
+        let is_new = header.tags.is_some() || settings.destroy;
+        return is_new.then_some(()).ok_or(Stale::StackChanged.into());
+    };
+    let mut tags = current.options.tags.iter();
+    let stored = stack.parameters.get(BACKEND);
+    let stored = stored.and_then(|stored| stored.value.as_str());
+    match tags.find(|tag| tag.starts_with("tf-identity=")) {
+        _ if settings.moves_identity => Ok(()),
+        Some(tag) if **tag == *settings.identity => Ok(()),
+        Some(_) => Err(outdated("the stack now belongs to another configuration")),
+        None if is_same_backend(stored.unwrap_or_default(), settings) => Ok(()),
+        None => Err(SubmitError::Argument(format!(
+            "stack {name} was last applied with {}, and may belong to another environment: if it \
+             belongs to this one, run `anneal apply --stack {name} --move-identity`; to create a \
+             separate stack, pass --stack with another name",
+            stored.map_or("unknown backend settings".into(), |state| format!(
+                "the state {state}"
+            )),
+            name = header.name,
+        ))),
+    }
+}
+
+/// Compares the backend of a stack that has no identity yet. The directory of a `local` backend may
+/// differ with local state, and for an explicitly named stack outside a Git repository.
+fn is_same_backend(stored: &str, settings: &v1::Configuration) -> bool {
+    let is_named = settings.identity.starts_with("tf-identity=named:");
+    let may_move =
+        !settings.local_directory.is_empty() || (is_named && settings.location.starts_with('/'));
+    let directory = format!("local:{}", settings.location);
+    match settings.backend.strip_prefix(&directory) {
+        Some(file) if may_move => stored.starts_with("local:") && stored.ends_with(file),
+        _ => stored == settings.backend,
+    }
+}
+
+/// Fails if the submission gives its stack an identity that another stack already has.
+pub(super) fn check_unique(
+    replica: &Replica,
+    header: &v1::SubmitHeader,
+    base: Option<&CurrentStack>,
+) -> Result<(), SubmitError> {
+    let settings = header.configuration.as_ref();
+    let identity = settings.map_or("", |settings| &settings.identity);
+    let has_identity = |tags: &[Text]| tags.iter().any(|tag| **tag == *identity);
+    if identity.is_empty() || base.is_some_and(|current| has_identity(&current.options.tags)) {
+        return Ok(());
+    }
+    let is_taken = replica.read(|state| {
+        let mut stacks = state.stacks_after(&header.namespace, "");
+        stacks.any(|id| has_identity(state.tags(id)))
+    });
+    if is_taken {
+        return Err(outdated("this configuration now has another stack"));
+    }
+    Ok(())
+}
+
+fn outdated(reason: &str) -> SubmitError {
+    SubmitError::PlanOutdated(reason.to_owned())
+}

@@ -1,0 +1,152 @@
+//! Tests how a configuration finds its stack.
+
+use std::thread;
+
+use anneal_test_configurations::Project;
+
+const MAIN: &str = r#"
+    variable "env" { default = "none" }
+    resource "terraform_data" "database" {
+      input            = var.env
+      triggers_replace = var.env
+    }
+    output "env" { value = terraform_data.database.output }
+"#;
+
+const PARTIAL: &str = "terraform {\n backend \"s3\" { bucket = \"states\" }\n}";
+
+fn ok(project: &Project, line: &str) -> String {
+    let output = project.ok(&Vec::from_iter(line.split(' ')));
+    output.out + &output.err
+}
+
+#[track_caller]
+fn assert_fails(project: &Project, line: &str, expected: &str) {
+    let error = project.fails(&Vec::from_iter(line.split(' ')));
+    assert!(error.contains(expected), "{line}: {error}");
+}
+
+fn add_clone(project: &Project, name: &str, remote: &str) {
+    let settings = format!("[remote \"origin\"]\n\turl = {remote}\n");
+    project.write(&format!("{name}/.git/config"), &settings);
+    project.write(&format!("{name}/main.tf"), MAIN);
+}
+
+fn check_two_environments(project: &Project) {
+    project.write("backend.tf", PARTIAL);
+    project.write("prod.hcl", "key = \"prod\"\nsecret_key = \"hunter2\"\n");
+    ok(project, "init -backend-config=prod.hcl");
+    ok(
+        project,
+        "apply --yes --start-empty -var env=prod --tag blue",
+    );
+
+    ok(project, "init -reconfigure -backend-config=key=staging");
+    for command in ["apply", "destroy", "apply --stack app-prod"] {
+        let line = format!("{command} --yes -var env=staging");
+        assert_fails(project, &line, "--stack app-prod --move-identity");
+    }
+    ok(project, "plan -out=saved --start-empty -var env=staging");
+
+    // A saved plan keeps its stack, and a rotated credential selects the same stack.
+    ok(
+        project,
+        "init -backend-config=key=prod -backend-config=secret_key=new",
+    );
+    ok(project, "apply --yes saved");
+    assert_eq!(project.output("env"), "prod");
+    assert_eq!(
+        ok(project, "output -raw env --stack app-staging"),
+        "staging"
+    );
+    ok(project, "apply --yes -var env=prod --tag green");
+    ok(project, "init");
+    ok(project, "plan -detailed-exitcode -var env=prod");
+
+    ok(project, "init -backend-config=key=moved");
+    ok(
+        project,
+        "apply --yes -var env=prod --stack app-prod --move-identity",
+    );
+    assert_eq!(project.output("env"), "prod");
+    let shown = ok(project, "stack show app-prod");
+    assert!(
+        shown.contains("green") && shown.contains("s3:states/moved"),
+        "{shown}"
+    );
+}
+
+#[test]
+fn two_environments_share_a_directory_with_local_state() {
+    check_two_environments(&Project::new(MAIN));
+}
+
+#[test]
+fn two_environments_share_a_directory_on_a_cluster() {
+    let project = Project::new(MAIN).served();
+    check_two_environments(&project);
+    let reader = r#"
+        data "terraform_remote_state" "app" {
+          backend = "s3"
+          config  = { bucket = "states", key = "staging" }
+        }
+        output "env" { value = data.terraform_remote_state.app.outputs.env }
+    "#;
+    project.write("reader/main.tf", reader);
+    assert!(ok(&project, "plan ./reader").contains("env = \"staging\""));
+}
+
+#[test]
+fn clones_share_a_stack_and_other_repositories_do_not() {
+    let project = Project::new("").served();
+    add_clone(&project, "one", "git@example.test:payments/infra.git");
+    add_clone(&project, "two", "https://example.test/payments/infra");
+    add_clone(&project, "other", "git@example.test:search/infra.git");
+    ok(&project, "plan ./other -out=saved");
+
+    thread::scope(|scope| {
+        for clone in ["./one", "./two"] {
+            let anneal = project.anneal();
+            scope.spawn(move || anneal.ok(&["apply", clone, "--yes", "-var", "env=payments"]));
+        }
+    });
+    assert_eq!(ok(&project, "stack list").matches("infra").count(), 1);
+
+    // A review plans the saved inputs again, by which time the name belongs to another repository.
+    assert_fails(&project, "review request saved", "another configuration");
+    assert_fails(&project, "apply ./other --yes", "--move-identity");
+    ok(
+        &project,
+        "apply ./other --yes --start-empty -var env=search",
+    );
+    assert_eq!(ok(&project, "-chdir=two output -raw env"), "payments");
+    assert_eq!(ok(&project, "-chdir=other output -raw env"), "search");
+}
+
+#[test]
+fn arguments_in_the_environment_precede_the_command_line() {
+    let project = Project::new(MAIN).served();
+    project.write("../web.yaml", "heat_template_version: 2021-04-16");
+    let mut variables = project.variables();
+    for (name, value) in [
+        (
+            "TF_CLI_ARGS_apply",
+            "-auto-approve -var env=first -input=false",
+        ),
+        ("TF_CLI_ARGS", "-var 'env=a b' -input=false"),
+        ("AWS_PROFILE", "staging"),
+    ] {
+        variables.push((name.into(), value.into()));
+    }
+    let anneal = project.anneal().with_variables(variables);
+    assert_eq!(anneal.run(&["apply", "-auto-approve=false"]).code, 1);
+    let applied = anneal.ok(&["-chdir=.", "apply", "-auto-approve"]);
+    assert!(
+        applied.err.contains("do not use your AWS_PROFILE"),
+        "{applied:?}"
+    );
+    assert_eq!(project.output("env"), "a b");
+    anneal.ok(&["apply", "-var", "env=last"]);
+    assert_eq!(project.output("env"), "last");
+    anneal.ok(&["plan", "../web.yaml"]);
+}
