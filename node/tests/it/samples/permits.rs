@@ -117,13 +117,19 @@ fn instance(hold: Hold) -> Row {
     row.consent.extras.edit(|extras| {
         (extras.is_imported, extras.is_missing) = (true, true);
         extras.is_replaced_by_plan = true;
-        extras.has_new_attributes = true;
         extras.hold = Some(Box::new(hold));
     });
     (
         RowKey::Instance(InstanceId(5)),
         RowValue::Instance(row.into()),
     )
+}
+
+fn instance_with_new_attributes() -> Row {
+    let mut row = rows::instance();
+    (row.consent.extras).edit(|extras| extras.has_new_attributes = true);
+    let key = RowKey::Instance(InstanceId(5));
+    (key, RowValue::Instance(row.into()))
 }
 
 fn stack() -> Row {
@@ -193,6 +199,7 @@ pub(super) fn rows() -> Vec<Sample<Row>> {
         ),
         ("instance_missing", instance(Hold::Missing)),
         ("instance_update_held", instance(update)),
+        ("instance_new_attributes", instance_with_new_attributes()),
         ("stack_with_permits", stack()),
         ("staged_plan", staged()),
         ("undo_without_object", undo()),
