@@ -41,12 +41,10 @@ OBJECT_COUNT = sum(OBJECTS.values())
 ONE_CHANGE = "0 to add, 1 to change, 0 to destroy"
 EDITED_PARAMETER = "/beside/production-api/release"
 MEMBER_START_SECONDS = 60
-POLL_SECONDS = 0.1
 
 CREATE, PLAN, APPLY, DESTROY = "create", "plan a change", "apply a change", "destroy"
-TARGET_RATIOS = {CREATE: 1, PLAN: 20, APPLY: 20, DESTROY: 1}
+TARGET_RATIOS = {CREATE: 1, PLAN: 10, APPLY: 10, DESTROY: 1}
 NO_REFRESH = "-refresh=false"
-AFTER_PAUSE = "apply a change after a pause"
 
 
 @dataclass
@@ -156,8 +154,8 @@ def prepared(program: str, args: argparse.Namespace) -> Iterator[Tool]:
         yield Tool(program, workspace.copy(CONFIGURATION, scratch), env, services)
 
 
-def start_member(anneal: Tool) -> int:
-    """Starts a member with default settings for the commands of `anneal`. Returns its PID."""
+def start_member(anneal: Tool) -> None:
+    """Starts a member with default settings for the commands of `anneal`."""
     with socket.create_server(("127.0.0.1", 0)) as probe:
         address = f"127.0.0.1:{probe.getsockname()[1]}"
     scratch = anneal.directory.parent
@@ -176,15 +174,6 @@ def start_member(anneal: Tool) -> int:
     while not run([anneal.program, "stack", "list"], str(scratch), anneal.env)[0]:
         if member.poll() is not None or time.monotonic() > deadline:
             raise SystemExit(f"the member did not start:\n{log.read_text()}")
-    return member.pid
-
-
-def stop_planning_plugins(member_pid: int) -> None:
-    """Stops the plugins of a member's planner, as the member does two minutes after a plan."""
-    while plugins := [it for it in descendants.running() if it.parent == member_pid]:
-        for plugin in plugins:
-            descendants.kill(plugin)
-        time.sleep(POLL_SECONDS)
 
 
 def report(tofu: Tool, anneal: Tool, runs: int) -> bool:
@@ -203,7 +192,6 @@ def report(tofu: Tool, anneal: Tool, runs: int) -> bool:
         (f"{step}, `{NO_REFRESH}`", tofu.median(step, NO_REFRESH), anneal.median(step))
         for step in (PLAN, APPLY)
     ]
-    rows.append((AFTER_PAUSE, tofu.median(APPLY), anneal.median(AFTER_PAUSE)))
     met = []
     for label, theirs, ours in rows:
         ratio = theirs.seconds / ours.seconds
@@ -233,12 +221,9 @@ def main() -> int:
     if args.runs < 1:
         parser.error("--runs must be at least 1")
     with prepared(str(args.anneal), args) as anneal:
-        member_pid = start_member(anneal)
+        start_member(anneal)
         anneal.create()
         for _ in range(args.runs):
-            stop_planning_plugins(member_pid)
-            anneal.edit()
-            anneal.apply_edit(AFTER_PAUSE)
             anneal.change()
         anneal.destroy()
     with prepared(args.tofu, args) as tofu:

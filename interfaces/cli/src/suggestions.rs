@@ -45,12 +45,19 @@ const TIPS: &[(&[&str], &str)] = &[
             "--from-module",
             "--generate-config-out",
             "--get",
-            "--migrate-state",
             "--plugin-dir",
             "--show-sensitive",
             "--target-file",
         ],
         "Anneal does not support this flag of Terraform",
+    ),
+    (
+        &["--migrate-state"],
+        "to link a stack to a changed backend, run: anneal apply --stack NAME --move-identity",
+    ),
+    (
+        &["--backend-config"],
+        "pass this flag to `anneal init`, which remembers it",
     ),
     (
         &["--state"],

@@ -24,6 +24,10 @@ pub(crate) use self::stack::Request;
 pub use self::stack::StackIdentity;
 use crate::install;
 
+/// The advice for a backend that names no state.
+pub const INCOMPLETE_BACKEND: &str = "The backend's settings are incomplete, so all environments \
+    would share one stack. Run `anneal init` with the -backend-config arguments of your environment.";
+
 /// The start of the tag that holds the digest of a stack's identity.
 const IDENTITY_TAG: &str = "tf-identity=";
 

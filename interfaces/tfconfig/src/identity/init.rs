@@ -12,7 +12,7 @@ use anneal_hcl_config::backend::Backend;
 use anneal_hcl_eval::evaluate_constant;
 use anneal_hcl_host::sources::Reader;
 use anneal_hcl_syntax::{Body, Diagnostic, Source, closest, parse_expression, parse_file};
-use anneal_hcl_value::{Value, json};
+use anneal_hcl_value::{Name, Value, json};
 use serde::{Deserialize, Serialize};
 
 use super::read_optional;
@@ -65,7 +65,7 @@ pub(crate) fn remember(
             let detail = "Add such a block, or omit the flag and select a stack with --stack.";
             return Err(Diagnostic::error(summary).with_detail(detail));
         }
-        settings.extend(parse_argument(&options.directory, kind, argument)?);
+        settings.extend(parse_argument(&options.directory, root, kind, argument)?);
     }
     let record = Record {
         format: FORMAT,
@@ -86,7 +86,7 @@ pub(crate) fn remember(
 }
 
 /// Parses one `-backend-config` argument. Errors never quote a value, which may be a credential.
-fn parse_argument(directory: &Path, kind: &str, argument: &str) -> Result<Settings, Diagnostic> {
+fn parse_argument(directory: &Path, root: &Module, kind: &str, argument: &str) -> Result<Settings, Diagnostic> {
     let object = match argument.split_once('=') {
         Some((name @ ("endpoints" | "workspaces"), text)) => {
             let expr = parse_expression(&Source::new("", text)).ok();
@@ -99,15 +99,25 @@ fn parse_argument(directory: &Path, kind: &str, argument: &str) -> Result<Settin
             if let Some(error) = errors.iter().find(|error| error.is_error()) {
                 let line = error.span.as_ref().map_or(1, |span| span.start().line);
                 let summary = format!("invalid syntax in {argument}, line {line}");
-                let detail = "Write each setting as `name = \"value\"` on its own line.";
+                let detail = "Write each setting once, as `name = \"value\"` on its own line.";
                 return Err(Diagnostic::error(summary).with_detail(detail));
             }
-            constants(&body)
+            let object = constants(&body);
+            // A variable file selects no state, which would leave the block's own state selected.
+            let is_variable = |name: &Name| {
+                root.variables.contains_key(name) && !settings::is_identifying(kind, name)
+            };
+            if object.entries().keys().all(is_variable) {
+                let summary = format!("{argument} has no setting of the {kind} backend");
+                let detail = "Pass a file of variables to `anneal plan -var-file` instead.";
+                return Err(Diagnostic::error(summary).with_detail(detail));
+            }
+            object
         }
     };
     (object.entries().keys()).try_for_each(|name| check_name(kind, name))?;
     let known = |(name, text): (&str, Option<String>)| {
-        let summary = format!("`{name}` in -backend-config must be a constant string");
+        let summary = format!("`{name}` in -backend-config must be a constant string in quotes");
         Ok((name.to_owned(), text.ok_or(Diagnostic::error(summary))?))
     };
     settings::extract(kind, &object)

@@ -44,6 +44,9 @@ pub struct Related {
     pub origin: String,
     /// Whether `--stack` with this name selects the stack for the configuration.
     pub is_selectable: bool,
+    /// Whether the stack probably holds another environment of the configuration, so that moving
+    /// its identity would be a mistake.
+    pub is_other_environment: bool,
 }
 
 /// The reason why no stack can be selected.
@@ -162,6 +165,7 @@ impl StackIdentity {
             name: stack.name.clone(),
             origin: describe(stack),
             is_selectable: self.is_named(stack),
+            is_other_environment: self.is_parameterized && self.has_source(stack),
         });
         Ok(Selection {
             related: related.collect(),
@@ -176,7 +180,7 @@ impl StackIdentity {
             value(stack, BACKEND_TAG).is_some_and(|state| !state.ends_with(INCOMPLETE))
         };
         let mut complete = stacks.iter().filter(is_complete);
-        if self.reference.is_empty() && complete.any(|stack| self.has_source(stack)) {
+        if self.is_incomplete() && complete.any(|stack| self.has_source(stack)) {
             return Err(Refusal {
                 message: "cannot select a stack: the backend's settings are incomplete".into(),
                 hint: "run `anneal init` with the -backend-config arguments of your environment"

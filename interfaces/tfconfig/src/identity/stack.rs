@@ -122,6 +122,11 @@ impl StackIdentity {
         &self.names[0]
     }
 
+    /// Returns whether the backend lacks a setting that selects the state, as it does before `init`.
+    pub fn is_incomplete(&self) -> bool {
+        self.reference.is_empty()
+    }
+
     /// Returns the tag of the stack that commands select without `--stack`.
     pub(super) fn tag(&self) -> String {
         format!("{IDENTITY_TAG}{}", self.digest(&self.scope, ""))

@@ -207,7 +207,9 @@ fn backend_config_that_would_be_ignored_is_refused() {
     let mut clone = Checkout::new("h:a/infra", S3);
     clone.write("broken", "secret_key = \"hunter2");
     clone.write("wrapped", "backend \"s3\" { key = \"a\" }");
-    for argument in ["kye=a", "prefix=a", "absent", "broken", "wrapped"] {
+    clone.write("variables", "env = \"staging\"");
+    clone.write("empty", "");
+    for argument in ["kye=a", "prefix=a", "absent", "broken", "wrapped", "variables", "empty"] {
         assert!(!clone.init(&[argument]).unwrap_err().contains("hunter2"));
     }
     clone.init(&["key=a"]).unwrap();

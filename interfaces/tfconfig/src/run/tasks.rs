@@ -10,6 +10,7 @@ use anneal_hcl_config::{Config, InputValues};
 use anneal_hcl_plan::{Context, Options, State};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors, printable};
 
+use crate::identity::INCOMPLETE_BACKEND;
 use super::session::{ROOT, Session};
 use super::{Status, report};
 use crate::console;
@@ -37,6 +38,7 @@ pub(super) fn init(
     conclude(diagnostics)?;
     // The backend may need variables that only `plan` receives, so an error is left to `plan`.
     let stack = session.stack_identity(&loaded.config.root().module, &loaded.inputs, true);
+    let is_incomplete = stack.as_ref().is_ok_and(|stack| stack.is_incomplete());
     report::output(|out| {
         if let Some(state) = stack.ok().and_then(|stack| stack.backend) {
             writeln!(out, "Using the stack for the state {}", printable(&state))?;
@@ -47,6 +49,9 @@ pub(super) fn init(
         }
         if installed.lock_file_changed {
             writeln!(out, "Recorded the provider versions in {LOCK_FILE}")?;
+        }
+        if is_incomplete {
+            return writeln!(out, "{INCOMPLETE_BACKEND}");
         }
         writeln!(out, "The configuration is ready for `anneal plan`.")
     })?;

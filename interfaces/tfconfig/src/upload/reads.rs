@@ -45,7 +45,17 @@ impl RecordingHost {
     }
 
     /// Adds the file or the directory tree at `path`, which is the value of the argument `argument`.
+    ///
+    /// Of a command line, only the files that its words name are added, because a directory in a
+    /// command is often just the place where the command runs.
     pub(super) fn add_argument(&self, argument: &str, path: &str) {
+        if argument.contains("command") {
+            let words = path.split(|c: char| c.is_whitespace() || "\"'=;&|<()".contains(c));
+            for word in words.filter(|word| word.contains("../")) {
+                let _ = self.add_file(word);
+            }
+            return;
+        }
         let _ = self.select(path, |selection, name| {
             // A command that runs at the top of the repository rarely reads the whole repository.
             if argument == "working_dir" && self.root.starts_with(name) {

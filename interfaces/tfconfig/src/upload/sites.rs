@@ -6,8 +6,9 @@ use anneal_hcl_syntax::{Block, Body, Expr, ExprKind};
 
 /// Words in the name of an argument whose value a provider or a provisioner reads from disk, as in
 /// `source_dir`. Schemas do not say which strings are paths.
-const INPUT_WORDS: [&str; 14] = [
+const INPUT_WORDS: [&str; 15] = [
     "chart",
+    "command",
     "context",
     "dir",
     "directory",

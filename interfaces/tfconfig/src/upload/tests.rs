@@ -128,9 +128,12 @@ fn paths_that_providers_read_are_uploaded() {
           query       = { files = join(",", fileset("../../src", "*.py")) }
         }
         resource "local_file" "a" { filename = "../../written" }
-        resource "terraform_data" "a" { input = "../../unread" }
+        resource "terraform_data" "a" {
+          input = "../../unread"
+          provisioner "local-exec" { command = "sh '${path.module}/../../deploy.sh' ../.." }
+        }
     "#;
-    let read = "run.sh src/a.py src/b/c.txt";
+    let read = "deploy.sh run.sh src/a.py src/b/c.txt";
     let upload = Upload::of(main, "", &format!("{read} src/a.log a.zip written unread"));
     assert_eq!(upload.names.join(" "), read);
 }

@@ -42,9 +42,12 @@ fn check_two_environments(project: &Project) {
     );
 
     ok(project, "init -reconfigure -backend-config=key=staging");
-    for command in ["apply", "destroy", "apply --stack app-prod"] {
-        let line = format!("{command} --yes -var env=staging");
-        assert_fails(project, &line, "--stack app-prod --move-identity");
+    for (command, hint) in [
+        ("apply", "app-prod holds another environment"),
+        ("destroy", "app-prod holds another environment"),
+        ("apply --stack app-prod", "--stack app-prod --move-identity"),
+    ] {
+        assert_fails(project, &format!("{command} --yes -var env=staging"), hint);
     }
     ok(project, "plan -out=saved --start-empty -var env=staging");
 

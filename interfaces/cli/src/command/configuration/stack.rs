@@ -52,6 +52,9 @@ pub(crate) fn related_hint(stack: &Related) -> String {
     if stack.is_selectable {
         return format!("to use stack {name}, pass --stack {name}");
     }
+    if stack.is_other_environment {
+        return format!("stack {name} holds another environment: {}", stack.origin);
+    }
     format!(
         "stack {name} belongs to {}\n  only if that directory or backend has moved here, run: anneal \
          apply --stack {name} --move-identity",

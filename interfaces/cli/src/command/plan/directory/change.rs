@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, Text, v1};
-use anneal_tfconfig::identity::{Choice, Related, StackIdentity, is_link_tag};
+use anneal_tfconfig::identity::{Choice, INCOMPLETE_BACKEND, Related, StackIdentity, is_link_tag};
 use anneal_tfconfig::run::{RequestOptions, StorableVariables};
 
 use super::{absolute, refuse_duplicates, running};
@@ -169,10 +169,16 @@ impl Change {
         refuse_duplicates(self.unused_state().as_deref()).map_err(|failure| self.add_hint(failure))
     }
 
-    /// Adds to `failure` how to continue with the related stack, if there is one.
+    /// Returns how to find an existing stack that the user may have meant.
+    pub(super) fn selection_hint(&self) -> Option<String> {
+        let related = self.related.as_ref().map(configuration::related_hint);
+        related.or_else(|| (self.identity.is_incomplete()).then(|| INCOMPLETE_BACKEND.to_owned()))
+    }
+
+    /// Adds the [`Self::selection_hint`] to `failure`.
     pub(super) fn add_hint(&self, mut failure: Failure) -> Failure {
-        if let (Failure::General { hint, .. }, Some(stack)) = (&mut failure, &self.related) {
-            *hint = format!("{hint}\n  {}", configuration::related_hint(stack));
+        if let (Failure::General { hint, .. }, Some(more)) = (&mut failure, self.selection_hint()) {
+            *hint = format!("{hint}\n  {more}");
         }
         failure
     }

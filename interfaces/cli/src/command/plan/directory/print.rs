@@ -5,7 +5,6 @@ use anneal_client::{ConfigurationPlan, Error, v1};
 use super::change::{Change, has_setting};
 use crate::cli::OutputChoice;
 use crate::client_error::failure;
-use crate::command::configuration::related_hint;
 use crate::context::CliContext;
 use crate::exit::{FAILURE, Failure, Outcome};
 use crate::output::problems::{self, Sources};
@@ -15,17 +14,15 @@ use crate::output::{self, Out, plan_json};
 /// passed to the terminal.
 const STYLES: [&str; 7] = ["0", "1", "2", "31", "32", "33", "36"];
 
-const UNUSED_STATE: &str = "The plan therefore proposes to create objects that Terraform already \
-    manages, and shows no deletions. To plan against the Terraform state, pass --import-state \
-    FILE.";
+const UNUSED_STATE: &str = "The plan therefore proposes to create objects that Terraform may \
+    already manage, and shows no deletions. To plan against the Terraform state, pass \
+    --import-state FILE.";
 
 /// Prints the result of `anneal plan`.
 pub(super) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) -> Outcome {
     let mut out = Out::new();
-    let advice = match &change.related {
-        Some(stack) => format!("The plan starts a new stack; {}", related_hint(stack)),
-        None => UNUSED_STATE.to_owned(),
-    };
+    let hint = change.selection_hint().map(|hint| format!("\n  {hint}"));
+    let advice = format!("{UNUSED_STATE}{}", hint.unwrap_or_default());
     let note = |state| format!("the plan does not use {state}.\n{advice}");
     let mut note = change.unused_state().map(note);
     match ctx.output_choice() {
