@@ -136,6 +136,9 @@ impl<'a> Evaluator<'a> {
             _ => self.dispatch(expr),
         };
         self.depth -= 1;
+        if let Some(value) = result.as_ref().ok().filter(|value| value.marks().sensitive) {
+            self.scope.saw_secret(value);
+        }
         result
     }
 

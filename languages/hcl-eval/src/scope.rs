@@ -32,6 +32,9 @@ pub trait Scope {
         None
     }
 
+    /// Receives the value of each subexpression that is sensitive.
+    fn saw_secret(&self, _value: &Value) {}
+
     /// Calls a function that a provider defines. The arguments are not yet converted to the
     /// parameter types, and may be null, unknown or marked.
     fn call_provider(

@@ -107,6 +107,12 @@ pub(crate) fn check_replacements(
             && needed.contains(&change.address.config_resource())
         {
             "the plan also replaces the object and an object that depends on it"
+        } else if change.action == Action::CreateThenDelete
+            && !STATE_ONLY_TYPES.contains(&&**type_name)
+            && (plan.dependencies.values())
+                .any(|all| all.contains(&change.address.config_resource()))
+        {
+            "the plan also replaces the object, which must outlive the update of a dependent"
         } else {
             continue;
         };

@@ -64,6 +64,25 @@ impl<'a> Stored<'a> {
         })
     }
 
+    /// Returns a warning for each object that an earlier apply has yet to import. The prior state
+    /// lacks such an object.
+    pub(crate) fn unfinished_imports(&self) -> impl Iterator<Item = Diagnostic> {
+        let names = self.stack.importing.iter();
+        let names = names.filter(|name| {
+            self.current
+                .get(name.as_str())
+                .is_none_or(|it| it.private.is_empty())
+        });
+        names
+            .filter_map(|name| managed_address(name))
+            .map(|address| {
+                Diagnostic::warning(format!(
+                    "the import of {address} is unfinished. An apply imports the object instead of \
+                 creating one, and a destroy leaves the object in place"
+                ))
+            })
+    }
+
     /// Builds the prior state from the stored objects and outputs. The objects get their schema
     /// types later, in `assign_types`. An instance whose create has not returned an object is left
     /// out, so that the plan shows the create again.
@@ -115,10 +134,17 @@ impl<'a> Stored<'a> {
             let block =
                 module.and_then(|node| node.provider_block(&config.provider, &config.alias));
             let is_implied = config.module.is_root() && config.alias.is_none();
-            if key.is_none() && (is_implied || block.is_some()) {
+            let is_declared = || {
+                let module = context.config.module(&address.module.path());
+                module.is_some_and(|node| node.module.resources.contains_key(&address.resource))
+            };
+            if key.is_none() && (block.is_some() || (is_implied && is_declared())) {
                 continue;
             }
             let own = (self.instance(address)).and_then(config_of);
+            if is_implied && !own.as_ref().is_some_and(|own| self.has_arguments(own)) {
+                continue;
+            }
             let common = applied.entry(&object.provider).or_insert(own.clone());
             common.take_if(|common| own.as_ref() != Some(common));
         }
@@ -128,6 +154,14 @@ impl<'a> Stored<'a> {
             Some((provider.clone(), value))
         });
         typed.collect()
+    }
+
+    fn has_arguments(&self, config: &ProviderConfig) -> bool {
+        let parts = [Some(&config.public), config.secrets(&self.stack.parameters)];
+        let mut names = (parts.into_iter().flatten())
+            .flat_map(|part| part.as_object())
+            .flatten();
+        names.any(|(name, _)| !RESERVED_KEYS.contains(&name.as_str()))
     }
 
     /// Converts a stored provider configuration to a value, in which the hidden arguments are

@@ -92,10 +92,33 @@ impl Block {
         let sources = sources.filter(|(name, _)| *name != TYPES_ATTRIBUTE);
         let pointers = arguments.sensitive.iter();
         let values = pointers.filter_map(|pointer| arguments.value.pointer(pointer));
+        let mut texts = Vec::new();
+        values.for_each(|value| collect_scalars(value, &mut texts));
         let mut secrets = self.secrets.clone();
-        for value in values.chain(sources.map(|(_, value)| value)) {
+        // An earlier release did not record the secrets in constants.
+        let mut is_opaque = self.secret_attributes.is_none();
+        for (name, value) in sources {
+            let start = secrets.len();
             collect_scalars(value, &mut secrets);
+            let is_quoted = |secret: &String| texts.iter().any(|text| text.contains(secret));
+            let is_read = self.inputs.iter().any(|input| input.attribute == *name)
+                || self
+                    .secret_attributes
+                    .iter()
+                    .flatten()
+                    .any(|read| read == name);
+            is_opaque |= is_read && !secrets[start..].iter().any(is_quoted);
         }
+        // A function such as `jsondecode` has transformed a secret, so any word may be the result.
+        if is_opaque {
+            for separators in [" \t\n\"'", " \t\n\"'=", " \t\n\"'=:@/,;&"] {
+                let words = texts
+                    .iter()
+                    .flat_map(|text| text.split(|c| separators.contains(c)));
+                secrets.extend(words.filter(|word| !word.is_empty()).map(str::to_owned));
+            }
+        }
+        secrets.extend(texts);
         // A terminal changes the line endings of a multi-line secret, such as a private key.
         let lines = secrets.iter().flat_map(|secret| secret.lines());
         let lines = lines.filter(|line| line.trim().len() >= SECRET_LINE_MIN_BYTES);

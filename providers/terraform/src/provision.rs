@@ -293,7 +293,8 @@ pub(crate) fn check_updatable(prior: Prior<'_>) -> Result<(), Failure> {
         Some(guard) => Err(Failure::refused(format!(
             "{}\nThe object is tainted. Run `anneal apply` to replace it",
             guard.cause.trim_end()
-        )).without_retry()),
+        ))
+        .without_retry()),
         None => Ok(()),
     }
 }

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::read_optional;
 use super::settings::{self, Settings};
+use super::stack::Request;
 
 const RECORD_FILE: &str = "anneal-backend.json";
 
@@ -44,6 +45,9 @@ struct Record {
     format: u32,
     kind: String,
     settings: Settings,
+    /// The constants of the backend block, which reveal a later edit of an overridden setting.
+    #[serde(default)]
+    block: Settings,
     /// The modification time of [`TERRAFORM_FILE`], which reveals a later `terraform init`.
     terraform_modified: Option<SystemTime>,
 }
@@ -71,6 +75,7 @@ pub(crate) fn remember(
         format: FORMAT,
         kind: kind.to_owned(),
         settings,
+        block: block_constants(root),
         terraform_modified: terraform_modified(data_dir),
     };
     let path = data_dir.join(RECORD_FILE);
@@ -85,8 +90,21 @@ pub(crate) fn remember(
     write().map_err(|error| Diagnostic::error(format!("cannot write {}: {error}", path.display())))
 }
 
+fn block_constants(root: &Module) -> Settings {
+    let block = Backend::of_block(root.backend.as_ref(), "");
+    let settings = settings::extract(block.kind, &block.settings).into_iter();
+    settings
+        .filter_map(|(name, text)| Some((name.to_owned(), text?)))
+        .collect()
+}
+
 /// Parses one `-backend-config` argument. Errors never quote a value, which may be a credential.
-fn parse_argument(directory: &Path, root: &Module, kind: &str, argument: &str) -> Result<Settings, Diagnostic> {
+fn parse_argument(
+    directory: &Path,
+    root: &Module,
+    kind: &str,
+    argument: &str,
+) -> Result<Settings, Diagnostic> {
     let object = match argument.split_once('=') {
         Some((name @ ("endpoints" | "workspaces"), text)) => {
             let expr = parse_expression(&Source::new("", text)).ok();
@@ -135,6 +153,7 @@ fn check_name(kind: &str, name: &str) -> Result<(), Diagnostic> {
     let names: Vec<_> = settings::identifying(kind)
         .iter()
         .map(|setting| setting.0)
+        .filter(|name| !name.starts_with("libpq."))
         .collect();
     let is_misplaced = kind == "local"
         || ["terraform", "backend", "bucket", "prefix", "key", "path"].contains(&name)
@@ -150,7 +169,12 @@ fn check_name(kind: &str, name: &str) -> Result<(), Diagnostic> {
 
 /// Adds the settings that `anneal init` or `terraform init` remembered to `block`, the settings of
 /// a backend block of the type `kind`.
-pub(super) fn apply(data_dir: &Path, kind: &str, block: &mut Settings) -> Result<(), Diagnostic> {
+pub(super) fn apply(
+    request: &Request<'_>,
+    kind: &str,
+    block: &mut Settings,
+) -> Result<(), Diagnostic> {
+    let data_dir = request.data_dir;
     let record = read_record(data_dir)?;
     let modified = terraform_modified(data_dir);
     let is_latest = |record: &Record| record.terraform_modified == modified;
@@ -159,12 +183,24 @@ pub(super) fn apply(data_dir: &Path, kind: &str, block: &mut Settings) -> Result
         _ => read_terraform(data_dir, kind)?,
     };
     let has_record = record.is_some();
+    let arguments = (request.environment)("TF_CLI_ARGS_init").unwrap_or_default();
+    if !has_record && terraform.is_none() && arguments.to_string_lossy().contains("-backend-config")
+    {
+        let summary = "TF_CLI_ARGS_init selects a backend, but `init` has not run";
+        return Err(Diagnostic::error(summary).with_detail("Run `anneal init`."));
+    }
     if let Some(record) = record {
         if record.kind != kind && !record.settings.is_empty() {
             let summary = format!(
                 "`anneal init` configured a {} backend, which the configuration no longer has",
                 record.kind
             );
+            return Err(Diagnostic::error(summary).with_detail(RECONFIGURE));
+        }
+        let constants = block_constants(request.root);
+        let is_edited = |name: &&String| constants.get(*name) != record.block.get(*name);
+        if let Some(name) = record.settings.keys().find(is_edited) {
+            let summary = format!("the backend's `{name}` was edited after `anneal init` set it");
             return Err(Diagnostic::error(summary).with_detail(RECONFIGURE));
         }
         block.extend(record.settings);

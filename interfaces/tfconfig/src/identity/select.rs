@@ -142,6 +142,9 @@ impl StackIdentity {
         let has_default_name = |stack: &&Stack| self.is_default_name(&stack.name);
         let mut named = stacks.iter().filter(has_default_name);
         let named = named.find(|stack| self.is_named(stack) && self.has_source(stack));
+        if let Some(holder) = holders.first() {
+            self.check_unambiguous(stacks, holder)?;
+        }
         if let Some(stack) = holders.first().copied().or(named) {
             let tag = identity_of(stack).unwrap_or_default().to_owned();
             return Ok(self.selection(&stack.name, Some(stack), tag));
@@ -170,6 +173,28 @@ impl StackIdentity {
         Ok(Selection {
             related: related.collect(),
             ..self.selection(name, None, self.tag())
+        })
+    }
+
+    /// Fails if the user may mean another stack than `holder`, the stack that has this identity.
+    fn check_unambiguous(&self, stacks: &[Stack], holder: &Stack) -> Result<(), Refusal> {
+        // The first stack of a remote backend has the identity even if `--stack` named the stack.
+        let was_named = !self.names.contains(&holder.name) && holder.name != self.legacy_name;
+        let sibling = stacks
+            .iter()
+            .find(|stack| was_named && self.is_named(stack));
+        let own = self
+            .legacy_stack(stacks)
+            .filter(|_| !self.has_source(holder));
+        let Some(other) = sibling.or(own) else {
+            return Ok(());
+        };
+        Err(Refusal {
+            message: format!(
+                "this configuration has several stacks, such as {} and {}; nothing was changed",
+                holder.name, other.name
+            ),
+            hint: "select a stack with --stack NAME".into(),
         })
     }
 

@@ -43,12 +43,15 @@ pub(super) fn identifying(kind: &str) -> &'static [Setting] {
         ],
         "kubernetes" => &[
             ("host", &["KUBE_HOST"]),
-            ("config_path", &[]),
+            ("config_path", &["KUBE_CONFIG_PATH", "KUBE_CONFIG_PATHS"]),
             ("config_context", &["KUBE_CTX"]),
             ("namespace", &["KUBE_NAMESPACE"]),
             ("secret_suffix", &[]),
         ],
         "pg" => &[
+            ("libpq.host", &["PGHOST"]),
+            ("libpq.port", &["PGPORT"]),
+            ("libpq.dbname", &["PGDATABASE"]),
             ("conn_str", &["PG_CONN_STR"]),
             ("table_name", &["PG_TABLE_NAME"]),
             ("schema_name", &["PG_SCHEMA_NAME"]),
@@ -102,7 +105,13 @@ pub(super) fn without_credentials(name: &str, text: &str) -> String {
             let words = text.split('=').map(str::trim).collect::<Vec<_>>().join("=");
             keep(words.split_whitespace(), selects_database).join(" ")
         }
-        "conn_str" => url(text, selects_database),
+        // A password may contain an unescaped `/`, which would end the URL's authority.
+        "conn_str" => match text.split_once("://").zip(text.rsplit_once('@')) {
+            Some(((scheme, _), (user, rest))) if !user.contains('?') => {
+                url(&format!("{scheme}://{rest}"), selects_database)
+            }
+            _ => url(text, selects_database),
+        },
         "address" | "host" | "endpoint" | "endpoints.s3" => url(text, |name| !is_credential(name)),
         _ => text.to_owned(),
     }

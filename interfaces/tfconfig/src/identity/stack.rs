@@ -92,7 +92,7 @@ impl StackIdentity {
         let reference = backend.identity(Path::new(&location)).unwrap_or_default();
         let state = state(&backend, &settings, &reference);
         let (place, base) = place(request)?;
-        let is_global = !reference.is_empty() && names_its_server(kind, &settings);
+        let is_global = !reference.is_empty() && is_unique(kind, &settings);
         let mut identity = Self {
             backend: block.map(|_| state[0].clone()),
             state,
@@ -186,7 +186,7 @@ fn effective_settings(request: &Request<'_>, kind: &str) -> Result<Settings, Dia
     // A partial block often has empty placeholders. Only a prefix can really be empty.
     let is_set = |name: &String, text: &mut String| !text.is_empty() || name.ends_with("prefix");
     settings.retain(is_set);
-    init::apply(request.data_dir, kind, &mut settings)?;
+    init::apply(request, kind, &mut settings)?;
     settings.retain(is_set);
     let mut unknown = block.iter().filter(|(_, text)| text.is_none());
     if let Some((name, _)) = unknown.find(|(name, _)| !settings.contains_key(**name)) {
@@ -236,17 +236,41 @@ fn state(backend: &Backend<'_>, settings: &Settings, reference: &str) -> Vec<Str
     let endpoint = endpoint.filter(|url| !url.ends_with(".amazonaws.com"));
     let kubeconfig = settings.get("config_path").map(String::as_str);
     let kubeconfig = kubeconfig.filter(|_| !settings.contains_key("host"));
-    let parts = [Some(reference), endpoint, kubeconfig];
-    parts.into_iter().flatten().map(str::to_owned).collect()
+    let parts = [Some(reference), endpoint, kubeconfig]
+        .into_iter()
+        .flatten();
+    let parts = parts.map(str::to_owned);
+    parts.chain(database_defaults(settings)).collect()
+}
+
+/// Returns the values from libpq's environment variables that `conn_str` does not override.
+fn database_defaults(settings: &Settings) -> impl Iterator<Item = String> {
+    let text = settings.get("conn_str").map_or("", String::as_str);
+    let location = text.contains("://").then(|| url_location(text));
+    let (authority, database) =
+        location.map_or(("", ""), |it| it.split_once('/').unwrap_or((it, "")));
+    let overridden = [
+        ("host", !authority.is_empty()),
+        ("port", authority.contains(':')),
+        ("dbname", !database.is_empty()),
+    ];
+    overridden.into_iter().filter_map(move |(name, is_in_url)| {
+        let value = settings.get(&format!("libpq.{name}"))?;
+        let is_set = is_in_url || text.contains(&format!("{name}="));
+        (!is_set).then(|| format!("{name}={value}"))
+    })
 }
 
 /// Returns `false` if unrelated configurations may have the same settings, because the server is
-/// whichever one the user's machine connects to.
-fn names_its_server(kind: &str, settings: &Settings) -> bool {
+/// whichever one the user's machine connects to, or because the setting that tells their states
+/// apart has its default value until `init` sets it.
+fn is_unique(kind: &str, settings: &Settings) -> bool {
     match kind {
         "local" | "swift" => false,
         "kubernetes" => settings.contains_key("host"),
         "consul" => settings.contains_key("address"),
+        "gcs" | "oss" | "cos" => settings.contains_key("prefix") || settings.contains_key("key"),
+        "pg" => settings.contains_key("schema_name"),
         _ => true,
     }
 }

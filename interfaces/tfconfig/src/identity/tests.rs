@@ -16,7 +16,7 @@ struct Checkout {
     top: TempDir,
     block: &'static str,
     workspace: &'static str,
-    /// The value of `var.env` and of `TF_HTTP_ADDRESS`.
+    /// The value of `var.env`, `TF_HTTP_ADDRESS` and `PGDATABASE`.
     input: &'static str,
 }
 
@@ -72,7 +72,11 @@ impl Checkout {
             inputs: &resolve_inputs(&root, sources, &mut Vec::new()),
             host: &LocalHost::new(".", Phase::Plan),
             data_dir: self.top.path(),
-            environment: &|name| (name == "TF_HTTP_ADDRESS").then(|| self.input.into()),
+            environment: &|name| {
+                let is_set =
+                    matches!(name, "TF_HTTP_ADDRESS" | "PGDATABASE") && !self.input.is_empty();
+                is_set.then(|| self.input.into())
+            },
             is_local: false,
         });
         identity.map_err(|error| error.to_string())
@@ -163,6 +167,12 @@ fn credentials_in_urls_are_not_part_of_an_identity() {
             "postgresql://h/a",
             "postgres://h/b",
         ),
+        (
+            pg,
+            "postgres://u:hunter2/@h/a",
+            "postgres://h/a",
+            "postgres://h/b",
+        ),
         (pg, "password=hunter2 dbname = a", "dbname=a", "dbname=b"),
     ] {
         let mut clone = Checkout::new("h:a/infra", block);
@@ -209,7 +219,15 @@ fn backend_config_that_would_be_ignored_is_refused() {
     clone.write("wrapped", "backend \"s3\" { key = \"a\" }");
     clone.write("variables", "env = \"staging\"");
     clone.write("empty", "");
-    for argument in ["kye=a", "prefix=a", "absent", "broken", "wrapped", "variables", "empty"] {
+    for argument in [
+        "kye=a",
+        "prefix=a",
+        "absent",
+        "broken",
+        "wrapped",
+        "variables",
+        "empty",
+    ] {
         assert!(!clone.init(&[argument]).unwrap_err().contains("hunter2"));
     }
     clone.init(&["key=a"]).unwrap();
@@ -303,4 +321,43 @@ fn incomplete_backend_selects_no_other_stack() {
     clone.init(&[]).unwrap();
     let error = clone.apply(&mut stacks, &Choice::ByIdentity).unwrap_err();
     assert!(error.contains("-backend-config"), "{error}");
+}
+
+#[test]
+fn default_prefix_does_not_join_two_repositories() {
+    let gcs = r#"backend "gcs" { bucket = "company" }"#;
+    assert_ne!(tag("h:a/db", gcs, ""), tag("h:a/web", gcs, ""));
+}
+
+#[test]
+fn stack_is_not_guessed_among_the_named_stacks_of_a_backend() {
+    let (clone, mut stacks) = (Checkout::new("h:a/infra", S3), Vec::new());
+    for name in ["live", "staging"] {
+        clone
+            .apply(&mut stacks, &Choice::Named(name.into()))
+            .unwrap();
+    }
+    let error = clone.apply(&mut stacks, &Choice::ByIdentity).unwrap_err();
+    assert!(error.contains("several stacks"), "{error}");
+}
+
+#[test]
+fn editing_a_setting_that_init_overrode_needs_another_init() {
+    let mut clone = Checkout::new("h:a/infra", PARTIAL);
+    clone.init(&["key=live"]).unwrap();
+    clone.block = S3;
+    assert!(clone.identity().unwrap_err().contains("-reconfigure"));
+}
+
+#[test]
+fn libpq_variables_select_a_state_unless_the_connection_string_does() {
+    let tag = |block, database| {
+        let mut clone = Checkout::new("h:a/infra", block);
+        clone.input = database;
+        clone.tag()
+    };
+    let partial = r#"backend "pg" { conn_str = "postgres://h" }"#;
+    let complete = r#"backend "pg" { conn_str = "postgres://h/a" }"#;
+    assert_ne!(tag(partial, "prod"), tag(partial, "staging"));
+    assert_eq!(tag(complete, "prod"), tag(complete, "staging"));
 }

@@ -10,11 +10,11 @@ use anneal_hcl_config::{Config, InputValues};
 use anneal_hcl_plan::{Context, Options, State};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors, printable};
 
-use crate::identity::INCOMPLETE_BACKEND;
 use super::session::{ROOT, Session};
 use super::{Status, report};
 use crate::console;
 use crate::identity::BackendOptions;
+use crate::identity::INCOMPLETE_BACKEND;
 use anneal_hcl_host::files::{LocalHost, Phase};
 use anneal_hcl_host::providers::{self, LOCK_FILE, PluginOptions, Plugins};
 

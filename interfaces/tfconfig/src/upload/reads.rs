@@ -45,20 +45,26 @@ impl RecordingHost {
     }
 
     /// Adds the file or the directory tree at `path`, which is the value of the argument `argument`.
-    ///
-    /// Of a command line, only the files that its words name are added, because a directory in a
-    /// command is often just the place where the command runs.
-    pub(super) fn add_argument(&self, argument: &str, path: &str) {
-        if argument.contains("command") {
-            let words = path.split(|c: char| c.is_whitespace() || "\"'=;&|<()".contains(c));
-            for word in words.filter(|word| word.contains("../")) {
-                let _ = self.add_file(word);
-            }
-            return;
+    /// For a command line, adds the paths that its words name.
+    pub(super) fn add_argument(&self, argument: &str, value: &str) {
+        if !argument.contains("command") {
+            return self.add_tree(value, argument != "working_dir");
         }
+        let words = value.split(|c: char| c.is_whitespace() || "\"'=;&|<()".contains(c));
+        for word in words.filter(|word| word.contains("../") || word.starts_with(REPORTED_TOP)) {
+            // A pattern needs the directory in which the shell expands the pattern.
+            let end = word
+                .find(['*', '?', '['])
+                .and_then(|end| word[..end].rfind('/'));
+            self.add_tree(&word[..end.unwrap_or(word.len())], false);
+        }
+    }
+
+    /// A command that runs at the top of the repository rarely reads the whole repository, so an
+    /// ancestor of the root module is added only if `may_be_ancestor` is set.
+    fn add_tree(&self, path: &str, may_be_ancestor: bool) {
         let _ = self.select(path, |selection, name| {
-            // A command that runs at the top of the repository rarely reads the whole repository.
-            if argument == "working_dir" && self.root.starts_with(name) {
+            if !may_be_ancestor && self.root.starts_with(name) {
                 return Ok(());
             }
             selection.add_path(name)

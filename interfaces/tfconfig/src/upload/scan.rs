@@ -142,7 +142,10 @@ impl<'a> ModuleScope<'_, 'a> {
             }
             // Validation does not open the paths in arguments.
             for (name, expr) in sites.paths.iter().filter(|_| self.scanner.inputs.is_some()) {
-                let value = self.evaluate(expr, &bindings);
+                let value = match name.contains("command") {
+                    true => self.known_parts(expr, &bindings),
+                    false => self.evaluate(expr, &bindings),
+                };
                 for path in value
                     .items()
                     .iter()
@@ -156,6 +159,22 @@ impl<'a> ModuleScope<'_, 'a> {
                 self.visit_block(block, &bindings);
             }
         }
+    }
+
+    /// Evaluates a command line, with a space in place of each interpolation that is unknown.
+    fn known_parts(&self, expr: &Expr, bindings: &Bindings) -> Value {
+        let ExprKind::Template(parts) = expr.kind() else {
+            return self.evaluate(expr, bindings);
+        };
+        let text = |part| {
+            let value = convert(&self.evaluate(part, bindings), &Type::String).ok();
+            value
+                .as_ref()
+                .and_then(Value::as_str)
+                .unwrap_or(" ")
+                .to_owned()
+        };
+        Value::string(parts.iter().map(text).collect::<String>())
     }
 
     /// Evaluates each file function in `expr` by itself. An unknown value may have kept the

@@ -130,10 +130,10 @@ fn paths_that_providers_read_are_uploaded() {
         resource "local_file" "a" { filename = "../../written" }
         resource "terraform_data" "a" {
           input = "../../unread"
-          provisioner "local-exec" { command = "sh '${path.module}/../../deploy.sh' ../.." }
+          provisioner "local-exec" { command = "sh '${path.module}/../../deploy.sh' ../.. ${self.id} ../../site/*" }
         }
     "#;
-    let read = "deploy.sh run.sh src/a.py src/b/c.txt";
+    let read = "deploy.sh run.sh site/a src/a.py src/b/c.txt";
     let upload = Upload::of(main, "", &format!("{read} src/a.log a.zip written unread"));
     assert_eq!(upload.names.join(" "), read);
 }

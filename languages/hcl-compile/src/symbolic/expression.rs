@@ -36,6 +36,12 @@ impl Scope for Constants<'_, '_> {
         self.symbolic.context.host
     }
 
+    fn saw_secret(&self, value: &Value) {
+        let mut secrets = self.symbolic.derived_secrets.borrow_mut();
+        let secrets = secrets.entry(self.site.module.clone()).or_default();
+        secrets.extend(value.as_str().map(str::to_owned));
+    }
+
     fn call_provider(
         &self,
         function: ProviderFunction<'_>,

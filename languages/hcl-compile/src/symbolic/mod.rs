@@ -8,7 +8,7 @@ mod iteration;
 mod names;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::budget;
 use anneal_hcl_config::address::{InstanceAddress, InstanceKey, ModuleInstance};
@@ -106,6 +106,9 @@ pub(crate) struct Symbolic<'a> {
     /// the memory address of the syntax node and the module instance. Without this cache, a splat
     /// in a block with `count` would take quadratic time.
     shared: RefCell<BTreeMap<(usize, ModuleInstance), Term>>,
+    /// The sensitive strings that folding constants has computed in each module, such as a field of
+    /// a decoded secret.
+    derived_secrets: RefCell<BTreeMap<ModuleInstance, BTreeSet<String>>>,
     depth: Cell<usize>,
     effects: Effects<'a>,
     /// The syntax trees of parsed templates, keyed by source text. `self.shared` caches results by
@@ -136,6 +139,7 @@ impl<'a> Symbolic<'a> {
             instances,
             named: RefCell::default(),
             shared: RefCell::default(),
+            derived_secrets: RefCell::default(),
             depth: Cell::new(0),
             effects,
             templates: RefCell::default(),

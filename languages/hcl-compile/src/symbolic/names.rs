@@ -186,16 +186,25 @@ impl<'a> Symbolic<'a> {
     }
 
     /// Returns the known secrets in the named values, such as variables and data sources, that have
-    /// been evaluated in the module of `site` or in its callers.
+    /// been evaluated in the module of `site` or in its callers, and the secrets that expressions
+    /// there or in child modules have derived from them.
     pub(crate) fn secrets(&self, site: &Site<'_>) -> Vec<String> {
         let named = self.named.borrow();
+        let derived = self.derived_secrets.borrow();
+        let lineage = |module: &ModuleInstance| {
+            std::iter::successors(Some(module.clone()), ModuleInstance::parent)
+        };
+        let children = derived.range(&site.module..);
+        let children =
+            children.take_while(|(module, _)| lineage(module).any(|it| it == site.module));
+        let mut secrets: Vec<String> = children.flat_map(|(_, all)| all).cloned().collect();
         let mut pending = Vec::new();
-        for module in std::iter::successors(Some(site.module.clone()), ModuleInstance::parent) {
+        for module in lineage(&site.module) {
+            secrets.extend(derived.get(&module).into_iter().flatten().cloned());
             let first = (module.clone(), Symbol::Variable("".into()));
             let entries = named.range(first..).take_while(|(key, _)| key.0 == module);
             pending.extend(entries.map(|(_, term)| (term.estimate(), false)));
         }
-        let mut secrets = Vec::new();
         while let Some((value, is_inherited)) = pending.pop() {
             let is_secret = is_inherited || value.marks().sensitive;
             if is_secret {

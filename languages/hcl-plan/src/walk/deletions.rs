@@ -67,6 +67,7 @@ impl<'a> Walk<'a> {
         let tasks = orphans.filter_map(|(address, moved)| self.deletion(address, moved));
         let mut tasks: Vec<_> = tasks.collect();
         self.skip_refresh_of_current(&mut tasks);
+        self.skip_refresh_with_default_settings(&mut tasks);
         self.load_prior(&mut tasks);
         tasks.retain(|task| task.prior.is_some());
         let refreshed =

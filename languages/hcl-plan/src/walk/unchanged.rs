@@ -64,6 +64,24 @@ impl<'a> Walk<'a> {
         (before.marked_paths() == after.marked_paths()).then_some(before)
     }
 
+    /// Keeps a default provider whose block was removed from reading the objects that were removed
+    /// with the block. The default settings may select another account, in which the objects would
+    /// look deleted. The apply deletes the objects with their stored settings.
+    pub(super) fn skip_refresh_with_default_settings<D>(&self, tasks: &mut [Task<'a, D>]) {
+        for task in tasks {
+            let (provider, resource_type) = (&*task.provider, &task.resource_type);
+            if provider.key.is_none()
+                && self.options.stored_providers.contains_key(provider)
+                && !self.plan.undeclared_providers.contains(provider)
+                && let Some(prior) = &mut task.prior
+                && let Ok(value) = convert(&prior.value.unmark_deep().0, resource_type.ty())
+            {
+                prior.value = resource_type.mark(&value, &prior.value);
+                task.is_settled = true;
+            }
+        }
+    }
+
     /// Returns the object's stored attributes if they are known to be up to date, or `None` if the
     /// object must be refreshed. The result has the type and the sensitivity marks that the schema
     /// specifies.

@@ -152,4 +152,10 @@ fn arguments_in_the_environment_precede_the_command_line() {
     anneal.ok(&["apply", "-var", "env=last"]);
     assert_eq!(project.output("env"), "last");
     anneal.ok(&["plan", "../web.yaml"]);
+
+    let targets = ("TF_CLI_ARGS_destroy".into(), "-target=a.b".into());
+    let variables = [project.variables(), vec![targets]].concat();
+    let anneal = project.anneal().with_variables(variables);
+    let refused = anneal.run(&["destroy", "app", "--yes"]);
+    assert!(refused.err.contains("deletes all of app"), "{refused:?}");
 }

@@ -130,6 +130,9 @@ fn provider_of_a_removed_resource_still_deletes_the_object() {
     project.apply();
     project.write("main.tf", "");
     assert_eq!(project.actions(&[]), ["rehearsal_thing.a: delete"]);
+    // Without its block, the provider cannot find the object.
+    project.write("provider.tf", "");
+    assert_eq!(project.actions(&[]), ["rehearsal_thing.a: delete"]);
     project.apply();
     assert!(project.cloud.names().is_empty());
 }

@@ -205,19 +205,29 @@ resource "terraform_data" "a" {
   }
   provisioner "local-exec" { command = "echo own ${self.input.password}" }
   provisioner "local-exec" { command = "echo other ${terraform_data.holder.input.password}" }
+  provisioner "local-exec" { command = "echo derived ${jsondecode(local.json).key}" }
+  provisioner "local-exec" { command = "echo ${upper(self.input.password)}" }
   provisioner "local-exec" { command = "${local.command}; false" }
-}"#,
+}
+locals { json = sensitive("{\"key\": \"trustno1\"}") }"#,
     );
     let error = project.fails(&["apply", "--yes"]);
     assert!(error.contains("folded ***"), "{error}");
     let log = project
         .ok(&["resource", "logs", "app", "terraform_data.a"])
         .out;
-    for source in ["variable", "own", "other", "folded"] {
+    for source in ["variable", "own", "other", "folded", "derived"] {
         assert!(log.contains(&format!("\n{source} ******\n")), "{log}");
     }
     let shown = error + &events(&project) + &log;
-    for secret in ["swordfish", "hunter22", "letmein", "opensesame"] {
+    for secret in [
+        "swordfish",
+        "hunter22",
+        "letmein",
+        "LETMEIN",
+        "opensesame",
+        "trustno1",
+    ] {
         assert!(!shown.contains(secret), "{shown}");
     }
 }

@@ -22,7 +22,9 @@ pub(crate) use self::selection::{
     could_be_stack_name, implicit_directory, no_configuration, reject, reject_missing, select,
     wrong_path,
 };
-pub(crate) use self::stack::{enter, related_hint, select_stack, selects_template};
+pub(crate) use self::stack::{
+    enter, is_configuration_stack, related_hint, select_stack, selects_template,
+};
 use crate::cli::OutputFormat;
 use crate::context::CliContext;
 use crate::exit::{FAILURE, Failure, Outcome};

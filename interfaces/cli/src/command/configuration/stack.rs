@@ -30,6 +30,12 @@ async fn find_stack(client: &Client, name: &StackName) -> Outcome<Option<v1::Sta
     }
 }
 
+/// Returns whether the stack exists and was created from `.tf` files.
+pub(crate) async fn is_configuration_stack(client: &Client, name: &StackName) -> Outcome<bool> {
+    let stack = find_stack(client, name).await?;
+    Ok(stack.is_some_and(|stack| !stack.language.is_empty()))
+}
+
 /// Finds the stack of a configuration in `namespace`, or chooses the name of a new stack.
 pub(crate) async fn select_stack(
     client: &Client,

@@ -15,6 +15,7 @@ use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
 use crate::submission::TemplateBundle;
+use crate::terraform_arguments;
 
 /// Flags that select the stack and its template.
 #[derive(Debug, Args)]
@@ -153,6 +154,16 @@ impl Selection {
         argument: Option<String>,
     ) -> Outcome<PlanRequest> {
         let (name, named_after) = self.stack_to_delete(ctx, session, argument).await?;
+        if let Some(variable) = terraform_arguments::variable_with_targets()
+            && configuration::is_configuration_stack(&session.client, &ctx.stack(&name)).await?
+        {
+            return Err(Failure::with_hint(
+                format!("{variable} limits the targets, but this command deletes all of {name}"),
+                format!(
+                    "run the command in the stack's directory without a name, or unset {variable}"
+                ),
+            ));
+        }
         let template = named_after.as_ref().or(self.file.as_ref());
         let read = |file: &PathBuf| ProtectedResources::read(file, &ctx.template_limits());
         let submission = Submission::delete(ctx.stack(&name));
