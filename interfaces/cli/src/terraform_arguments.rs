@@ -18,16 +18,6 @@ pub(crate) fn variables(command: &str) -> Vec<String> {
     names
 }
 
-/// Returns a variable whose arguments limit a plan, an apply or a destroy to some resources.
-pub(crate) fn variable_with_targets() -> Option<String> {
-    let mut names = ["destroy", "apply", "plan"].into_iter().flat_map(variables);
-    names.find(|name| {
-        let text = env::var_os(name).unwrap_or_default();
-        let text = text.to_string_lossy();
-        text.contains("-target") || text.contains("-exclude")
-    })
-}
-
 /// Splits the value of a variable into words as a shell would, but without any expansion.
 pub(crate) fn words(name: &str) -> Outcome<Vec<OsString>> {
     let invalid = |reason| Failure::Usage(format!("cannot read the arguments in {name}: {reason}"));

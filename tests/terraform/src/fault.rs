@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anneal_terraform::value::Value;
 
-use crate::objects::text;
+use crate::objects::{null, set, text};
 
 /// Interval between checks for `while_file`.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -104,6 +104,24 @@ pub(crate) fn mode() -> String {
     std::fs::read_to_string(file).unwrap_or_default()
 }
 
+pub(crate) fn needs_schema_request() -> bool {
+    std::env::var_os("REHEARSAL_NEEDS_SCHEMA").is_some()
+}
+
+/// Changes the `remote` object that a read returns, as the mode and the object's fault demand.
+pub(crate) fn distort_read(remote: &mut Value, id: &str, mode: &str) {
+    if let Some(account) = mode.strip_prefix("account=") {
+        let arn = format!("arn:aws:rehearsal::{account}:{id}");
+        set(remote, "arn", Value::string(arn));
+    }
+    if let Some(comment) = mode.strip_prefix("comment=") {
+        set(remote, "comment", Value::string(comment));
+    }
+    if forgets_place(remote) {
+        set(remote, "place", null());
+    }
+}
+
 /// Returns whether `fault: replace` is active, which forces a replacement while `while_file`
 /// exists.
 pub(crate) fn forces_replacement(planned: &Value) -> bool {
@@ -112,7 +130,7 @@ pub(crate) fn forces_replacement(planned: &Value) -> bool {
 
 /// Returns whether `fault: forget_place` is set and `while_file` exists. In that case, the provider
 /// omits `place` from read results, so that every plan requires a replacement.
-pub(crate) fn forgets_place(state: &Value) -> bool {
+fn forgets_place(state: &Value) -> bool {
     is_switched_on(state, "forget_place")
 }
 

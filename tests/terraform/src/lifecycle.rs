@@ -17,7 +17,7 @@ use tokio::sync::RwLock;
 use crate::cloud::CloudClient;
 use crate::extensions::default_comment;
 use crate::fault::{
-    Fault, Operation, active_fault, crash, forces_replacement, forgets_place, mode, wait,
+    Fault, Operation, active_fault, crash, distort_read, forces_replacement, mode, wait,
 };
 use crate::identity::{self, identity_type};
 use crate::objects::{null, number, resolve_unknowns, set, text};
@@ -202,15 +202,8 @@ impl Provider {
             let id = text(&state, "id").unwrap_or_default();
             let remote = self.cloud().await.read(id, &state).await;
             let mut remote = remote.map_err(|error| error_diagnostic(error, None))?;
-            if let (Some(remote), Some(account)) = (&mut remote, mode.strip_prefix("account=")) {
-                let arn = format!("arn:aws:rehearsal::{account}:{id}");
-                set(remote, "arn", Value::string(arn));
-            }
-            if let (Some(remote), Some(comment)) = (&mut remote, mode.strip_prefix("comment=")) {
-                set(remote, "comment", Value::string(comment));
-            }
-            if let Some(remote) = remote.as_mut().filter(|remote| forgets_place(remote)) {
-                set(remote, "place", null());
+            if let Some(remote) = &mut remote {
+                distort_read(remote, id, &mode);
             }
             Ok(encode(&remote.unwrap_or_else(null), &ty))
         };

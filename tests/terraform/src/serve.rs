@@ -25,6 +25,7 @@ use tonic::transport::Server;
 use tonic_prost::ProstCodec;
 
 use crate::extensions::{call_function, open_token};
+use crate::fault::needs_schema_request;
 use crate::identity;
 use crate::lifecycle::Provider;
 use crate::login;
@@ -61,10 +62,6 @@ pub(crate) async fn serve(
 }
 
 static HAS_SENT_SCHEMAS: AtomicBool = AtomicBool::new(false);
-
-pub(crate) fn needs_schema_request() -> bool {
-    std::env::var_os("REHEARSAL_NEEDS_SCHEMA").is_some()
-}
 
 /// Appends the call to the file named by `REHEARSAL_CALLS`, if set.
 fn record_call(method: &str) {

@@ -20,7 +20,7 @@ macro_rules! schemas {
                     diagnostics: Vec::new(),
                     server_capabilities: Some(ServerCapabilities {
                         plan_destroy: all.plans_deletions,
-                        get_provider_schema_optional: !crate::serve::needs_schema_request(),
+                        get_provider_schema_optional: !crate::fault::needs_schema_request(),
                         move_resource_state: true,
                     }),
                     provider_meta: Some(schema(&crate::schemas::meta_schema())),

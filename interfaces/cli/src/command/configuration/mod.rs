@@ -15,7 +15,7 @@ use anneal_tfconfig::identity::{BackendOptions, StackIdentity};
 use anneal_tfconfig::run::{self, Invocation, Prepared, RequestOptions, Status, Task};
 use clap::Args;
 
-pub(crate) use self::environment::warn_about_unused_variables;
+pub(crate) use self::environment::{variable_with_targets, warn_about_unused_variables};
 pub(crate) use self::flags::{PipelineFlags, PlanFlags, StateFlags, Variables};
 pub(crate) use self::output::Output;
 pub(crate) use self::selection::{

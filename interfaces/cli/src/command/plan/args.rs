@@ -15,7 +15,6 @@ use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
 use crate::submission::TemplateBundle;
-use crate::terraform_arguments;
 
 /// Flags that select the stack and its template.
 #[derive(Debug, Args)]
@@ -154,7 +153,7 @@ impl Selection {
         argument: Option<String>,
     ) -> Outcome<PlanRequest> {
         let (name, named_after) = self.stack_to_delete(ctx, session, argument).await?;
-        if let Some(variable) = terraform_arguments::variable_with_targets()
+        if let Some(variable) = configuration::variable_with_targets()
             && configuration::is_configuration_stack(&session.client, &ctx.stack(&name)).await?
         {
             return Err(Failure::with_hint(
