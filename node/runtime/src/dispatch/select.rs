@@ -155,7 +155,9 @@ impl Selector {
 
     /// Counts a started action against the concurrency limits of its type and its provider.
     pub fn action_started(&mut self, stack: StackId, type_name: &str, engine: EngineRef) {
-        self.plugin_calls.started(stack, type_name, engine);
+        if self.is_plugin(type_name) {
+            self.plugin_calls.started(stack, type_name, engine);
+        }
         self.rates.action_started(type_name);
     }
 

@@ -23,15 +23,13 @@ pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// 20 minutes by default in Terraform's plugin SDK.
 pub(super) const PLUGIN_READ_TIMEOUT: Duration = Duration::from_secs(20 * 60);
 
-pub(super) fn read_timeout(type_name: &str) -> Duration {
-    plugin_of(type_name).map_or(READ_TIMEOUT, |_| PLUGIN_READ_TIMEOUT)
-}
-
 /// Concurrency limits for reads: a semaphore per batched type, a semaphore per stack for plugins,
 /// and a shared semaphore for all other types.
 pub(super) struct ReadLimits {
     batched: BTreeMap<Text, Arc<Semaphore>>,
     shared: Arc<Semaphore>,
+    /// The types in the registry, which take precedence over those of plugins.
+    registered: BTreeSet<Text>,
     plugins: Semaphore,
     stacks: Mutex<BTreeMap<StackId, Weak<Semaphore>>>,
     /// The instances whose read through a plugin is waiting or running.
@@ -54,9 +52,22 @@ impl ReadLimits {
         Self {
             batched: batched.collect(),
             shared: Arc::new(Semaphore::new(MAX_CONCURRENT_READS)),
+            registered: (registry.schemas().map(|schema| schema.name.as_str().into())).collect(),
             plugins: Semaphore::new(MAX_PLUGIN_READS),
             stacks: Mutex::default(),
             plugin_reads: Mutex::default(),
+        }
+    }
+
+    fn is_plugin(&self, type_name: &str) -> bool {
+        plugin_of(type_name).is_some() && !self.registered.contains(type_name)
+    }
+
+    pub(super) fn timeout(&self, type_name: &str) -> Duration {
+        if self.is_plugin(type_name) {
+            PLUGIN_READ_TIMEOUT
+        } else {
+            READ_TIMEOUT
         }
     }
 
@@ -64,7 +75,7 @@ impl ReadLimits {
         let limit = replica.read(|machine| {
             let row = machine.instance(instance)?.row;
             let (type_name, _) = machine.definition(row.definition)?;
-            if plugin_of(type_name).is_some() {
+            if self.is_plugin(type_name) {
                 return Some(ReadLimit::Plugin(machine.resource(row.resource)?.stack));
             }
             self.batched.get(type_name).cloned().map(ReadLimit::Other)

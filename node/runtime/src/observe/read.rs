@@ -41,7 +41,7 @@ use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::limits::{READ_TIMEOUT, ReadLimit, ReadLimits, read_timeout};
+use super::limits::{READ_TIMEOUT, ReadLimit, ReadLimits};
 use super::read_only::changed_results;
 use crate::execute::duplicates::DuplicateSearch;
 use crate::execute::request::ProviderEnv;
@@ -284,7 +284,7 @@ impl DriftReader {
             remove_ignored(&settled.ignored, None, &mut observed);
             Ok(observed)
         };
-        let timeout = read_timeout(type_name);
+        let timeout = self.limits.timeout(type_name);
         Ok(match tokio::time::timeout(timeout, read).await {
             Err(_) => timed_out("reading the resource", timeout),
             Ok(Err(failure)) => {
@@ -445,7 +445,7 @@ impl DriftReader {
             host_bound: settled.host_bound,
             stack: settled.stack.clone(),
             resource: settled.resource.clone(),
-            not_after: BootTime::now().after(read_timeout(&settled.definition.type_name)),
+            not_after: BootTime::now().after(self.limits.timeout(&settled.definition.type_name)),
             lease: self.env.lease.clone(),
             cancel: CancellationToken::new(),
             host_dir: Arc::clone(&self.env.host_dir),

@@ -73,14 +73,3 @@ fn provider_is_configured_from_a_resource_of_the_same_stack() {
     project.destroy();
     assert_eq!(project.cloud.take_changes(), ["create app", "delete app"]);
 }
-
-#[test]
-fn member_reuses_the_configured_plugin_for_the_next_plan() {
-    let source = r#"resource "rehearsal_thing" "a" { name = "a" }"#;
-    let project = Project::new(source).with_provider().served();
-    let configurations = || {
-        assert_eq!(project.actions(&[]), ["rehearsal_thing.a: create"]);
-        project.take_calls().remove("Configure")
-    };
-    assert_eq!([configurations(), configurations()], [Some(1), None]);
-}

@@ -19,7 +19,7 @@ impl Selector {
     ) -> Option<&'a Candidate> {
         let candidates = &ctx.candidates;
         let engine = match &view.host {
-            _ if plugin_of(&view.type_name).is_some() => self.plugin_engine(ctx, view),
+            _ if self.is_plugin(&view.type_name) => self.plugin_engine(ctx, view),
             Some(host) => {
                 let here = candidates.on_host(host).iter().filter(|it| it.fits(view));
                 self.loads
@@ -32,6 +32,11 @@ impl Selector {
             }
         };
         engine.and_then(|engine| candidates.get(engine))
+    }
+
+    /// Returns whether a plugin serves the type. A type in the registry takes precedence.
+    pub(super) fn is_plugin(&self, type_name: &str) -> bool {
+        plugin_of(type_name).is_some() && !self.profiles.contains_key(type_name)
     }
 
     /// Chooses the engine for a call to a Terraform provider. See [`crate::affinity`].

@@ -8,7 +8,6 @@ use anneal_statemachine::row::Action;
 use anneal_statemachine::view::{Chunk, Work, WorkView};
 
 use super::{MAX_CHUNK_FAN_OUT, SelectionContext, Selector};
-use crate::affinity::plugin_of;
 use crate::dispatch::candidate::Candidate;
 use crate::dispatch::load::LoadKind;
 
@@ -25,7 +24,7 @@ impl Selector {
         limit: usize,
     ) -> Vec<WorkView> {
         let mut followers = Vec::new();
-        if !first.chunkable || plugin_of(&first.type_name).is_some() {
+        if !first.chunkable || self.is_plugin(&first.type_name) {
             return followers;
         }
         if first.action == Action::Update {
@@ -49,7 +48,7 @@ impl Selector {
                 }
                 let taken = chunk_has(&chunk, next.work) || self.pending.contains(&next.work);
                 // Calls to a plugin are assigned one by one, to their provider's engine.
-                let is_plugin = plugin_of(&next.type_name).is_some();
+                let is_plugin = self.is_plugin(&next.type_name);
                 if taken || is_plugin || !candidate.fits(&next) || !(inline || may_call) {
                     continue;
                 }
