@@ -87,9 +87,16 @@ impl Block {
         };
         let attributes = own.attributes.iter();
         let attributes = attributes.filter(|(name, _)| is_secret(name));
+        let is_read = |name| {
+            self.secret_attributes
+                .iter()
+                .flatten()
+                .any(|read| read == name)
+        };
+        let attributes = attributes.map(|(name, value)| (name, value, is_read(name)));
         let inputs = self.inputs.iter().filter(|input| input.sensitive);
-        let sources = attributes.chain(inputs.map(|input| (&input.attribute, &input.value)));
-        let sources = sources.filter(|(name, _)| *name != TYPES_ATTRIBUTE);
+        let sources = attributes.chain(inputs.map(|input| (&input.attribute, &input.value, true)));
+        let sources = sources.filter(|(name, ..)| *name != TYPES_ATTRIBUTE);
         let pointers = arguments.sensitive.iter();
         let values = pointers.filter_map(|pointer| arguments.value.pointer(pointer));
         let mut texts = Vec::new();
@@ -97,16 +104,10 @@ impl Block {
         let mut secrets = self.secrets.clone();
         // An earlier release did not record the secrets in constants.
         let mut is_opaque = self.secret_attributes.is_none();
-        for (name, value) in sources {
+        for (_, value, is_read) in sources {
             let start = secrets.len();
             collect_scalars(value, &mut secrets);
             let is_quoted = |secret: &String| texts.iter().any(|text| text.contains(secret));
-            let is_read = self.inputs.iter().any(|input| input.attribute == *name)
-                || self
-                    .secret_attributes
-                    .iter()
-                    .flatten()
-                    .any(|read| read == name);
             is_opaque |= is_read && !secrets[start..].iter().any(is_quoted);
         }
         // A function such as `jsondecode` has transformed a secret, so any word may be the result.

@@ -1,5 +1,5 @@
 //! Tests applies that need several rounds because some blocks can be planned only after others are
-//! applied. Also tests the reuse of plugin processes between plans.
+//! applied.
 
 use anneal_test_configurations::Project;
 

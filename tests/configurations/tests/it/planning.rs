@@ -66,9 +66,7 @@ fn values_keep_their_types_and_marks_between_plans() {
     project.write("main.tf", "");
     let plan = project.ok(&["plan"]).out;
     assert!(plan.contains("1 to destroy"), "{plan}");
-    // The secret appears exactly once. As in OpenTofu, `terraform_data` hides a sensitive `input`,
-    // but shows the copy in its `output` attribute.
-    assert_eq!(plan.matches("hunter22").count(), 1, "{plan}");
+    assert!(!plan.contains("hunter22"), "{plan}");
 }
 
 #[test]

@@ -365,22 +365,37 @@ fn expired_token_is_read_again_and_changes_no_object() {
 }
 
 #[test]
-fn token_that_expires_during_an_apply_is_renewed_once_for_all_resources() {
+fn token_that_expires_during_an_apply_is_renewed_once_but_repeats_no_create() {
     let project = with_login("data");
     project.write(
         "main.tf",
         r#"
+        locals { round = 1 }
+        resource "terraform_data" "expiry" {
+          triggers_replace = [local.round, rehearsal_thing.first.value]
+          provisioner "local-exec" { command = "printf round${local.round} > ../login" }
+        }
         resource "rehearsal_thing" "first" {
-          name = "first"
-          provisioner "local-exec" { command = "printf second > ../login" }
+          name  = "first"
+          value = local.round
         }
         resource "rehearsal_thing" "later" {
-          count = 8
-          name  = "${rehearsal_thing.first.id}-${count.index}"
+          count      = 8
+          name       = "later-${count.index}"
+          value      = local.round
+          depends_on = [terraform_data.expiry]
         }"#,
     );
+    // A create can fail to authenticate after its object exists, so the create is not repeated.
+    assert!(project.fails(&["apply", "--yes"]).contains("has expired"));
+    assert_eq!(project.take_calls()["ApplyResourceChange"], 9);
     project.apply();
     assert_eq!(project.cloud.names().len(), 9);
+
+    // An update begins with a read, which is repeated with a new token.
+    project.take_calls();
+    project.edit("round = 1", "round = 2");
+    project.apply();
     // The data source that supplies the token is read only three times: for the plan, for the first
     // provider call, and when the token is renewed.
     assert_eq!(project.take_calls()["ReadDataSource"], 3);
