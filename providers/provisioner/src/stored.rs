@@ -102,8 +102,9 @@ impl Block {
         let mut texts = Vec::new();
         values.for_each(|value| collect_scalars(value, &mut texts));
         let mut secrets = self.secrets.clone();
-        // An earlier release did not record the secrets in constants.
-        let mut is_opaque = self.secret_attributes.is_none();
+        // An earlier release did not record where the secret in a destroy provisioner comes from.
+        let has_secret_input = self.inputs.iter().any(|input| input.sensitive);
+        let mut is_opaque = self.secret_attributes.is_none() && !has_secret_input;
         for (_, value, is_read) in sources {
             let start = secrets.len();
             collect_scalars(value, &mut secrets);
