@@ -10,6 +10,7 @@ mod client;
 mod companion;
 mod connection;
 mod created;
+mod credential_files;
 mod data_source;
 mod diagnostics;
 mod digest;

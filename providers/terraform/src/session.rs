@@ -16,6 +16,7 @@ use tokio::sync::OnceCell;
 
 use crate::call_error::CallError;
 use crate::client::Client;
+use crate::credential_files;
 use crate::diagnostics::{call_failure, error_summary, format_problems};
 use crate::digest::digest;
 use crate::host::{Host, PluginTimeouts};
@@ -241,6 +242,12 @@ impl Sessions {
         let entry = cell(&self.sessions, &key);
         let found = entry
             .get_or_try_init(|| async {
+                let mut digest = digest;
+                if scope.is_some() {
+                    let process = sandbox.as_ref().map(|sandbox| &sandbox.process);
+                    let path = directory.as_ref().map(|directory| &*directory.path);
+                    digest += &credential_files::version(&settings, process, path);
+                }
                 let host = self.host(place)?.in_directory(directory);
                 let mut host = host.in_scope(scope.clone());
                 if reserved::is_renewed(config) {

@@ -8,6 +8,8 @@ use std::process::Stdio;
 use anneal_test_configurations::{Project, ROOT};
 use anneal_test_support::{TEST_TIMEOUT, eventually};
 
+use crate::lifecycle::{release, spawn_apply, start_hanging_apply, thing};
+
 const THING: &str = r#"resource "rehearsal_thing" "a" { name = "one" }"#;
 
 /// Returns the ids of the processes that have received a method whose name ends with `method`, and
@@ -92,6 +94,28 @@ fn new_command_waits_for_the_call_of_a_killed_command() {
     assert!(second.wait().unwrap().success());
     assert_eq!(project.cloud.names(), ["one", "slow"]);
     wait_for_exit(&orphan);
+}
+
+#[test]
+fn overlapping_apply_waits_for_a_new_plugin_if_a_credential_file_has_changed() {
+    let (project, mut first) = start_hanging_apply();
+    let old = take_processes(&project, "ApplyResourceChange");
+    // The member's environment names this file.
+    project.write("../tofurc", &(project.read("../tofurc") + "\n"));
+    project.write("other.tf", &thing("c", ""));
+    let mut second = spawn_apply(&project);
+    eventually("the second create is planned", TEST_TIMEOUT, || {
+        // Two plans of three objects precede the engine's own plan.
+        let calls = project.read("../calls");
+        let is_planned = calls.matches("PlanResourceChange").count() >= 7;
+        is_planned.then_some(()).ok_or(calls)
+    });
+    assert_eq!(project.cloud.names(), ["a"]);
+    release(&project);
+    assert!(second.wait().unwrap().success());
+    first.wait().unwrap();
+    assert_eq!(project.cloud.names(), ["a", "b", "c"]);
+    assert!(take_processes(&project, "ApplyResourceChange").is_disjoint(&old));
 }
 
 #[test]

@@ -1,0 +1,126 @@
+//! Detects that the files from which a provider takes its account may have changed.
+//!
+//! A plugin reads these files once. An apply that overlaps an earlier apply shares the busy plugin,
+//! so that a slow call holds up no other object. That is correct only if the plugin has the
+//! credentials with which the new plan was made, so a change to these files selects another plugin.
+
+use std::collections::BTreeSet;
+use std::env;
+use std::ffi::OsString;
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use anneal_provider::{ProcessSandbox, Values};
+use serde_json::Value as Json;
+
+use crate::digest::digest;
+
+/// The files and directories that common providers read unless told otherwise.
+const DEFAULT_PATHS: [&str; 18] = [
+    "/etc/openstack",
+    "~/.aliyun/config.json",
+    "~/.aws/config",
+    "~/.aws/credentials",
+    "~/.azure/azureProfile.json",
+    "~/.config/gcloud/active_config",
+    "~/.config/gcloud/application_default_credentials.json",
+    "~/.config/gcloud/configurations",
+    "~/.config/gh/hosts.yml",
+    "~/.config/openstack",
+    "~/.config/scw/config.yaml",
+    "~/.databrickscfg",
+    "~/.docker/config.json",
+    "~/.kube/config",
+    "~/.netrc",
+    "~/.oci/config",
+    "~/.snowflake/config",
+    "~/.vault-token",
+];
+
+/// Returns a digest of the versions of the [`DEFAULT_PATHS`], and of the files that the provider's
+/// `arguments` or environment name. Relative paths start at `directory`. No file is read.
+pub(crate) fn version(
+    arguments: &Values,
+    sandbox: Option<&ProcessSandbox>,
+    directory: Option<&Path>,
+) -> String {
+    let user = sandbox.and_then(|sandbox| sandbox.user.as_ref());
+    let home = user.map(|user| user.home.clone()).or_else(env::home_dir);
+    let resolve = |path: &Path| match (path.strip_prefix("~"), &home) {
+        (Ok(rest), Some(home)) => home.join(rest),
+        _ => directory.unwrap_or(Path::new("")).join(path),
+    };
+    let mut texts = Vec::from_iter(env::vars_os().map(|(_, value)| value));
+    let secrets = sandbox.iter().flat_map(|sandbox| sandbox.secrets.values());
+    texts.extend(secrets.map(OsString::from));
+    for argument in arguments.values() {
+        collect_strings(argument, &mut texts);
+    }
+    let named = texts.iter().flat_map(env::split_paths);
+    let mut paths = BTreeSet::from_iter(named.map(|path| resolve(&path)));
+    for path in DEFAULT_PATHS.map(|path| resolve(Path::new(path))) {
+        let entries = fs::read_dir(&path).into_iter().flatten().flatten();
+        paths.extend(entries.map(|entry| entry.path()).chain([path]));
+    }
+    let versions = Vec::from_iter(paths.into_iter().filter_map(file_version));
+    digest(versions.iter().map(String::as_bytes))
+}
+
+/// Returns `None` unless `path` is a regular file.
+fn file_version(path: PathBuf) -> Option<String> {
+    let file = fs::metadata(&path).ok().filter(fs::Metadata::is_file)?;
+    let version = (file.ino(), file.len(), file.mtime(), file.mtime_nsec());
+    Some(format!("{} {version:?}", path.display()))
+}
+
+fn collect_strings(value: &Json, texts: &mut Vec<OsString>) {
+    match value {
+        Json::String(text) => texts.push(text.into()),
+        Json::Array(items) => items.iter().for_each(|item| collect_strings(item, texts)),
+        Json::Object(entries) => (entries.values()).for_each(|item| collect_strings(item, texts)),
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use anneal_provider::UnixUser;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn version_changes_only_with_a_default_or_named_file() {
+        let home = tempfile::tempdir().unwrap();
+        let home = home.path();
+        let sandbox = ProcessSandbox {
+            user: Some(UnixUser {
+                name: "team".into(),
+                uid: 1000,
+                gid: 1000,
+                home: home.to_owned(),
+            }),
+            clears_environment: true,
+            secrets: [("KUBECONFIG".into(), "/missing:~/second".into())].into(),
+        };
+        let arguments = json!({"kubernetes": [{"config_path": "argument"}]});
+        let current = || version(arguments.as_object().unwrap(), Some(&sandbox), Some(home));
+        for (name, is_relevant) in [
+            (".aws/credentials", true),
+            (".config/openstack/clouds.yaml", true),
+            ("second", true),
+            ("argument", true),
+            (".aws/sso/cache.json", false),
+            ("notes", false),
+        ] {
+            let path = home.join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            for content in ["staging", "production"] {
+                let before = current();
+                fs::write(&path, content).unwrap();
+                assert_eq!(current() != before, is_relevant, "{name}");
+            }
+        }
+    }
+}
