@@ -389,7 +389,7 @@ impl Provider {
             Some(Fault::Hang) if operation == Operation::Delete => wait(&prior).await,
             Some(Fault::Hang) => wait(&state).await,
             Some(Fault::FailAfter) => {
-                diagnostics = error_diagnostic("rehearsed: it was done", None)
+                diagnostics.extend(error_diagnostic("rehearsed: it was done", None));
             }
             Some(Fault::LeaveUnknown) => set(&mut state, "comment", Value::dynamic()),
             Some(Fault::ReturnNull) => state = null(),

@@ -246,7 +246,7 @@ impl Executor {
         {
             (*is_repair, *is_requested) = (is_drift, is_edit);
         }
-        let mut result = cascade::add_dependents(self, &ctx, subject, result).await;
+        let result = cascade::add_dependents(self, &ctx, subject, result).await;
         let labels = ActionLabels {
             r#type,
             action,
@@ -254,14 +254,10 @@ impl Executor {
         };
         METRICS.record_action(labels, elapsed);
         traced.end(&result);
-        // Only `Done` can carry remarks, such as the id of a possible duplicate.
-        if is_delete && remarks.is_some() && result == ActionResult::Gone {
-            result = ActionResult::Done(Default::default());
+        match remarks {
+            Some(remarks) => outcome::with_remarks(result, remarks, is_delete),
+            None => result,
         }
-        if let ActionResult::Done(done) = &mut result {
-            done.remark = remarks;
-        }
-        result
     }
 
     fn finish_step(

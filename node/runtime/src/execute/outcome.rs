@@ -17,6 +17,7 @@ use anneal_statemachine::command::{
     ActionResult, ErrorClass, Failure as Failed, Input, PartialObject, ProbeResult, ReportedObject,
     SignalWait, Value,
 };
+use anneal_statemachine::id::Text;
 use bytes::Bytes;
 
 /// The inputs of an action, which are reported along with the provider's response.
@@ -236,6 +237,28 @@ fn failure_before_effect(class: ErrorClass, message: String) -> ActionResult {
         physical_id: None,
         partial_object: None,
     })
+}
+
+/// Adds the provider's remarks, such as warnings or the id of a possible duplicate, to `result`.
+pub(super) fn with_remarks(
+    mut result: ActionResult,
+    remarks: Text,
+    is_delete: bool,
+) -> ActionResult {
+    // `Gone` cannot carry a remark.
+    if is_delete && result == ActionResult::Gone {
+        result = ActionResult::Done(Default::default());
+    }
+    match &mut result {
+        ActionResult::Done(done) => done.remark = Some(remarks),
+        ActionResult::Failed(Failed { message, .. })
+        | ActionResult::Indeterminate { message, .. }
+        | ActionResult::Conflict { message, .. } => {
+            *message = format!("{message}\n{remarks}").into();
+        }
+        _ => {}
+    }
+    result
 }
 
 /// Redacts a failure message, which may quote the provider's input.

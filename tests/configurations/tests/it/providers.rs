@@ -322,6 +322,9 @@ fn warnings_of_an_apply_are_shown_without_secrets() {
     assert!(printed.contains("weak password: ***"), "{printed}");
     let printed = project.destroy().out;
     assert!(printed.contains("weak password: none"), "{printed}");
+    project.edit("\"warn\"", "\"warn\"\nfault = \"fail_after\"");
+    let error = project.fails(&["apply", "--yes"]);
+    assert!(error.contains("weak password: ***"), "{error}");
 }
 
 #[test]
