@@ -35,6 +35,12 @@ pub trait Scope {
     /// Receives the value of each subexpression that is sensitive.
     fn saw_secret(&self, _value: &Value) {}
 
+    /// Returns whether [`Self::saw_secret`] must also receive the secrets that a template file
+    /// derives from its variables. Such a template is then rendered twice.
+    fn collects_secrets(&self) -> bool {
+        false
+    }
+
     /// Calls a function that a provider defines. The arguments are not yet converted to the
     /// parameter types, and may be null, unknown or marked.
     fn call_provider(

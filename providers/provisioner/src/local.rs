@@ -44,7 +44,7 @@ impl LocalExec {
             environment: variables.collect(),
             working_directory: Some(directory.join(self.working_dir)),
         };
-        let exit = (command.run_with_log(companion, ctx, Some(&transcript.log))).await?;
+        let exit = (command.run_with_log(companion, ctx, transcript.log())).await?;
         transcript.push_logged(exit.output.as_bytes());
         if !exit.killed.is_empty() {
             ctx.remark(&format!(

@@ -31,15 +31,15 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     let block = provisioner.connection.as_ref();
     let block = block.ok_or_else(|| Failure::refused("a `connection` block is required"))?;
-    let connection: Connection = block.evaluate(own, &mut transcript.log)?;
+    let connection: Connection = block.evaluate(own, transcript)?;
     let files = FileAccess::new(Sandbox::current(), &ctx.host_dir, &[directory]);
     let work = async {
         let arguments = &provisioner.arguments;
         let result = if provisioner.type_name == "file" {
-            let copy: FileCopy = arguments.evaluate(own, &mut transcript.log)?;
+            let copy: FileCopy = arguments.evaluate(own, transcript)?;
             copy.run(&connection, &files, directory, transcript).await
         } else {
-            let exec: RemoteExec = arguments.evaluate(own, &mut transcript.log)?;
+            let exec: RemoteExec = arguments.evaluate(own, transcript)?;
             exec.run(&connection, &files, directory, transcript).await
         };
         result.map_err(Failure::refused)

@@ -36,7 +36,7 @@ impl BuiltInProvisioners {
         let directory = own.directory.unwrap_or(Path::new("."));
         match provisioner.type_name.as_str() {
             "local-exec" => {
-                let exec: LocalExec = provisioner.arguments.evaluate(own, &mut transcript.log)?;
+                let exec: LocalExec = provisioner.arguments.evaluate(own, transcript)?;
                 exec.run(&self.companion, ctx, directory, transcript).await
             }
             #[cfg(feature = "ssh")]
@@ -66,7 +66,7 @@ impl Provisioners for BuiltInProvisioners {
             let result = (self.run_one(ctx, &provisioner, &request, &mut transcript)).await;
             let failure = result.err().map(|failure| {
                 let message = format!("provisioner \"{name}\" failed: {failure}");
-                (failure.class, transcript.log.mask(&message))
+                (failure.class, transcript.mask(&message))
             });
             let output = transcript.end(failure.is_none());
             if let Some((class, message)) = failure {

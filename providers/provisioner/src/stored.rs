@@ -9,6 +9,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::transcript::Transcript;
+
 /// Minimum length at which a line of a multi-line secret is masked by itself. Shorter lines would
 /// match by chance.
 const SECRET_LINE_MIN_BYTES: usize = 6;
@@ -53,11 +55,11 @@ struct Input {
 }
 
 impl Block {
-    /// Returns the arguments, and adds their secrets to `log`.
+    /// Returns the arguments, and keeps their secrets out of `transcript`.
     pub(crate) fn evaluate<T: DeserializeOwned>(
         &self,
         own: &ProvisionRequest<'_>,
-        log: &mut CommandLog,
+        transcript: &mut Transcript,
     ) -> Result<T, Failure> {
         let scope = Scope { own, block: self };
         let mut evaluated = HclEvaluator
@@ -67,7 +69,11 @@ impl Block {
             let name = path.trim_start_matches('/');
             return Err(Failure::refused(format!("`{name}` is not known")));
         }
-        log.add_secrets(&self.secrets(own, &evaluated));
+        let secrets = self.secrets(own, &evaluated);
+        transcript.add_secrets(&secrets.texts);
+        if !secrets.is_complete {
+            transcript.hide();
+        }
         if let Value::Object(arguments) = &mut evaluated.value {
             arguments.retain(|_, value| !value.is_null());
         }
@@ -78,62 +84,59 @@ impl Block {
     }
 
     /// Returns the sensitive `arguments`, and the secrets from which they were built.
-    fn secrets(&self, own: &ProvisionRequest<'_>, arguments: &EvaluatedOutput) -> Vec<String> {
-        let is_secret = |name: &String| match &self.secret_attributes {
-            _ if own.secret_attributes.contains(name) => true,
-            Some(names) => names.contains(name),
-            // Any attribute may be the source of a sensitive argument.
-            None => !arguments.sensitive.is_empty(),
-        };
+    fn secrets(&self, own: &ProvisionRequest<'_>, arguments: &EvaluatedOutput) -> Secrets {
+        let is_read = |name| self.secret_attributes.iter().flatten().any(|it| it == name);
         let attributes = own.attributes.iter();
-        let attributes = attributes.filter(|(name, _)| is_secret(name));
-        let is_read = |name| {
-            self.secret_attributes
-                .iter()
-                .flatten()
-                .any(|read| read == name)
-        };
+        let attributes =
+            attributes.filter(|(name, _)| is_read(*name) || own.secret_attributes.contains(name));
         let attributes = attributes.map(|(name, value)| (name, value, is_read(name)));
         let inputs = self.inputs.iter().filter(|input| input.sensitive);
         let sources = attributes.chain(inputs.map(|input| (&input.attribute, &input.value, true)));
         let sources = sources.filter(|(name, ..)| *name != TYPES_ATTRIBUTE);
         let pointers = arguments.sensitive.iter();
         let values = pointers.filter_map(|pointer| arguments.value.pointer(pointer));
-        let mut texts = Vec::new();
-        values.for_each(|value| collect_scalars(value, &mut texts));
-        let mut secrets = self.secrets.clone();
+        let mut sensitive = Vec::new();
+        values.for_each(|value| collect_scalars(value, &mut sensitive));
+        let is_quoted = |secret: &String| sensitive.iter().any(|text| text.contains(secret));
+        let is_exposed = |secret: &String| {
+            !secret.trim().is_empty() && !CommandLog::can_mask(secret) && is_quoted(secret)
+        };
+
+        let mut texts = self.secrets.clone();
         // An earlier release did not record where the secret in a destroy provisioner comes from.
         let has_secret_input = self.inputs.iter().any(|input| input.sensitive);
-        let mut is_opaque = self.secret_attributes.is_none() && !has_secret_input;
+        let mut is_complete = (self.secret_attributes.is_some() || has_secret_input)
+            && !texts.iter().chain(&sensitive).any(is_exposed);
         for (_, value, is_read) in sources {
-            let start = secrets.len();
-            collect_scalars(value, &mut secrets);
-            let is_quoted = |secret: &String| texts.iter().any(|text| text.contains(secret));
-            is_opaque |= is_read && !secrets[start..].iter().any(is_quoted);
+            let start = texts.len();
+            collect_scalars(value, &mut texts);
+            let scalars = &texts[start..];
+            // Unless an argument quotes the secret, a function such as `upper` has transformed it.
+            let is_maskable = scalars.iter().any(is_quoted) && !scalars.iter().any(is_exposed);
+            is_complete &= !is_read || scalars.is_empty() || is_maskable;
         }
-        // A function such as `jsondecode` has transformed a secret, so any word may be the result.
-        if is_opaque {
-            for separators in [" \t\n\"'", " \t\n\"'=", " \t\n\"'=:@/,;&"] {
-                let words = texts
-                    .iter()
-                    .flat_map(|text| text.split(|c| separators.contains(c)));
-                secrets.extend(words.filter(|word| !word.is_empty()).map(str::to_owned));
-            }
-        }
-        secrets.extend(texts);
+        is_complete |= sensitive.is_empty();
+        texts.extend(sensitive);
         // A terminal changes the line endings of a multi-line secret, such as a private key.
-        let lines = secrets.iter().flat_map(|secret| secret.lines());
+        let lines = texts.iter().flat_map(|secret| secret.lines());
         let lines = lines.filter(|line| line.trim().len() >= SECRET_LINE_MIN_BYTES);
-        secrets.extend(Vec::from_iter(lines.map(str::to_owned)));
-        secrets.sort_unstable();
-        secrets.dedup();
-        secrets
+        texts.extend(Vec::from_iter(lines.map(str::to_owned)));
+        texts.sort_unstable();
+        texts.dedup();
+        Secrets { texts, is_complete }
     }
+}
+
+struct Secrets {
+    texts: Vec<String>,
+    /// Whether masking `texts` hides every secret of the arguments.
+    is_complete: bool,
 }
 
 fn collect_scalars(value: &Value, texts: &mut Vec<String>) {
     match value {
         Value::Null | Value::Bool(_) => {}
+        Value::String(text) if text.trim().is_empty() => {}
         Value::Number(number) => texts.push(number.to_string()),
         Value::String(text) => texts.push(text.clone()),
         Value::Array(items) => items.iter().for_each(|item| collect_scalars(item, texts)),

@@ -9,8 +9,9 @@ pub(crate) const OUTPUT_MAX_BYTES: usize = 2 * 1024;
 
 /// The output of one provisioner.
 pub(crate) struct Transcript {
-    pub(crate) log: CommandLog,
+    log: CommandLog,
     tail: Tail,
+    is_hidden: bool,
 }
 
 impl Transcript {
@@ -18,17 +19,41 @@ impl Transcript {
         Self {
             log: CommandLog::start(ctx, provisioner),
             tail: Tail::default(),
+            is_hidden: false,
         }
     }
 
+    pub(crate) fn add_secrets(&mut self, secrets: &[String]) {
+        self.log.add_secrets(secrets);
+    }
+
+    /// Discards all further output.
+    pub(crate) fn hide(&mut self) {
+        self.push(b"(the output is hidden, because a secret in the arguments cannot be masked)\n");
+        self.is_hidden = true;
+    }
+
+    /// Returns the log to which a command may write directly, unless the output is hidden.
+    pub(crate) fn log(&self) -> Option<&CommandLog> {
+        (!self.is_hidden).then_some(&self.log)
+    }
+
+    pub(crate) fn mask(&self, message: &str) -> String {
+        self.log.mask(message)
+    }
+
     pub(crate) fn push(&mut self, bytes: &[u8]) {
-        self.log.append(bytes);
-        self.tail.push(bytes);
+        if !self.is_hidden {
+            self.log.append(bytes);
+        }
+        self.push_logged(bytes);
     }
 
     /// Adds output that the command's guard has already written to the log.
     pub(crate) fn push_logged(&mut self, bytes: &[u8]) {
-        self.tail.push(bytes);
+        if !self.is_hidden {
+            self.tail.push(bytes);
+        }
     }
 
     /// Ends the log. Returns the masked tail of the output, with a newline before each line.

@@ -36,6 +36,10 @@ impl Scope for Constants<'_, '_> {
         self.symbolic.context.host
     }
 
+    fn collects_secrets(&self) -> bool {
+        true
+    }
+
     fn saw_secret(&self, value: &Value) {
         let mut secrets = self.symbolic.derived_secrets.borrow_mut();
         let secrets = secrets.entry(self.site.module.clone()).or_default();

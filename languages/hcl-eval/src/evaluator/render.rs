@@ -114,13 +114,15 @@ impl Evaluator<'_> {
             }
         };
         let mut rendered = self.in_template(&template, variables)?;
-        if rendered.error.is_some() && original.contains_marks() {
+        let has_failed = rendered.error.is_some();
+        if (has_failed || self.scope.collects_secrets()) && original.contains_marks() {
             // The first attempt ran with some sensitive marks removed, so its error could reveal a
             // secret. Render again with the marks restored, and report that error instead.
             let marked =
                 original.map_children(|_, value| value.clone().with_marks(original.marks()));
             let masked = self.in_template(&template, marked)?.error;
-            rendered.error = masked.or_else(|| Some(Box::new(Diagnostic::error(HIDDEN))));
+            let masked = masked.unwrap_or_else(|| Box::new(Diagnostic::error(HIDDEN)));
+            rendered.error = has_failed.then_some(masked);
         }
         Ok(rendered)
     }

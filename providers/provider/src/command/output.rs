@@ -11,6 +11,7 @@ use crate::failure::Failure;
 use crate::guard::{CommandExit, LOG_MAX_BYTES, LogTarget, Termination};
 use crate::log_file::{LogCursor, LogFile, LogWriter, Logs, LogsRequest, log_read_failure};
 use crate::read_values::digest;
+use crate::redact::SECRET_MIN_BYTES;
 use crate::sandbox::{Sandbox, SecretMask};
 
 /// The subdirectory of the host directory that contains the logs.
@@ -48,6 +49,11 @@ impl CommandLog {
     /// namespace are always masked.
     pub fn add_secrets(&mut self, secrets: &[String]) {
         self.mask.add(secrets);
+    }
+
+    /// Returns whether `secret` is long enough to be told apart from other output.
+    pub fn can_mask(secret: &str) -> bool {
+        secret.trim().len() >= SECRET_MIN_BYTES
     }
 
     /// Returns `text` with the log's secrets masked.

@@ -207,24 +207,30 @@ resource "terraform_data" "a" {
   provisioner "local-exec" { command = "echo other ${terraform_data.holder.input.password}" }
   provisioner "local-exec" { command = "echo derived ${jsondecode(local.json).key}" }
   provisioner "local-exec" { command = "echo ${upper(self.input.password)}" }
+  provisioner "local-exec" { command = "printf 'pin=%s' ${sensitive("q7z")}" }
+  provisioner "local-exec" { command = templatefile("script", { key = var.password }) }
   provisioner "local-exec" { command = "${local.command}; false" }
 }
 locals { json = sensitive("{\"key\": \"trustno1\"}") }"#,
     );
+    project.write("script", "printf 'rendered %s\\n' ${upper(key)}");
     let error = project.fails(&["apply", "--yes"]);
     assert!(error.contains("folded ***"), "{error}");
     let log = project
         .ok(&["resource", "logs", "app", "terraform_data.a"])
         .out;
-    for source in ["variable", "own", "other", "folded", "derived"] {
+    for source in ["variable", "own", "other", "folded", "derived", "rendered"] {
         assert!(log.contains(&format!("\n{source} ******\n")), "{log}");
     }
+    assert_eq!(log.matches("the output is hidden").count(), 2, "{log}");
     let shown = error + &events(&project) + &log;
     for secret in [
         "swordfish",
         "hunter22",
         "letmein",
         "LETMEIN",
+        "SWORDFISH",
+        "q7z",
         "opensesame",
         "trustno1",
     ] {
