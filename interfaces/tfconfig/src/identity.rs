@@ -19,7 +19,7 @@ use std::{env, fs, io};
 pub use self::init::BackendOptions;
 pub(crate) use self::init::remember;
 use self::repository::Remote;
-pub use self::select::{Choice, Refusal, Related, Selection, is_link_tag};
+pub use self::select::{Choice, Refusal, Related, Selection, conflicting_workspace, is_link_tag};
 pub(crate) use self::stack::Request;
 pub use self::stack::StackIdentity;
 use crate::install;

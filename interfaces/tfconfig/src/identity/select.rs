@@ -338,6 +338,14 @@ fn value<'a>(stack: &'a Stack, prefix: &str) -> Option<&'a str> {
     stack.tags.iter().find_map(|tag| tag.strip_prefix(prefix))
 }
 
+/// Returns the value of `TF_WORKSPACE`, if `stack` was created from another workspace.
+pub fn conflicting_workspace(stack: &Stack) -> Option<String> {
+    let selected = super::setting("TF_WORKSPACE")?.display().to_string();
+    let name = value(stack, SOURCE_TAG)?.rsplit('/').next()?;
+    let workspace = name.rsplit_once('@').map(|(_, workspace)| workspace);
+    (workspace.unwrap_or(super::DEFAULT_WORKSPACE) != selected.trim()).then_some(selected)
+}
+
 fn describe(stack: &Stack) -> String {
     let source = value(stack, SOURCE_TAG).unwrap_or("an unknown directory");
     match value(stack, BACKEND_TAG) {

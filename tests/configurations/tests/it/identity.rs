@@ -153,9 +153,18 @@ fn arguments_in_the_environment_precede_the_command_line() {
     assert_eq!(project.output("env"), "last");
     anneal.ok(&["plan", "../web.yaml"]);
 
-    let targets = ("TF_CLI_ARGS_destroy".into(), "-target=a.b".into());
-    let variables = [project.variables(), vec![targets]].concat();
-    let anneal = project.anneal().with_variables(variables);
-    let refused = anneal.run(&["destroy", "app", "--yes"]);
-    assert!(refused.err.contains("deletes all of app"), "{refused:?}");
+    for (name, value, is_refused) in [
+        ("TF_CLI_ARGS_destroy", "-target=a.b", true),
+        ("TF_WORKSPACE", "staging", true),
+        ("TF_WORKSPACE", "default", false),
+    ] {
+        let variables = [project.variables(), vec![(name.into(), value.into())]].concat();
+        let anneal = project.anneal().with_variables(variables);
+        let destroyed = anneal.run(&["destroy", "app", "--yes"]);
+        let explains = destroyed.err.contains("deletes all of app");
+        assert!(
+            explains == is_refused && (destroyed.code != 0) == is_refused,
+            "{destroyed:?}"
+        );
+    }
 }

@@ -66,7 +66,7 @@ pub(crate) fn warn_about_unused_variables(ctx: &CliContext) {
 }
 
 /// Returns a variable whose arguments limit a plan, an apply or a destroy to some resources.
-pub(crate) fn variable_with_targets() -> Option<String> {
+pub(super) fn variable_with_targets() -> Option<String> {
     let names = ["_destroy", "_apply", "_plan", ""].map(|suffix| format!("TF_CLI_ARGS{suffix}"));
     names.into_iter().find(|name| {
         let text = std::env::var_os(name).unwrap_or_default();

@@ -15,7 +15,7 @@ use anneal_tfconfig::identity::{BackendOptions, StackIdentity};
 use anneal_tfconfig::run::{self, Invocation, Prepared, RequestOptions, Status, Task};
 use clap::Args;
 
-pub(crate) use self::environment::{variable_with_targets, warn_about_unused_variables};
+pub(crate) use self::environment::warn_about_unused_variables;
 pub(crate) use self::flags::{PipelineFlags, PlanFlags, StateFlags, Variables};
 pub(crate) use self::output::Output;
 pub(crate) use self::selection::{
@@ -23,7 +23,7 @@ pub(crate) use self::selection::{
     wrong_path,
 };
 pub(crate) use self::stack::{
-    enter, is_configuration_stack, related_hint, select_stack, selects_template,
+    check_deletion_by_name, enter, related_hint, select_stack, selects_template,
 };
 use crate::cli::OutputFormat;
 use crate::context::CliContext;

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anneal_client::{Client, Error, Read, StackName, v1};
-use anneal_tfconfig::identity::{Choice, Related, Selection, StackIdentity};
+use anneal_tfconfig::identity::{Choice, Related, Selection, StackIdentity, conflicting_workspace};
 
+use super::environment::variable_with_targets;
 use crate::client_error::failure;
 use crate::context::CliContext;
 use crate::embedded::{Embedded, Purpose};
@@ -30,10 +31,25 @@ async fn find_stack(client: &Client, name: &StackName) -> Outcome<Option<v1::Sta
     }
 }
 
-/// Returns whether the stack exists and was created from `.tf` files.
-pub(crate) async fn is_configuration_stack(client: &Client, name: &StackName) -> Outcome<bool> {
+/// Fails if Terraform's environment variables select something other than the whole stack `name`.
+pub(crate) async fn check_deletion_by_name(client: &Client, name: &StackName) -> Outcome {
     let stack = find_stack(client, name).await?;
-    Ok(stack.is_some_and(|stack| !stack.language.is_empty()))
+    let Some(stack) = stack.filter(|stack| !stack.language.is_empty()) else {
+        return Ok(());
+    };
+    let name = &stack.name;
+    let (variable, effect) = if let Some(variable) = variable_with_targets() {
+        (variable, "limits the targets".to_owned())
+    } else if let Some(workspace) = conflicting_workspace(&stack) {
+        let effect = format!("selects the workspace {workspace}");
+        ("TF_WORKSPACE".to_owned(), effect)
+    } else {
+        return Ok(());
+    };
+    Err(Failure::with_hint(
+        format!("{variable} {effect}, but this command deletes all of {name}"),
+        format!("run the command in the stack's directory without a name, or unset {variable}"),
+    ))
 }
 
 /// Finds the stack of a configuration in `namespace`, or chooses the name of a new stack.

@@ -153,16 +153,7 @@ impl Selection {
         argument: Option<String>,
     ) -> Outcome<PlanRequest> {
         let (name, named_after) = self.stack_to_delete(ctx, session, argument).await?;
-        if let Some(variable) = configuration::variable_with_targets()
-            && configuration::is_configuration_stack(&session.client, &ctx.stack(&name)).await?
-        {
-            return Err(Failure::with_hint(
-                format!("{variable} limits the targets, but this command deletes all of {name}"),
-                format!(
-                    "run the command in the stack's directory without a name, or unset {variable}"
-                ),
-            ));
-        }
+        configuration::check_deletion_by_name(&session.client, &ctx.stack(&name)).await?;
         let template = named_after.as_ref().or(self.file.as_ref());
         let read = |file: &PathBuf| ProtectedResources::read(file, &ctx.template_limits());
         let submission = Submission::delete(ctx.stack(&name));
