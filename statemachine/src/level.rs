@@ -165,7 +165,8 @@ pub enum Feature {
     FlowWaits,
     /// Replaces `ConsentRequired`: every change to a stateful object needs a permit. Includes the
     /// rules for missing objects, failures that are not retried, clearing a taint, abandoning an
-    /// instance whose state is unknown, and `DriftObservation::NewAttributes`.
+    /// instance whose state is unknown, `DriftObservation::NewAttributes`, and moving resources
+    /// without a placement to a host.
     Permits,
 }
 

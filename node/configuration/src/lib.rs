@@ -29,6 +29,7 @@ mod state_file;
 mod state_import;
 mod stored;
 mod thread;
+mod unfinished_imports;
 
 use std::path::PathBuf;
 use std::sync::Arc;

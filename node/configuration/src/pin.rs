@@ -35,11 +35,15 @@ pub(crate) fn is_needed(
     let mut arguments = instances
         .map(|it| it.1)
         .chain(plan.provider_configs.values());
-    let mut removed = config.modules().flat_map(|node| &node.module.removed);
     blocks.any(|block| !block.provisioners.is_empty())
-        || removed.any(|block| !block.provisioners.is_empty())
+        || has_removed_provisioner(config)
         || config.provider_requirements().keys().any(uses_disk)
         || arguments.any(|value| names_file(value, files, root, apply_top))
+}
+
+pub(crate) fn has_removed_provisioner(config: &Config) -> bool {
+    let mut removed = config.modules().flat_map(|node| &node.module.removed);
+    removed.any(|block| !block.provisioners.is_empty())
 }
 
 /// Returns whether any string in `value` is a path into the working directory. A plain word that

@@ -21,7 +21,8 @@ use anneal_hcl_plan::{AppliedConfigs, Context, Options, Plan, Providers, State};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
 use anneal_plan::id_of;
 use anneal_planner::configuration::{
-    Attempt, ConfigurationPlan, ConfigurationRequest, Purpose, StoredStack,
+    Attempt, ConfigurationPlan, ConfigurationRequest, InstanceAction, PlannedInstance, Purpose,
+    StoredStack,
 };
 use anneal_planner::submit::SubmitError;
 use anneal_proto::v1;
@@ -40,6 +41,7 @@ use crate::remote_state::SourceStacks;
 use crate::stored::{self, Stored};
 use crate::{
     actions, document, load, lost_creates, namespace, resources, shared_objects, state_import,
+    unfinished_imports,
 };
 
 const NO_REFRESH_NOTE: &str = "this plan relies on the last recorded drift check instead of reading \
@@ -117,13 +119,10 @@ impl Run<'_> {
         let ephemeral = late::ephemeral_variables(&loaded);
         record.set_ephemeral_variables(&ephemeral, reviewed)?;
 
-        let (state, plugins, programs) = self.start(&loaded.config, &host, stored, &record)?;
+        let (mut state, plugins, programs) = self.start(&loaded.config, &host, stored, &record)?;
         diagnostics.extend_from_slice(plugins.warnings());
-        diagnostics.extend(
-            stored
-                .unknown_deletions()
-                .chain(stored.unfinished_imports()),
-        );
+        diagnostics.extend(stored.unknown_deletions());
+        diagnostics.extend(unfinished_imports::warnings(stored));
         let no_results = Results::new();
         let progress = self.progress().map_or(&no_results, |it| &it.data_sources);
         let apply_root = &self.directory.apply_root;
@@ -148,14 +147,17 @@ impl Run<'_> {
         let mut options = self.options(&session, &record)?;
         options.variables = loaded.inputs;
         options.stored_providers = stored.undeclared_providers(&state, context);
-        let (plan, found) = anneal_hcl_plan::plan(context, &options, &state);
+        let (mut plan, mut found) = anneal_hcl_plan::plan(context, &options, &state);
+        if let Some(first) = &plan
+            && unfinished_imports::add(&mut state, first, stored)?
+        {
+            (plan, found) = anneal_hcl_plan::plan(context, &options, &state);
+        }
         let has_warnings = !found.is_empty();
         diagnostics.extend(found.into_iter().chain(sources.take_warnings()));
         let plan = plan.filter(|_| !has_errors(diagnostics));
         let mut plan = plan.ok_or_else(Diagnostics::new)?;
-        if !self.configuration.destroy {
-            diagnostics.extend(shared_objects::spare(&mut plan));
-        }
+        diagnostics.extend(shared_objects::spare(&mut plan, self.configuration.destroy));
         record.run.files = host.digests();
         let mut changes = self.compile_if_possible(&session, &mut plan, &record, diagnostics)?;
         let late = (changes.as_mut())
@@ -383,10 +385,14 @@ impl Run<'_> {
         summary.unchanged += self.omitted_instances() as u64;
         let outputs = changes.deferred_outputs.iter();
         (summary.deferred).extend(outputs.map(|name| format!("output.{name}")));
-        let new_host = self
-            .directory
-            .lost_on()
-            .map(|_| self.request.host.to_owned());
+        // A removed resource has no new definition that could name the host.
+        let is_deleted = |planned: &PlannedInstance| planned.action == InstanceAction::Delete;
+        let pins_deletions = changes.is_pinned
+            && self.directory.pin.is_none()
+            && stack.is_some_and(|stack| stack.can_postpone_deletions)
+            && changes.instances.iter().any(is_deleted);
+        let new_host = (pins_deletions || self.directory.lost_on().is_some())
+            .then(|| self.request.host.to_owned());
         summary.has_changes |= !summary.deferred.is_empty() || new_host.is_some();
         ConfigurationPlan {
             compiled: changes.compiled,

@@ -11,13 +11,14 @@ use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::Value;
 
 /// Turns the deletion of each shared object into a removal from the state, and returns a warning
-/// for each.
+/// for each. A replacement or a targeted destroy asks for the deletion, and only gets the warning.
 ///
 /// Ids alone prove nothing, because some providers give many objects the same id. Two instances
 /// share an object if their provider configuration and all of their attributes are equal, because
 /// the provider could not tell their delete requests apart.
-pub(crate) fn spare(plan: &mut Plan) -> Diagnostics {
-    let ends = |action| matches!(action, Action::Delete | Action::Forget);
+pub(crate) fn spare(plan: &mut Plan, is_destroy: bool) -> Diagnostics {
+    let ends =
+        |action: Action| matches!(action, Action::Delete | Action::Forget) || action.is_replace();
     let (mut ended, mut deletions) = (BTreeSet::new(), BTreeMap::<_, Vec<usize>>::new());
     for (index, change) in plan
         .resources
@@ -27,7 +28,7 @@ pub(crate) fn spare(plan: &mut Plan) -> Diagnostics {
     {
         ended.insert(&change.address);
         if let Some(key) =
-            key(&change.address, &change.before).filter(|_| change.action == Action::Delete)
+            key(&change.address, &change.before).filter(|_| change.action != Action::Forget)
         {
             deletions.entry(key).or_default().push(index);
         }
@@ -49,8 +50,12 @@ pub(crate) fn spare(plan: &mut Plan) -> Diagnostics {
     }
     let warnings = shared.into_iter().map(|(index, other)| {
         let change = &mut plan.resources[index];
-        change.action = Action::Forget;
-        let summary = format!("the object is not destroyed, because {other} manages it too");
+        let summary = if is_destroy || change.action.is_replace() {
+            format!("destroying the object also removes it from {other}, which manages it too")
+        } else {
+            change.action = Action::Forget;
+            format!("the object is not destroyed, because {other} manages it too")
+        };
         Diagnostic::warning(summary).for_address(&change.address)
     });
     warnings.collect()

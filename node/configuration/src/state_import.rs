@@ -70,16 +70,16 @@ pub(crate) fn check_complete(plan: &Plan) -> Result<(), Diagnostics> {
 ///
 /// The plan cannot attach directives or ordering to an instance that does not exist yet. The engine
 /// replaces an imported object only when its provider asks for that, and before it has imported the
-/// object's dependents. `is_state_file` is set if the plan imports a state file, and `has_permits`
-/// if the cluster can permit a replacement before the import.
+/// object's dependents. `has_state` selects the objects that are imported from a state file, and
+/// `has_permits` is set if the cluster can permit a replacement before the import.
 pub(crate) fn check_replacements(
     plan: &Plan,
-    is_state_file: bool,
+    has_state: impl Fn(&ResourceChange) -> bool,
     has_permits: bool,
 ) -> Result<(), Diagnostic> {
     let replaced = || (plan.resources.iter()).filter(|change| change.action.is_replace());
     let blocks: BTreeSet<_> = replaced()
-        .filter(|_| is_state_file)
+        .filter(|change| has_state(change))
         .map(|change| change.address.config_resource())
         .collect();
     let mut needed: BTreeSet<&ConfigResource> = BTreeSet::new();
@@ -93,6 +93,7 @@ pub(crate) fn check_replacements(
         pending.extend(direct.filter(|dependency| needed.insert(dependency)));
     }
     for change in replaced() {
+        let is_state_file = has_state(change);
         let type_name = &change.address.resource.type_name;
         let previous = change.previous_address.as_ref();
         let is_converted = previous.is_some_and(|old| old.resource.type_name != *type_name);

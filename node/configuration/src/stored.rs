@@ -64,23 +64,11 @@ impl<'a> Stored<'a> {
         })
     }
 
-    /// Returns a warning for each object that an earlier apply has yet to import. The prior state
-    /// lacks such an object.
-    pub(crate) fn unfinished_imports(&self) -> impl Iterator<Item = Diagnostic> {
-        let names = self.stack.importing.iter();
-        let names = names.filter(|name| {
-            self.current
-                .get(name.as_str())
-                .is_none_or(|it| it.private.is_empty())
-        });
-        names
-            .filter_map(|name| managed_address(name))
-            .map(|address| {
-                Diagnostic::warning(format!(
-                    "the import of {address} is unfinished. An apply imports the object instead of \
-                 creating one, and a destroy leaves the object in place"
-                ))
-            })
+    /// Returns the exported state of the object that an earlier apply has yet to import as `name`.
+    pub(crate) fn unfinished_import(&self, name: &str) -> Option<&'a [u8]> {
+        let has_object = (self.current.get(name)).is_some_and(|it| !it.private.is_empty());
+        let state = self.stack.importing.get(name)?;
+        (!has_object && !state.is_empty()).then_some(&**state)
     }
 
     /// Builds the prior state from the stored objects and outputs. The objects get their schema
@@ -259,26 +247,36 @@ pub(crate) fn applied_provider(instance: &StoredInstance) -> Option<ProviderInst
 fn state_object(instance: &StoredInstance) -> Result<StateObject, String> {
     let portable = PortableState::from_private(&instance.private);
     let portable = portable.ok_or("the object's saved Terraform state cannot be decoded")?;
-    let value = json::decode(&portable.attributes).map_err(|it| it.to_string())?;
     let record = InstanceRecord::parse(&instance.fragment);
     let declared = record.as_ref().and_then(InstanceRecord::provider_instance);
     let provider = declared.or_else(|| applied_provider(instance));
+    let provider = provider.ok_or("the state does not record which provider manages the object")?;
+    Ok(StateObject {
+        tainted: instance.is_tainted || (portable.half_made && !instance.is_untainted),
+        create_before_destroy: record.as_ref().is_some_and(|it| it.create_before_destroy),
+        dependencies: Arc::new(record.map(|it| it.dependency_blocks()).unwrap_or_default()),
+        ..decode_object(&portable, Arc::new(provider))?
+    })
+}
+
+/// Decodes an object without its schema types, marks and dependencies.
+pub(crate) fn decode_object(
+    portable: &PortableState,
+    provider: Arc<ProviderInstance>,
+) -> Result<StateObject, String> {
     let private = STANDARD.decode(&portable.private);
     Ok(StateObject {
-        provider: Arc::new(provider.ok_or(
-            "the state does not record which provider manages the \
-            object",
-        )?),
-        value,
+        provider,
+        value: json::decode(&portable.attributes).map_err(|error| error.to_string())?,
         schema_version: portable.schema_version,
-        private: private.map_err(|it| it.to_string())?,
+        private: private.map_err(|error| error.to_string())?,
         identity: (!portable.identity.is_empty()).then(|| ResourceIdentity {
             schema_version: portable.identity_schema_version,
             json: portable.identity.as_str().into(),
         }),
-        tainted: instance.is_tainted || (portable.half_made && !instance.is_untainted),
-        create_before_destroy: record.as_ref().is_some_and(|it| it.create_before_destroy),
-        dependencies: Arc::new(record.map(|it| it.dependency_blocks()).unwrap_or_default()),
+        tainted: false,
+        create_before_destroy: false,
+        dependencies: Arc::default(),
     })
 }
 

@@ -3,6 +3,7 @@
 use crate::command::{Consent, Policy};
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
+use crate::level::Feature;
 use crate::outcome::Rejection;
 use crate::row::ObservedState;
 
@@ -67,16 +68,16 @@ impl ApplyContext<'_> {
         current.is_some_and(|current| current != id && self.state.instance(current).row.may_exist())
     }
 
-    /// Moves every resource of the stack that has a host placement to `host`.
+    /// Moves the resources of the stack to `host`. Before feature level 3, a resource without a host
+    /// placement gets none.
     ///
     /// All resources are updated in one log entry. Batching is unnecessary, because a stack moves
-    /// only after the permanent loss of a host.
+    /// only when it first needs its working directory, or after the permanent loss of a host.
     pub(crate) fn move_to_host(&mut self, stack: StackId, host: &Text) {
+        let places_all = self.state.has(Feature::Permits);
         let place = |policy: &mut Option<Box<Policy>>| {
-            if let Some(policy) = policy
-                && let Some(placed) = &mut policy.placement.host
-            {
-                placed.clone_from(host);
+            if places_all || (policy.as_ref()).is_some_and(|old| old.placement.host.is_some()) {
+                policy.get_or_insert_default().placement.host = Some(host.clone());
             }
         };
         let resources: Vec<ResourceId> = self.state.stack(stack).names.values().copied().collect();

@@ -65,5 +65,6 @@ pub enum Directive {
 pub struct ConfigurationSteps {
     pub order: Vec<PlannedStep>,
     pub skip: Vec<InstanceId>,
+    /// The host to which every resource of the stack moves.
     pub host: Option<Text>,
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anneal_definition::Compiled;
 use anneal_hcl_compile::{Compilation, CompileOptions};
 use anneal_hcl_config::address::ModuleInstance;
-use anneal_hcl_plan::{DeferralReason, Plan};
+use anneal_hcl_plan::{DeferralReason, Plan, ResourceChange};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Severity};
 use anneal_planner::configuration::{BlockGraph, PlannedInstance, Purpose};
 
@@ -47,7 +47,12 @@ impl Run<'_> {
         }
         let is_state_file = self.request.terraform_state.is_some();
         let has_permits = (self.request.stack).is_none_or(|stack| stack.can_postpone_deletions);
-        let compiled = match state_import::check_replacements(plan, is_state_file, has_permits) {
+        let has_state = |change: &ResourceChange| {
+            let name = change.address.to_resource_name();
+            is_state_file
+                || (change.import_id.is_none() && session.stored.unfinished_import(&name).is_some())
+        };
+        let compiled = match state_import::check_replacements(plan, has_state, has_permits) {
             Ok(()) => compiled.transpose(),
             Err(error) if self.is_display_only => Err(error),
             Err(error) => return Err(error.into()),
@@ -188,7 +193,12 @@ impl Run<'_> {
         let pinned = self.directory.pin.as_ref().map(|it| it.host.clone());
         let (host, directory) = match self.directory.copies() {
             None => (None, Some(apply_root.clone())),
-            Some(_) if self.keeps_directory() => (pinned, session.stored.directory()),
+            Some(_)
+                if self.keeps_directory()
+                    && (pinned.is_some() || !pin::has_removed_provisioner(config)) =>
+            {
+                (pinned, session.stored.directory())
+            }
             // Once a stack is tied to a host's working directory, keep it there even if the new
             // configuration uses no files. Deleting an old object may still need the directory.
             Some((_, top))
@@ -203,7 +213,7 @@ impl Run<'_> {
         // the apply would continue a create that the plan does not show.
         let mut declared = stack.declared.clone();
         declared.retain(|name| {
-            session.stored.current.contains_key(&**name) || stack.importing.contains(name)
+            session.stored.current.contains_key(&**name) || stack.importing.contains_key(name)
         });
         let outputs = stack.outputs.iter();
         CompileOptions {

@@ -31,7 +31,7 @@ impl Run<'_> {
         if !*is_pinned {
             return Ok(());
         }
-        let pin = match self.keeps_directory() {
+        let pin = match self.keeps_directory() && self.directory.pin.is_some() {
             true => self.directory.pin.clone(),
             false => self.directory.stage()?,
         };

@@ -172,8 +172,8 @@ pub struct StoredStack {
     pub outputs: Vec<(String, Bytes)>,
     /// The names of the resources that have a definition, whether or not they have an object.
     pub declared: BTreeSet<String>,
-    /// The names of the resources whose import has not finished.
-    pub importing: BTreeSet<String>,
+    /// The exported state of each object whose import has not finished, by resource name.
+    pub importing: BTreeMap<String, Bytes>,
     /// Every instance that may have an object, including those of removed resources.
     pub instances: Vec<StoredInstance>,
 }
@@ -241,8 +241,8 @@ pub struct ConfigurationPlan {
     /// skip. A module qualifies only if its stored definitions also match the newly compiled
     /// definitions.
     pub unchanged_modules: Vec<UnchangedModule>,
-    /// The host on which the apply will recreate the stack's working directory. `None` unless the
-    /// directory was lost.
+    /// The host to which the stack's objects move, because its working directory was lost, or is
+    /// first needed by a plan that deletes objects.
     pub new_host: Option<String>,
     /// The plan's summary. Only the action counts, `plan_id`, `has_changes`, `deferred`,
     /// `refreshed` and the warnings are filled in.

@@ -103,8 +103,8 @@ fn list_page(
         if resource.desired.is_some_and(|it| it.definition.is_some()) {
             stack.declared.insert(resource.name.to_string());
         }
-        if resource.import.is_some() {
-            stack.importing.insert(resource.name.to_string());
+        if let Some(object) = resource.import {
+            (stack.importing).insert(resource.name.to_string(), object.private.clone());
         }
         listed.extend(list_instances(state, &resource));
         last = Some(resource.name.clone());

@@ -419,6 +419,9 @@ fn removing_one_of_two_resources_with_the_same_object_keeps_the_object() {
     project.write("main.tf", &old.replacen("file-a", "new", 1));
     project.ok(&["apply", "--yes", "-target=rehearsal_thing.new"]);
     project.cloud.take_changes();
+    let plan = project.ok(&["plan", "-destroy", "-target=rehearsal_thing.new"]);
+    let shown = plan.out + &plan.err;
+    assert!(shown.contains("also removes it from"), "{shown}");
     assert_eq!(project.actions(&[]), ["rehearsal_thing.file-a: forget"]);
     assert_applies(&project, &[], &[]);
 }

@@ -170,6 +170,30 @@ fn import_adopts_every_object_without_changing_it() {
 }
 
 #[test]
+fn failed_import_is_planned_and_continued_as_an_import() {
+    let (project, _) = moved_out();
+    project.write("../mode", "defer_read");
+    project.fails(&[&IMPORT[..], &["-refresh=false"]].concat());
+    project.write("../mode", "");
+    project.edit("name = \"base\"", "name = \"base\"\nvalue = 2");
+    assert_eq!(project.actions(&[]), ["rehearsal_thing.base: update"]);
+    let error = project.fails(&["apply", "--yes", "-replace=rehearsal_thing.base"]);
+    assert!(error.contains("cannot import"), "{error}");
+    project.apply();
+    assert_eq!(project.cloud.take_changes(), ["update base"]);
+    project.assert_no_changes();
+}
+
+#[test]
+fn import_refuses_a_replacement_that_must_outlive_the_update_of_a_dependent() {
+    let (project, _) = moved_out();
+    project.edit("name = \"base\"", "name = \"base\"\nplace = \"other\"");
+    let error = project.fails(&[&IMPORT[..], &["--accept-changes"]].concat());
+    assert!(error.contains("must outlive the update"), "{error}");
+    assert_eq!(project.cloud.take_changes(), [""; 0]);
+}
+
+#[test]
 fn import_upgrades_objects_of_an_older_schema() {
     let (project, mut state) = moved_out();
     let base = &mut resource(&mut state, "base")["instances"][0];

@@ -95,6 +95,31 @@ fn directory_stays_on_its_host_until_the_stack_is_destroyed() {
 }
 
 #[test]
+fn first_provisioner_of_a_stack_runs_where_its_files_are() {
+    let block = |name: &str| format!("resource \"terraform_data\" \"{name}\" {{ count = 6 }}\n");
+    let removed = r#"removed {
+      from = terraform_data.a
+      lifecycle { destroy = true }
+      provisioner "local-exec" {
+        when    = destroy
+        command = "sh ./farewell"
+      }
+    }"#;
+    let cluster = Cluster::start(Project::new(""));
+    let (project, log) = (&cluster.project, cluster.project.path("../log"));
+    project.write("farewell", &format!("echo bye >> {log:?}"));
+    for verb in ["apply", "destroy"] {
+        project.write("../log", "");
+        project.write("main.tf", &(block("a") + &block("b")));
+        cluster.anneal().ok(&["apply", "--yes"]);
+        project.write("main.tf", &(block("b") + removed));
+        cluster.anneal().ok(&[verb, "--yes"]);
+        assert_eq!(project.read("../log"), "bye\n".repeat(6), "{verb}");
+        cluster.anneal().run(&["destroy", "--yes"]);
+    }
+}
+
+#[test]
 fn plan_names_a_host_that_is_down_and_resumes_when_the_host_returns() {
     let mut cluster = pinned_to_follower();
     cluster.project.write("note.txt", "two\n");

@@ -1,0 +1,60 @@
+//! Plans for the objects that an interrupted or failed apply has yet to import.
+//!
+//! Such an object is not in the stack's state, but the next apply imports it instead of creating one.
+
+use anneal_hcl_plan::{Action, Plan, ResourceChange, State, StateObject};
+use anneal_hcl_syntax::Diagnostic;
+use anneal_hcl_value::json;
+use anneal_terraform::PortableState;
+
+use crate::stored::{Stored, decode_object, managed_address};
+
+pub(crate) fn warnings(stored: &Stored<'_>) -> impl Iterator<Item = Diagnostic> {
+    let names = stored.stack.importing.keys();
+    let names = names.filter(|name| stored.unfinished_import(name).is_some());
+    let addresses = names.filter_map(|name| managed_address(name));
+    addresses.map(|address| {
+        Diagnostic::warning(format!("the import of {address} is unfinished")).with_detail(
+            "An apply continues the import. Removing or destroying the resource leaves the object \
+             in place. If the object no longer exists, cancel the import with `anneal resource \
+             mark`.",
+        )
+    })
+}
+
+/// Adds to `state` the objects that `plan` would create although their import is pending. Returns
+/// whether there are any, in which case the plan must be computed again.
+///
+/// The first plan is needed to tell these objects from those that the configuration no longer
+/// declares, or for which an `import` block now names another object.
+pub(crate) fn add(state: &mut State, plan: &Plan, stored: &Stored<'_>) -> Result<bool, Diagnostic> {
+    if stored.stack.importing.is_empty() {
+        return Ok(false);
+    }
+    let count = state.resources.len();
+    let changes = plan.resources.iter();
+    for change in changes.filter(|change| change.action == Action::Create) {
+        let Some(exported) = stored.unfinished_import(&change.address.to_resource_name()) else {
+            continue;
+        };
+        let object = decode(exported, change).map_err(|reason| {
+            Diagnostic::error(format!("cannot read the imported state: {reason}"))
+                .for_address(&change.address)
+        })?;
+        state.resources.insert(change.address.clone(), object);
+    }
+    Ok(state.resources.len() > count)
+}
+
+fn decode(exported: &[u8], create: &ResourceChange) -> Result<StateObject, String> {
+    let portable: PortableState =
+        serde_json::from_slice(exported).map_err(|error| error.to_string())?;
+    let mut object = decode_object(&portable, create.provider.clone())?;
+    if object.schema_version == create.schema.version {
+        let typed = json::decode_typed(&portable.attributes, &create.schema.block.implied_type());
+        object.value = typed.map_err(|error| error.to_string())?;
+    }
+    // An exported state has no marks.
+    object.value = object.value.mark_paths(&create.after.marked_paths());
+    Ok(object)
+}
