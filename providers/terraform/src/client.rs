@@ -16,9 +16,9 @@ use tonic::{Code, Request, Status};
 use crate::call_error::CallError;
 use crate::connection::{CollectedStream, call};
 use crate::supervisor::message::{
-    CallRecord, GONE, IS_RECORD, KEY, KeyRequest, OutcomeResponse, REALM, State,
+    BlockedResponse, CallRecord, GONE, IS_RECORD, KEY, KeyRequest, OutcomeResponse, REALM, State,
 };
-use crate::supervisor::{ACKNOWLEDGE, AWAIT, OUTCOME, decode_record};
+use crate::supervisor::{ACKNOWLEDGE, AWAIT, BLOCKED, OUTCOME, decode_record};
 use crate::wire::{
     ApplyResourceChangeRequest, ApplyResourceChangeResponse, CallFunctionRequest,
     CallFunctionResponse, CloseEphemeralResourceRequest, ConfigureRequest, Diagnostic,
@@ -345,6 +345,12 @@ impl Client {
         };
         let Empty {} = self.call(ACKNOWLEDGE, &request).await?;
         Ok(())
+    }
+
+    /// Returns whether a change would have to wait for the calls of another plugin process.
+    pub(crate) async fn is_blocked(&self) -> Result<bool, CallError> {
+        let response: BlockedResponse = self.call(BLOCKED, &Empty {}).await?;
+        Ok(response.is_blocked)
     }
 
     /// Fetches the resource identity schemas. Providers that predate resource identity reject the

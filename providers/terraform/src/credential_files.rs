@@ -7,14 +7,17 @@
 use std::collections::BTreeSet;
 use std::env;
 use std::ffi::OsString;
-use std::fs;
-use std::os::unix::fs::MetadataExt as _;
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
 use anneal_provider::{ProcessSandbox, Values};
 use serde_json::Value as Json;
+use tempfile::NamedTempFile;
 
 use crate::digest::digest;
+use crate::reserved::Scope;
 
 /// The files and directories that common providers read unless told otherwise.
 const DEFAULT_PATHS: [&str; 18] = [
@@ -37,6 +40,33 @@ const DEFAULT_PATHS: [&str; 18] = [
     "~/.snowflake/config",
     "~/.vault-token",
 ];
+
+/// Returns the version that this host first saw for the revision of `scope`, and otherwise records
+/// `current`. A restarted engine thereby finds the plugin with which the revision began.
+pub(crate) fn version_for_revision(
+    host_dir: &Path,
+    scope: &Scope,
+    current: impl FnOnce() -> String,
+) -> io::Result<String> {
+    let directory = host_dir.join("terraform/scopes");
+    let path = directory.join(format!("{}.credentials", scope.name));
+    let recorded = match fs::read_to_string(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+        recorded => recorded?,
+    };
+    let prefix = format!("{} ", scope.revision);
+    if let Some(version) = recorded.strip_prefix(&prefix) {
+        return Ok(version.to_owned());
+    }
+    let version = current();
+    let mut builder = DirBuilder::new();
+    builder.recursive(true).mode(0o700).create(&directory)?;
+    // The file is not synced, because no plugin outlives a crash of the host.
+    let file = NamedTempFile::new_in(&directory)?;
+    fs::write(&file, prefix + &version)?;
+    file.persist(path)?;
+    Ok(version)
+}
 
 /// Returns a digest of the versions of the [`DEFAULT_PATHS`], and of the files that the provider's
 /// `arguments` or environment name. Relative paths start at `directory`. No file is read.
@@ -89,6 +119,18 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn revision_keeps_its_first_version() {
+        let host = tempfile::tempdir().unwrap();
+        let version = |revision, current: &str| {
+            let name = "scope".to_owned();
+            version_for_revision(host.path(), &Scope { name, revision }, || current.into()).unwrap()
+        };
+        assert_eq!(version(12, "staging"), "staging");
+        assert_eq!(version(12, "production"), "staging");
+        assert_eq!(version(13, "production"), "production");
+    }
 
     #[test]
     fn version_changes_only_with_a_default_or_named_file() {

@@ -243,10 +243,17 @@ impl Sessions {
         let found = entry
             .get_or_try_init(|| async {
                 let mut digest = digest;
-                if scope.is_some() {
+                if let Some(scope) = &scope {
                     let process = sandbox.as_ref().map(|sandbox| &sandbox.process);
                     let path = directory.as_ref().map(|directory| &*directory.path);
-                    digest += &credential_files::version(&settings, process, path);
+                    let current = || credential_files::version(&settings, process, path);
+                    digest +=
+                        &credential_files::version_for_revision(&place.host_dir, scope, current)
+                            .map_err(|error| {
+                                let message =
+                                    format!("cannot write to the host directory: {error}");
+                                Failure::nothing_done(FailureClass::Transient, message)
+                            })?;
                 }
                 let host = self.host(place)?.in_directory(directory);
                 let mut host = host.in_scope(scope.clone());

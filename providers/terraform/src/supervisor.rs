@@ -23,7 +23,7 @@ pub(crate) use launch::{launch_main, supervisor_main};
 pub(crate) use layout::{SupervisorDir, connect_supervisor};
 pub use plugin::Lifetime;
 pub(crate) use process::{PluginProcess, command, start_main};
-pub(crate) use serve::{ACKNOWLEDGE, AWAIT, END, OUTCOME, START};
+pub(crate) use serve::{ACKNOWLEDGE, AWAIT, BLOCKED, END, OUTCOME, START};
 pub use start_error::{StartError, StartProblem};
 
 /// The hidden subcommand that spawns a supervisor and then exits.

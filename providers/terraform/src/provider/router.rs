@@ -2,6 +2,7 @@
 //! provisioners around creates and deletes.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use anneal_provider::{
     AcceptRequest, Accepted, ActionKind, Aim, Applied, ApplyRequest, CallContext, CommandLog,
@@ -17,7 +18,10 @@ use crate::portable::PortableState;
 use crate::provision::{self, LostProvisioning, ProvisionWhen, Provisioners, Provisioning};
 use crate::realm::Realm;
 use crate::relative_paths;
-use crate::reserved::is_builtin;
+use crate::reserved::{self, is_builtin};
+use crate::session::CallEnvironment;
+
+const BLOCKED_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Router {
     pub(super) plugins: Arc<PluginProvider>,
@@ -31,6 +35,32 @@ impl Router {
             true => &self.builtin,
             false => &*self.plugins,
         }
+    }
+
+    /// Postpones a change while another plugin process is changing objects of the same provider
+    /// configuration. Unlike the wait in the supervisor, this wait is visible and can be cancelled.
+    async fn check_not_blocked(&self, ctx: &CallContext) -> Result<(), Failure> {
+        if reserved::scope(&ctx.config).is_none() {
+            return Ok(());
+        }
+        let place = CallEnvironment::for_call(ctx);
+        let session = self
+            .plugins
+            .sessions
+            .get_or_connect(&place, &ctx.config)
+            .await?;
+        // The change itself detects and reports a broken connection.
+        if session
+            .client
+            .is_blocked()
+            .await
+            .is_ok_and(|is_blocked| is_blocked)
+        {
+            let reason = "waiting for the running calls of an earlier apply, whose provider may \
+                          have other credentials";
+            return Err(Failure::pending(reason, BLOCKED_POLL_INTERVAL));
+        }
+        Ok(())
     }
 
     async fn probe_create(
@@ -106,6 +136,9 @@ impl Provider for Router {
         request: ApplyRequest<'_>,
     ) -> Result<Applied, Failure> {
         let (runner, type_name) = (self.provisioners.as_ref(), request.type_name());
+        if !type_name.starts_with("data.") {
+            self.check_not_blocked(ctx).await?;
+        }
         let mut after_create = None;
         match request {
             ApplyRequest::Create { properties, .. } => {

@@ -7,6 +7,7 @@
 //! | `terraform/keepers/NAME/claim` | the supervisor's name, hard-linked for each running call |
 //! | `terraform/keepers/NAME/provider/` | directory for the plugin's socket |
 //! | `terraform/scopes/SCOPE` | locked by the supervisor that is changing objects in the scope |
+//! | `terraform/scopes/SCOPE.credentials` | a revision, and the version of its credential files |
 //! | `terraform/calls/KEY` | an apply call and later its response (see [`super::calls`]) |
 //!
 //! Socket paths are limited to 107 bytes, and the host directory's path alone may be longer.

@@ -129,3 +129,10 @@ pub(crate) struct CallRecord {
     #[prost(string, tag = "6")]
     pub(crate) realm: String,
 }
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct BlockedResponse {
+    /// Whether another supervisor is changing objects of the same provider configuration.
+    #[prost(bool, tag = "1")]
+    pub(crate) is_blocked: bool,
+}

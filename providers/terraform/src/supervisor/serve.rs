@@ -28,8 +28,8 @@ use super::busy::{ActivityCounter, connections};
 use super::calls::{CallProgress, CallStore, wait_until_finished};
 use super::layout::{ShortPath, SupervisorDir, create_private_dir};
 use super::message::{
-    CallRecord, GONE, IS_RECORD, KEY, KeyRequest, PluginSpec, REALM, StartRequest, StartResponse,
-    State,
+    BlockedResponse, CallRecord, GONE, IS_RECORD, KEY, KeyRequest, PluginSpec, REALM, StartRequest,
+    StartResponse, State,
 };
 use super::plugin::{AUTH_FAILURES_MAX, Access, Plugin, PluginGuard, RETIRING_MAX};
 use super::process::PluginProcess;
@@ -47,6 +47,8 @@ pub(crate) const OUTCOME: &str = "/anneal.ProviderKeeper/Outcome";
 pub(crate) const AWAIT: &str = "/anneal.ProviderKeeper/Await";
 /// The method that acknowledges a stored response, which allows the supervisor to discard it.
 pub(crate) const ACKNOWLEDGE: &str = "/anneal.ProviderKeeper/Taken";
+/// The method that returns whether a change would have to wait for another supervisor.
+pub(crate) const BLOCKED: &str = "/anneal.ProviderKeeper/Blocked";
 /// The method that shuts the supervisor down once all running calls have finished.
 pub(crate) const END: &str = "/anneal.ProviderKeeper/End";
 
@@ -455,6 +457,10 @@ impl Supervisor {
                     .acknowledge(&read::<KeyRequest>(request)?.key)
                     .await?;
                 encoded(&Empty {})
+            }
+            BLOCKED => {
+                let is_blocked = self.write_lock.as_ref().is_some_and(WriteLock::is_taken);
+                encoded(&BlockedResponse { is_blocked })
             }
             END => {
                 self.shutdown.notify_one();

@@ -35,6 +35,11 @@ impl WriteLock {
         }
     }
 
+    /// Returns whether another supervisor holds the lock. [`Self::acquire`] reports any error.
+    pub(super) fn is_taken(&self) -> bool {
+        matches!(self.try_acquire(), Ok(None))
+    }
+
     fn try_acquire(&self) -> io::Result<Option<Arc<HostLock>>> {
         let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(lock) = held.upgrade() {

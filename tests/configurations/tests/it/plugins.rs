@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::Stdio;
+use std::process::{Child, Stdio};
 
 use anneal_test_configurations::{Project, ROOT};
 use anneal_test_support::{TEST_TIMEOUT, eventually};
 
-use crate::lifecycle::{release, spawn_apply, start_hanging_apply, thing};
+use crate::lifecycle::{release, start_hanging_apply, thing};
 
 const THING: &str = r#"resource "rehearsal_thing" "a" { name = "one" }"#;
 
@@ -31,6 +32,11 @@ fn wait_for_exit(processes: &BTreeSet<String>) {
             .cloned()
             .map_or(Ok(()), Err)
     });
+}
+
+fn wait_until_blocked(apply: &mut Child) {
+    let mut lines = BufReader::new(apply.stdout.as_mut().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap().contains("waiting for the running calls")));
 }
 
 #[test]
@@ -68,7 +74,7 @@ fn new_command_waits_for_the_call_of_a_killed_command() {
     project.write("../hold", "");
     let spawn = |args: &[&str]| {
         let mut command = project.anneal().command(args);
-        command.stdout(Stdio::null()).stderr(Stdio::null());
+        command.stdout(Stdio::piped()).stderr(Stdio::null());
         command.spawn().unwrap()
     };
     let mut first = spawn(&["apply", "--yes"]);
@@ -83,12 +89,7 @@ fn new_command_waits_for_the_call_of_a_killed_command() {
     project.write("other.tf", THING);
     let target = "-target=rehearsal_thing.a";
     let mut second = spawn(&["apply", "--yes", target]);
-    eventually("the second create is planned", TEST_TIMEOUT, || {
-        // The plan, the apply's second plan and the engine each plan the object.
-        let calls = project.read("../calls");
-        let is_planned = calls.matches("PlanResourceChange").count() >= 3;
-        is_planned.then_some(()).ok_or(calls)
-    });
+    wait_until_blocked(&mut second);
     assert_eq!(project.cloud.names(), ["slow"]);
     fs::remove_file(project.path("../hold")).unwrap();
     assert!(second.wait().unwrap().success());
@@ -103,13 +104,9 @@ fn overlapping_apply_waits_for_a_new_plugin_if_a_credential_file_has_changed() {
     // The member's environment names this file.
     project.write("../tofurc", &(project.read("../tofurc") + "\n"));
     project.write("other.tf", &thing("c", ""));
-    let mut second = spawn_apply(&project);
-    eventually("the second create is planned", TEST_TIMEOUT, || {
-        // Two plans of three objects precede the engine's own plan.
-        let calls = project.read("../calls");
-        let is_planned = calls.matches("PlanResourceChange").count() >= 7;
-        is_planned.then_some(()).ok_or(calls)
-    });
+    let mut second = project.anneal().command(&["apply", "--yes"]);
+    let mut second = second.stdout(Stdio::piped()).spawn().unwrap();
+    wait_until_blocked(&mut second);
     assert_eq!(project.cloud.names(), ["a"]);
     release(&project);
     assert!(second.wait().unwrap().success());
