@@ -44,6 +44,7 @@ impl Scope for Constants<'_, '_> {
         let mut secrets = self.symbolic.derived_secrets.borrow_mut();
         let secrets = secrets.entry(self.site.module.clone()).or_default();
         secrets.extend(value.as_str().map(str::to_owned));
+        secrets.extend(value.as_number().map(ToString::to_string));
     }
 
     fn call_provider(

@@ -16,6 +16,9 @@ use crate::late::{VALUE_ATTRIBUTE, VALUE_PREFIX};
 use crate::operation::{AttributeRef, Obstacle, Operation};
 use crate::term::Term;
 
+/// Minimum length at which a part of a sensitive collection counts as a secret by itself.
+const PART_MIN_BYTES: usize = 4;
+
 /// Identifies a value that expressions can reference by name within a module, such as a variable or
 /// a resource.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -207,10 +210,12 @@ impl<'a> Symbolic<'a> {
         }
         while let Some((value, is_inherited)) = pending.pop() {
             let is_secret = is_inherited || value.marks().sensitive;
-            if is_secret {
-                secrets.extend(value.as_str().map(str::to_owned));
-                secrets.extend(value.as_number().map(ToString::to_string));
-            }
+            let text = value.as_str().map(str::to_owned);
+            let text = text.or_else(|| value.as_number().map(ToString::to_string));
+            // A short part of a larger secret, such as a count of 1, would match by chance. If an
+            // expression reads that part, the part is among the derived secrets.
+            let is_distinctive = |text: &String| !is_inherited || text.len() >= PART_MIN_BYTES;
+            secrets.extend(text.filter(|text| is_secret && is_distinctive(text)));
             if is_secret || value.contains_marks() {
                 pending.extend(value.children().map(|child| (child, is_secret)));
             }

@@ -195,6 +195,10 @@ variable "password" {
   default   = "swordfish"
   sensitive = true
 }
+variable "account" {
+  default   = { key = "abracadabra", pin = "q7z", replicas = 1 }
+  sensitive = true
+}
 locals { command = "printf 'folded %s\\n' ${var.password}" }
 resource "terraform_data" "holder" { input = { password = sensitive("hunter22") } }
 resource "terraform_data" "a" {
@@ -207,7 +211,8 @@ resource "terraform_data" "a" {
   provisioner "local-exec" { command = "echo other ${terraform_data.holder.input.password}" }
   provisioner "local-exec" { command = "echo derived ${jsondecode(local.json).key}" }
   provisioner "local-exec" { command = "echo ${upper(self.input.password)}" }
-  provisioner "local-exec" { command = "printf 'pin=%s' ${sensitive("q7z")}" }
+  provisioner "local-exec" { command = "printf 'pin=%s' ${self.id}${var.account.pin}" }
+  provisioner "local-exec" { command = "echo part ${var.account.key} # 10.0.0.1 ${self.id}" }
   provisioner "local-exec" { command = templatefile("script", { key = var.password }) }
   provisioner "local-exec" { command = "${local.command}; false" }
 }
@@ -219,7 +224,9 @@ locals { json = sensitive("{\"key\": \"trustno1\"}") }"#,
     let log = project
         .ok(&["resource", "logs", "app", "terraform_data.a"])
         .out;
-    for source in ["variable", "own", "other", "folded", "derived", "rendered"] {
+    for source in [
+        "variable", "own", "other", "folded", "derived", "rendered", "part",
+    ] {
         assert!(log.contains(&format!("\n{source} ******\n")), "{log}");
     }
     assert_eq!(log.matches("the output is hidden").count(), 2, "{log}");
