@@ -21,8 +21,7 @@ use anneal_hcl_plan::{AppliedConfigs, Context, Options, Plan, Providers, State};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
 use anneal_plan::id_of;
 use anneal_planner::configuration::{
-    Attempt, ConfigurationPlan, ConfigurationRequest, InstanceAction, PlannedInstance, Purpose,
-    StoredStack,
+    Attempt, ConfigurationPlan, ConfigurationRequest, Purpose, StoredStack,
 };
 use anneal_planner::submit::SubmitError;
 use anneal_proto::v1;
@@ -122,7 +121,6 @@ impl Run<'_> {
         let (mut state, plugins, programs) = self.start(&loaded.config, &host, stored, &record)?;
         diagnostics.extend_from_slice(plugins.warnings());
         diagnostics.extend(stored.unknown_deletions());
-        diagnostics.extend(unfinished_imports::warnings(stored));
         let no_results = Results::new();
         let progress = self.progress().map_or(&no_results, |it| &it.data_sources);
         let apply_root = &self.directory.apply_root;
@@ -157,6 +155,7 @@ impl Run<'_> {
         diagnostics.extend(found.into_iter().chain(sources.take_warnings()));
         let plan = plan.filter(|_| !has_errors(diagnostics));
         let mut plan = plan.ok_or_else(Diagnostics::new)?;
+        diagnostics.extend(unfinished_imports::check_continued(&plan, stored)?);
         diagnostics.extend(shared_objects::spare(&mut plan, self.configuration.destroy));
         record.run.files = host.digests();
         let mut changes = self.compile_if_possible(&session, &mut plan, &record, diagnostics)?;
@@ -188,7 +187,7 @@ impl Run<'_> {
         let (mut document, mut resources) = (Vec::new(), Vec::new());
         if let Some(reviewed) = reviewed {
             self.approve(&plan, &record, reviewed)?;
-            self.stage_directory(changes.as_mut())?;
+            self.stage_directory(&loaded.config, changes.as_mut())?;
             if let Some((inputs, settings)) = self.late.zip(late) {
                 let header = self.request.header;
                 inputs.keep(&settings.apply, &header.namespace, &header.name, ephemeral);
@@ -385,13 +384,7 @@ impl Run<'_> {
         summary.unchanged += self.omitted_instances() as u64;
         let outputs = changes.deferred_outputs.iter();
         (summary.deferred).extend(outputs.map(|name| format!("output.{name}")));
-        // A removed resource has no new definition that could name the host.
-        let is_deleted = |planned: &PlannedInstance| planned.action == InstanceAction::Delete;
-        let pins_deletions = changes.is_pinned
-            && self.directory.pin.is_none()
-            && stack.is_some_and(|stack| stack.can_postpone_deletions)
-            && changes.instances.iter().any(is_deleted);
-        let new_host = (pins_deletions || self.directory.lost_on().is_some())
+        let new_host = (changes.pins_deletions || self.directory.lost_on().is_some())
             .then(|| self.request.host.to_owned());
         summary.has_changes |= !summary.deferred.is_empty() || new_host.is_some();
         ConfigurationPlan {

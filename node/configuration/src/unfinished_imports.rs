@@ -2,6 +2,8 @@
 //!
 //! Such an object is not in the stack's state, but the next apply imports it instead of creating one.
 
+use std::collections::BTreeSet;
+
 use anneal_hcl_plan::{Action, Plan, ResourceChange, State, StateObject};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::json;
@@ -9,17 +11,35 @@ use anneal_terraform::PortableState;
 
 use crate::stored::{Stored, decode_object, managed_address};
 
-pub(crate) fn warnings(stored: &Stored<'_>) -> impl Iterator<Item = Diagnostic> {
+/// Refuses a plan that does not continue every unfinished import. Such a plan cannot see the
+/// objects, so it could duplicate one, or delete what a protected object depends on. Otherwise,
+/// returns a warning if there is such an import.
+pub(crate) fn check_continued(
+    plan: &Plan,
+    stored: &Stored<'_>,
+) -> Result<Option<Diagnostic>, Diagnostic> {
     let names = stored.stack.importing.keys();
     let names = names.filter(|name| stored.unfinished_import(name).is_some());
-    let addresses = names.filter_map(|name| managed_address(name));
-    addresses.map(|address| {
-        Diagnostic::warning(format!("the import of {address} is unfinished")).with_detail(
-            "An apply continues the import. Removing or destroying the resource leaves the object \
-             in place. If the object no longer exists, cancel the import with `anneal resource \
-             mark`.",
-        )
-    })
+    let mut pending = BTreeSet::from_iter(names.filter_map(|name| managed_address(name)));
+    if pending.is_empty() {
+        return Ok(None);
+    }
+    for change in &plan.resources {
+        if !change.before.is_null() && !change.after.is_null() {
+            pending.remove(&change.address);
+        }
+    }
+    let Some(address) = pending.first() else {
+        let summary = "an earlier import is unfinished, and applying this plan continues it";
+        return Ok(Some(Diagnostic::warning(summary)));
+    };
+    let summary = format!("the import of {address} is unfinished, and this plan leaves it out");
+    Err(Diagnostic::error(summary).with_detail(
+        "Finish the import first: declare the resource at this address, and apply without -target \
+         or -destroy. If the object no longer exists, cancel its import with `anneal resource \
+         resolve STACK ADDRESS --absent`. To start over, run `anneal stack abandon`, which \
+         deletes no object.",
+    ))
 }
 
 /// Adds to `state` the objects that `plan` would create although their import is pending. Returns

@@ -8,7 +8,7 @@ use anneal_hcl_compile::{Compilation, CompileOptions};
 use anneal_hcl_config::address::ModuleInstance;
 use anneal_hcl_plan::{DeferralReason, Plan, ResourceChange};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Severity};
-use anneal_planner::configuration::{BlockGraph, PlannedInstance, Purpose};
+use anneal_planner::configuration::{BlockGraph, InstanceAction, PlannedInstance, Purpose};
 
 use super::{Run, Session};
 use crate::directory::WorkingDirectory;
@@ -27,6 +27,9 @@ pub(super) struct Changes {
     pub(super) interiors: BTreeMap<ModuleInstance, [u8; 32]>,
     /// Whether the actions need the stack's working directory, and so must run on this host.
     pub(super) is_pinned: bool,
+    /// Whether the plan's deletions must be sent to this host's new files explicitly. Neither a
+    /// removed resource nor a destroy has a new definition that could name the files.
+    pub(super) pins_deletions: bool,
 }
 
 impl Run<'_> {
@@ -119,7 +122,14 @@ impl Run<'_> {
         let mut instances = actions::managed(plan, stored, imports_all)?;
         actions::retain_renames(&mut compiled, &instances);
         instances.extend(actions::outdated_data_sources(plan, stored, &compiled));
+        let has_new_files = self.directory.pin.is_none()
+            || (self.configuration.destroy && !self.keeps_directory(context.config));
+        let is_deleted = |planned: &PlannedInstance| planned.action == InstanceAction::Delete;
         Ok(Changes {
+            pins_deletions: options.host.is_some()
+                && has_new_files
+                && stored.stack.can_postpone_deletions
+                && instances.iter().any(is_deleted),
             blocks: blocks::graph(plan, stored, &instances),
             compiled: Some(compiled),
             retained,
@@ -193,12 +203,7 @@ impl Run<'_> {
         let pinned = self.directory.pin.as_ref().map(|it| it.host.clone());
         let (host, directory) = match self.directory.copies() {
             None => (None, Some(apply_root.clone())),
-            Some(_)
-                if self.keeps_directory()
-                    && (pinned.is_some() || !pin::has_removed_provisioner(config)) =>
-            {
-                (pinned, session.stored.directory())
-            }
+            Some(_) if self.keeps_directory(config) => (pinned, session.stored.directory()),
             // Once a stack is tied to a host's working directory, keep it there even if the new
             // configuration uses no files. Deleting an old object may still need the directory.
             Some((_, top))

@@ -1,21 +1,30 @@
 //! The effects of a plan on the stack's working directory.
 
+use anneal_hcl_config::Config;
 use anneal_planner::submit::SubmitError;
 
 use super::Run;
 use super::changes::Changes;
+use crate::pin;
 
 impl Run<'_> {
     /// Returns whether the apply runs in the stack's existing working directory, ignoring the
-    /// uploaded files. Only a destroy does so, and only if that directory has not been lost.
-    pub(super) fn keeps_directory(&self) -> bool {
-        self.configuration.destroy && self.directory.lost_on().is_none()
+    /// uploaded files. Only a destroy does so, unless that directory has been lost, or a `removed`
+    /// block has a provisioner, whose files were never applied.
+    pub(super) fn keeps_directory(&self, config: &Config) -> bool {
+        self.configuration.destroy
+            && self.directory.lost_on().is_none()
+            && !pin::has_removed_provisioner(config)
     }
 
     /// If the stack is pinned to this host, copies the files that the apply needs to `staged/`.
     /// Records the host and the upload id in the new revision, so that its actions can find the
     /// files. Also records where the root module lies, which later plans must keep.
-    pub(super) fn stage_directory(&self, changes: Option<&mut Changes>) -> Result<(), SubmitError> {
+    pub(super) fn stage_directory(
+        &self,
+        config: &Config,
+        changes: Option<&mut Changes>,
+    ) -> Result<(), SubmitError> {
         if self.configuration.destroy && self.configuration.targets.is_empty() {
             self.directory.mark_destroyed()?;
         }
@@ -31,7 +40,7 @@ impl Run<'_> {
         if !*is_pinned {
             return Ok(());
         }
-        let pin = match self.keeps_directory() && self.directory.pin.is_some() {
+        let pin = match self.keeps_directory(config) {
             true => self.directory.pin.clone(),
             false => self.directory.stage()?,
         };

@@ -241,8 +241,8 @@ pub struct ConfigurationPlan {
     /// skip. A module qualifies only if its stored definitions also match the newly compiled
     /// definitions.
     pub unchanged_modules: Vec<UnchangedModule>,
-    /// The host to which the stack's objects move, because its working directory was lost, or is
-    /// first needed by a plan that deletes objects.
+    /// The host to which the stack's objects move, because its working directory was lost, or
+    /// because the plan's deletions need newly uploaded files.
     pub new_host: Option<String>,
     /// The plan's summary. Only the action counts, `plan_id`, `has_changes`, `deferred`,
     /// `refreshed` and the warnings are filled in.

@@ -179,8 +179,18 @@ fn failed_import_is_planned_and_continued_as_an_import() {
     assert_eq!(project.actions(&[]), ["rehearsal_thing.base: update"]);
     let error = project.fails(&["apply", "--yes", "-replace=rehearsal_thing.base"]);
     assert!(error.contains("cannot import"), "{error}");
+    for flag in ["-destroy", "-target=rehearsal_thing.base"] {
+        let error = project.fails(&["plan", flag]);
+        assert!(error.contains("this plan leaves it out"), "{error}");
+    }
+    project.cloud.remove("node");
+    let error = project.fails(&["plan"]);
+    assert!(error.contains("resolve STACK ADDRESS --absent"), "{error}");
+    let node = r#"module.zone["10.0.0.0/8"].rehearsal_thing.node[0]"#;
+    project.ok(&["resource", "resolve", "app", node, "--absent"]);
+    project.cloud.take_changes();
     project.apply();
-    assert_eq!(project.cloud.take_changes(), ["update base"]);
+    assert_eq!(project.cloud.take_changes(), ["update base", "create node"]);
     project.assert_no_changes();
 }
 

@@ -107,12 +107,14 @@ fn first_provisioner_of_a_stack_runs_where_its_files_are() {
     }"#;
     let cluster = Cluster::start(Project::new(""));
     let (project, log) = (&cluster.project, cluster.project.path("../log"));
-    project.write("farewell", &format!("echo bye >> {log:?}"));
     for verb in ["apply", "destroy"] {
         project.write("../log", "");
         project.write("main.tf", &(block("a") + &block("b")));
         cluster.anneal().ok(&["apply", "--yes"]);
         project.write("main.tf", &(block("b") + removed));
+        project.write("farewell", "exit 1");
+        assert_ne!(cluster.anneal().run(&[verb, "--yes"]).code, 0);
+        project.write("farewell", &format!("echo bye >> {log:?}"));
         cluster.anneal().ok(&[verb, "--yes"]);
         assert_eq!(project.read("../log"), "bye\n".repeat(6), "{verb}");
         cluster.anneal().run(&["destroy", "--yes"]);
