@@ -72,13 +72,11 @@ pub(super) fn identify(
 fn has_same_name(old: &Json, new: &Json, error: &str) -> bool {
     let mut names = Vec::new();
     collect_names(("", old, new), error, &mut names);
-    // Without a recognized name, the name is the end of the URL of a `PUT`, or somewhere in the
-    // body. The URL of any other request names a collection.
+    // Without a recognized name, the name may be the end of the URL, or anywhere in the body. If
+    // that guess is wrong, a deletion that is already permitted happens early, as in Terraform.
     let url_name = |it: &Json| Some(it["url"].as_str()?.rsplit('/').next()?.to_owned());
     if names.is_empty() {
-        let is_put = new["create"]["method"] == "PUT";
-        return (is_put || old["body"] == new["body"])
-            && url_name(old).is_some_and(|name| Some(name) == url_name(new));
+        return url_name(old).is_some_and(|name| Some(name) == url_name(new));
     }
     names.iter().all(|(old, new)| old == new)
 }
@@ -143,10 +141,11 @@ mod tests {
                 false,
             ),
             (
-                http("/all", json!({"login": "a"})),
-                http("/all", json!({"login": "b"})),
-                false,
+                http("/db", json!({"size": "small"})),
+                http("/db", json!({"size": "large"})),
+                true,
             ),
+            (http("/db", json!({})), http("/cache", json!({})), false),
         ];
         for (old, new, expected) in cases {
             let error = "shop.test already exists";
