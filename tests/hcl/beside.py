@@ -182,8 +182,7 @@ def report(tofu: Tool, anneal: Tool, runs: int) -> bool:
         f"\n{OBJECT_COUNT} objects, default flags, median of {runs} changes. OpenTofu "
         "refreshes every object in every plan,\nwhereas a member relies on its background drift "
         f"checks. The rows with {NO_REFRESH}\npass that flag to OpenTofu only. CPU time includes "
-        "the member and all plugins, but not moto.\nAfter a pause, the member has to start the "
-        "provider plugin again.\n\n"
+        "the member and all plugins, but not moto.\n\n"
         "| Step | OpenTofu | Anneal | Ratio | Target | CPU time | API calls |\n"
         "|---|---|---|---|---|---|---|"
     )
