@@ -218,7 +218,12 @@ impl Call {
             ..Default::default()
         };
         for stack in fetch_all_stacks(self, request).await? {
-            found.extend(self.software_in_stack(stack, types).await?);
+            match self.software_in_stack(stack, types).await {
+                Ok(software) => found.extend(software),
+                // The stack was deleted after it was listed.
+                Err(failure) if failure.status == StatusCode::NOT_FOUND => {}
+                Err(failure) => return Err(failure),
+            }
         }
         found.sort_by_key(|item| std::cmp::Reverse((item.created_ms(), item.stack.id)));
         Ok(found)
