@@ -70,7 +70,7 @@ summarize() {
     /^failures:$/ { count = 0; listing = 1; next }
     listing && /^    [^ ]/ { names[++count] = substr($0, 5); next }
     listing && !/^$/ { listing = 0; if (!/^test result: /) count = 0 }
-    /^test result: / { passed += $4; failed += $6 }
+    /^test result: (ok|FAILED)\. [0-9]+ passed; [0-9]+ failed/ { passed += $4; failed += $6 }
     /^error: (doc)?test failed, to rerun pass `/ {
       for (n = 1; n <= count; n++) rerun(names[n] ~ / / ? "  # doctest " names[n] : " ONLY=" names[n])
       if (!count) { failed++; rerun("  # a test binary exited before its tests finished") }
