@@ -17,16 +17,16 @@ use anneal_hcl_value::Value;
 /// share an object if their provider configuration and all of their attributes are equal, because
 /// the provider could not tell their delete requests apart.
 pub(crate) fn spare(plan: &mut Plan, is_destroy: bool) -> Diagnostics {
-    let ends =
-        |action: Action| matches!(action, Action::Delete | Action::Forget) || action.is_replace();
+    let ends = |action| matches!(action, Action::Delete | Action::Forget);
     let (mut ended, mut deletions) = (BTreeSet::new(), BTreeMap::<_, Vec<usize>>::new());
     for (index, change) in plan
         .resources
         .iter()
         .enumerate()
-        .filter(|(_, it)| ends(it.action))
+        .filter(|(_, it)| ends(it.action) || it.action.is_replace())
     {
-        ended.insert(&change.address);
+        // A replaced resource still needs its object until its own deletion.
+        ended.extend(ends(change.action).then_some(&change.address));
         if let Some(key) =
             key(&change.address, &change.before).filter(|_| change.action != Action::Forget)
         {
@@ -40,7 +40,8 @@ pub(crate) fn spare(plan: &mut Plan, is_destroy: bool) -> Diagnostics {
         let candidates = key(address, &object.value).and_then(|key| deletions.get(&key));
         for index in candidates.into_iter().flatten() {
             let change = &plan.resources[*index];
-            if change.address.resource.mode == address.resource.mode
+            if change.address != *address
+                && change.address.resource.mode == address.resource.mode
                 && change.provider == object.provider
                 && change.before.known_equals(&object.value) == Some(true)
             {

@@ -422,6 +422,8 @@ fn removing_one_of_two_resources_with_the_same_object_keeps_the_object() {
     let plan = project.ok(&["plan", "-destroy", "-target=rehearsal_thing.new"]);
     let shown = plan.out + &plan.err;
     assert!(shown.contains("also removes it from"), "{shown}");
+    let replacing = project.actions(&["-replace=rehearsal_thing.new"]);
+    assert_eq!(replacing[0], "rehearsal_thing.file-a: forget");
     assert_eq!(project.actions(&[]), ["rehearsal_thing.file-a: forget"]);
     assert_applies(&project, &[], &[]);
 }
