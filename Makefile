@@ -47,12 +47,12 @@ COST_release = A release build takes about 15 minutes on two cores.
 DEMO = $(if $(wildcard $(CARGO_TARGET_DIR)/release/anneal),release,demo)
 DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features)
 
-.PHONY: help setup build install test test-python test-sso test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-hcl test-hcl-edits test-providers test-hcl-round-trip test-hcl-openstack test-hcl-expressions bench-hcl bench-beside-heat debug-binary verify fix demo demo-aws demo-openstack cluster bench bench-compare bench-groups bench-modules bench-drift bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-beside-graphs bench-openstack openstack-cloud audit chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball wheel container package-test clean
+.PHONY: help setup build install test test-python test-sso test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-hcl test-hcl-edits test-providers test-hcl-round-trip test-hcl-openstack test-hcl-expressions bench-hcl bench-beside-heat debug-binary check verify fix demo demo-aws demo-openstack cluster bench bench-compare bench-groups bench-modules bench-drift bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-beside-graphs bench-openstack openstack-cloud audit chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball wheel container package-test clean
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
 
-setup: ## Install missing system packages (Debian; needs root or sudo only if any are missing)
+setup: ## Install missing system packages with apt, or list them
 	@scripts/setup.sh
 
 build: setup ## Build the release binary and print its path
@@ -84,15 +84,14 @@ package-test: $(if $(ANNEAL),,build) ## Test the package, tarball and container 
 	@package=$$($(deb)) && tarball=$$($(tarball)) && CARGO="$(CARGO)" scripts/package-test.sh "$$package" "$$tarball"
 
 test: ## Run all tests (CRATE=node selects a crate, ONLY=members:: filters by name)
-	@scripts/setup.sh chromium chromium-driver git openssh-server procps python3-venv
+	@scripts/setup.sh chromium chromium-driver git iproute2 openssh-server procps python3-venv xz-utils
 	$(call first-build,debug)
-	@CARGO="$(CARGO)" scripts/test.sh "$$CRATE" "$$ONLY"
+	@CARGO="$(CARGO)" FAST= scripts/test.sh "$$CRATE" "$$ONLY"
 
 IDENTITY_PROVIDER = $(CARGO_TARGET_DIR)/identity-provider
 
 test-sso: ## Sign in with the CLI and Chromium at a real identity provider on loopback (needs npm)
-	@command -v npm >/dev/null || scripts/setup.sh npm
-	@scripts/setup.sh chromium chromium-driver
+	@scripts/setup.sh chromium chromium-driver npm
 	@npm install --prefix "$(IDENTITY_PROVIDER)" --ignore-scripts --no-audit --no-fund oidc-provider@8.8.1
 	@cp tests/teams/identity-provider/server.mjs "$(IDENTITY_PROVIDER)"
 	@IDENTITY_PROVIDER="$(abspath $(IDENTITY_PROVIDER))/server.mjs" \
@@ -167,6 +166,11 @@ test-hcl-expressions: ## Compare the results of 100,000 random expressions with 
 	@$(BUILD) --release --locked -p anneal-hcl-eval --example answers
 	@python3 -B tests/hcl/expressions/compare.py --cases 100000 --anneal "$(CARGO_TARGET_DIR)/release/examples/answers"
 
+check: ## Run formatting, clippy and the fast tests for the crates that you changed (BASE=main compares with another commit)
+	@scripts/setup.sh git xz-utils
+	$(call first-build,debug)
+	@CARGO="$(CARGO)" scripts/check.sh "$$BASE"
+
 verify: ## Check formatting, clippy, web UI types, architecture rules, docs and the code map, without changing files
 	@scripts/setup.sh node-typescript
 	@$(CARGO) fmt --all --check
@@ -174,7 +178,7 @@ verify: ## Check formatting, clippy, web UI types, architecture rules, docs and 
 	@tsc --project interfaces/ui
 	@$(CARGO) clippy $(ALL) --all-targets -- -D warnings
 	@RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(ALL) --no-deps --document-private-items --quiet
-	@$(CARGO) test --locked --all-features -p anneal-tests -p anneal-test-features --test it architecture::
+	@$(CARGO) test --locked --all-features -p anneal-test-architecture -p anneal-test-features --test it
 	@echo "verify: all checks passed"
 
 fix: setup ## Apply rustfmt and clippy fixes

@@ -17,9 +17,14 @@ if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
 fi
 echo "Building release $commit. This takes up to half an hour; the result is cached." >&2
 rm -rf "$home"
-mkdir -p "$home/source" "$home/target/release/deps"
-git archive "$commit" | tar -x -C "$home/source"
-[ ! -d .cargo ] || cp -r .cargo "$home/source/"
+mkdir -p "$home/target/release/deps"
+# Build outside the checkout, so that its Cargo configuration does not apply.
+source=$(mktemp -d)
+trap 'rm -rf "$source"' EXIT
+git archive "$commit" | tar -x -C "$source"
+# Releases up to 0.2.0 link Debian 12's RocksDB. Elsewhere, they compile a bundled version that lacks
+# an include for GCC 13.
+"$source/scripts/setup.sh" >&2 || export CXXFLAGS="${CXXFLAGS:-} -include cstdint"
 
 # Use a separate target directory, because Cargo cannot distinguish the packages of two copies of a
 # workspace. Seed the directory with dependencies that are already built.
@@ -28,7 +33,7 @@ if [ -d "$target/release/.fingerprint" ]; then
   rm -rf "$home"/target/release/{.fingerprint,build}/anneal*
   find "$target/release/deps" -type f ! -name '*anneal*' -exec cp -pt "$home/target/release/deps" {} +
 fi
-(cd "$home/source" && CARGO_TARGET_DIR=$home/target "${CARGO:-cargo}" build --release --locked -p anneal --bin anneal >&2)
+(cd "$source" && CARGO_TARGET_DIR=$home/target "${CARGO:-cargo}" build --release --locked -p anneal --bin anneal >&2)
 mv "$home/target/release/anneal" "$home/anneal"
-rm -r "$home/source" "$home/target"
+rm -r "$home/target"
 echo "$home/anneal"

@@ -1,51 +1,76 @@
 #!/usr/bin/env bash
-# Installs missing build dependencies and configures the RocksDB location for Cargo. Arguments name
-# extra packages for tests or checks. Assumes Debian 12 with Rust, make and a C compiler. Root
-# privileges are needed only if a package is missing.
+# Checks for the programs that the build needs. Arguments name extra Debian packages for tests or
+# checks. Where apt is available, installs what is missing, which needs root or sudo. Elsewhere,
+# lists what is missing.
 set -euo pipefail
-cd "$(dirname "$0")/.."
 
-if ! command -v dpkg-query >/dev/null; then
-  echo "setup: dpkg was not found. Install libclang and a C++ compiler, then run: cargo build --release" >&2
+has() {
+  local name
+  for name in "$@"; do PATH=$PATH:/usr/sbin command -v "$name" >/dev/null && return; done
+  return 1
+}
+
+# bindgen needs the library, and Clang's own headers.
+has_libclang() {
+  local roots=(/usr/lib* /usr/local/lib*)
+  [ -n "${LIBCLANG_PATH:-}" ] || {
+    [ -n "$(find "${roots[@]}" -maxdepth 3 -name 'libclang*.so*' ! -name 'libclang-cpp*' -print -quit 2>/dev/null)" ] &&
+      [ -n "$(find "${roots[@]}" -maxdepth 6 -path '*/clang/*/include/stdbool.h' -print -quit 2>/dev/null)" ]
+  }
+}
+
+# Usage: probe PACKAGE. Succeeds if the package's software is present, however it was installed.
+# Sets `description` to a name that is meaningful on any distribution.
+probe() {
+  case $1 in
+    g++) description="a C++20 compiler (c++)" && has "${CXX:-c++}" ${CXX:-} ;;
+    libclang-dev) description="libclang and its headers" && has_libclang ;;
+    xz-utils) description=xz && has xz ;;
+    chromium) description=Chromium && has chromium chromium-browser ;;
+    chromium-driver) description=chromedriver && has chromedriver ;;
+    openssh-server) description="the OpenSSH server (sshd)" && has sshd ;;
+    procps) description="procps (pgrep)" && has pgrep ;;
+    iproute2) description="iproute2 (ip)" && has ip ;;
+    python3-venv) description="Python 3 with the venv module" && python3 -c 'import ensurepip' 2>/dev/null ;;
+    node-typescript) description="the TypeScript compiler (tsc)" && has tsc ;;
+    *) description=$1 && has "$1" ;;
+  esac
+}
+
+find_missing() {
+  local package description
+  missing=() descriptions=()
+  for package in "$@"; do
+    probe "$package" || missing+=("$package") descriptions+=("$description")
+  done
+}
+
+report_missing() {
+  {
+    echo "setup: install the following, then try again:"
+    printf '  %s\n' "${descriptions[@]}"
+    echo "On Debian: apt-get install ${missing[*]}"
+  } >&2
   exit 1
-fi
+}
 
-packages=(librocksdb-dev libclang1-14 libclang-common-14-dev xz-utils "$@")
-missing=()
-for package in "${packages[@]}"; do
-  dpkg-query -W -f='${Status}' "$package" 2>/dev/null | grep -q 'install ok installed' || missing+=("$package")
-done
+has "${CARGO:-cargo}" || { echo "setup: cargo was not found; install Rust 1.95 or newer first" >&2; exit 1; }
+has cc || { echo "setup: no C compiler was found; install gcc first" >&2; exit 1; }
 
-command -v cargo >/dev/null || { echo "setup: cargo was not found; install Rust 1.95 or newer first" >&2; exit 1; }
-command -v cc >/dev/null || { echo "setup: no C compiler was found; install gcc first" >&2; exit 1; }
-
+find_missing g++ libclang-dev "$@"
 if [ ${#missing[@]} -gt 0 ]; then
-  if [ "$(id -u)" = 0 ]; then sudo=(); elif sudo -n true 2>/dev/null; then sudo=(sudo); else
-    echo "setup: install these packages, then try again: apt-get install ${missing[*]}" >&2
-    exit 1
-  fi
+  has apt-get || report_missing
+  if [ "$(id -u)" = 0 ]; then sudo=(); elif sudo -n true 2>/dev/null; then sudo=(sudo); else report_missing; fi
   echo "setup: installing ${missing[*]}" >&2
-  export DEBIAN_FRONTEND=noninteractive
-  "${sudo[@]}" apt-get update -qq >&2
-  "${sudo[@]}" apt-get install -y -qq --no-install-recommends "${missing[@]}" >&2
+  apt=("${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq)
+  # Derivatives of Debian may name a package differently. The next check reports what remains.
+  { "${apt[@]}" update && "${apt[@]}" install -y --no-install-recommends "${missing[@]}"; } >&2 || true
+  find_missing "${missing[@]}"
+  [ ${#missing[@]} = 0 ] || report_missing
 fi
 
-# Link RocksDB and its dependencies statically if Debian's static libraries are installed. The
-# binary then starts faster, needs no RocksDB package at runtime, and accesses thread-local storage
-# without a function call (docs/contributing/decisions/system-rocksdb.md). `librocksdb.so` is a
-# linker script, because the bindings' build script offers no other way to link these libraries.
-library=$(dpkg -L librocksdb-dev | grep -m1 '/librocksdb\.so$' || true)
-if [ -n "$library" ]; then
-  from=$(dirname "$library")
-  static=("$from"/lib{rocksdb,gflags,snappy,lz4,zstd,bz2,z}.a)
-  if ls "${static[@]}" >/dev/null 2>&1; then
-    from=${XDG_CACHE_HOME:-$HOME/.cache}/anneal/rocksdb
-    mkdir -p "$from"
-    echo "INPUT(${static[*]} AS_NEEDED(-lstdc++ -lm))" >"$from/librocksdb.so.new"
-    cmp -s "$from/librocksdb.so.new" "$from/librocksdb.so" && rm "$from/librocksdb.so.new" || mv "$from/librocksdb.so.new" "$from/librocksdb.so"
-  fi
-  # A local, untracked cargo configuration, so that a plain `cargo build` links the same library.
-  mkdir -p .cargo
-  printf '[env]\nROCKSDB_LIB_DIR = "%s"\nROCKSDB_INCLUDE_DIR = "/usr/include"\n' "$from" >.cargo/config.toml.new
-  cmp -s .cargo/config.toml.new .cargo/config.toml 2>/dev/null && rm .cargo/config.toml.new || mv .cargo/config.toml.new .cargo/config.toml
+if ! ${CXX:-c++} -std=c++20 -fsyntax-only -x c++ - <<<'#include <version>
+static_assert(__cpp_using_enum);' 2>/dev/null; then
+  echo "setup: ${CXX:-c++} cannot compile RocksDB, which needs C++20. Install GCC 11 or newer, and set CXX to it." >&2
+  exit 1
 fi

@@ -1,19 +1,20 @@
 #!/usr/bin/env bash
 # Builds and runs the tests of the workspace in the current directory.
 #
-#   test.sh [CRATE [FILTER]]
+#   test.sh [CRATES [FILTER]]
 #
-# CRATE is a crate's directory, such as `node` or `tests/terraform`; empty selects all crates.
-# FILTER selects the tests whose name contains it. The run continues after a failure. It ends with
-# a command that reruns each failed test, and the line "N passed, N failed". The complete output is
-# in $CARGO_TARGET_DIR/test.log.
+# CRATES lists crates by directory, such as `node tests/terraform`; empty selects all crates. FILTER
+# selects the tests whose name contains it, and FAST=yes omits the tests that `slow_tests` names.
+# The run continues after a failure. It ends with a command that reruns each failed test, and the
+# line "N passed, N failed". The complete output is in $CARGO_TARGET_DIR/test.log.
 set -uo pipefail
 
-export cargo=${CARGO:-cargo} filter=${2:-}
-selected=${1:-}
-selected=${selected%/}
-target=${CARGO_TARGET_DIR:-$PWD/target}
-export logs=$target/test-logs
+export CARGO=${CARGO:-cargo}
+read -ra selected <<<"${1:-}"
+filter=${2:-}
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+export CARGO_TARGET_DIR=$target
+logs=$target/test-logs
 rm -rf "$target/test.log" "$logs"
 mkdir -p "$logs" || exit
 
@@ -22,47 +23,48 @@ export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc)))}
 # A test binary runs many members in its own process.
 ulimit -Sn "$(ulimit -Hn)"
 
-# Usage: cargo_test PACKAGE [ARGUMENT...]. Selecting anneal-test-features keeps the features of
-# dependencies the same as in a workspace build.
-cargo_test() {
-  "$cargo" test --locked --all-features -p "$1" -p anneal-test-features "${@:2}"
-}
-
-# Usage: run_crate CRATE PACKAGE [PART]. Prints the output of the tests, framed by lines that
-# `summarize` reads. PART is `chaos` for only the chaos runs, or `rest` for all other tests.
-run_crate() {
-  local crate=$1 package=$2 status=0 selection=(--tests -- "$filter")
-  case ${3:-} in
-    chaos) selection=(--test it -- chaos_runs::) ;;
-    rest) selection+=(--skip chaos_runs::) ;;
+# Usage: slow_tests CRATE. Prints the slow modules of the crate's integration tests, or `all` if
+# those tests need a whole member.
+slow_tests() {
+  case $1 in
+    interfaces/cli | interfaces/migration | node | tests | tests/configurations | tests/teams | tests/terraform) echo all ;;
+    statemachine) echo lease_model:: simulation:: ;;
   esac
-  echo "== testing $crate"
-  cargo_test "$package" --no-fail-fast "${selection[@]}" || status=$?
-  if [ -f "$crate/src/lib.rs" ] && [ "${3:-}" != chaos ]; then
-    cargo_test "$package" --no-fail-fast --doc -- "$filter" || status=$?
-  fi
-  # A killed cargo may leave an unfinished line.
-  printf '\n== exit status %d\n' "$status"
 }
 
-# Runs crates in sequence, each given as CRATE:PACKAGE[:PART], and prints one line for each.
-run_group() {
-  local entry crate package part log started
-  for entry in "$@"; do
-    IFS=: read -r crate package part <<<"$entry"
-    log=$logs/$package$part.log started=$SECONDS
-    run_crate "$crate" "$package" "$part" >"$log" 2>&1
-    printf '%-18s %s in %d s\n' "$crate${part:+ ($part)}" "$(summarize "$log" | tail -n 1)" \
-      $((SECONDS - started))
+# Usage: run_job CRATE NAME PROGRAM [ARGUMENT...]. Runs a test program in the crate's directory, and
+# frames its output with lines that `summarize` reads.
+run_job() {
+  local crate=$1 label="$1 ($2)" log=$logs/${1//\//-}-$2.log status=0 started=$SECONDS
+  {
+    echo "== testing $crate"
+    (cd "$crate" && exec "${@:3}") </dev/null 2>&1 || status=$?
+    # A killed program may leave an unfinished line.
+    printf '\n== exit status %d\n' "$status"
+  } >"$log" 2>&1
+  local result
+  result=$(summarize "$log" | tail -n 1)
+  [ "$result" = "0 passed, 0 failed" ] || printf '%-36s %s in %d s\n' "$label" "$result" $((SECONDS - started))
+}
+
+# Runs jobs in order, two at a time. Each argument holds the tab-separated arguments of `run_job`.
+run_jobs() {
+  local job fields running=0
+  for job in "$@"; do
+    if ((running == 2)); then wait -n; else running=$((running + 1)); fi
+    IFS=$'\t' read -ra fields <<<"$job"
+    # A background job of a script ignores SIGINT and SIGQUIT, and so would every tested process.
+    (trap - INT QUIT; run_job "${fields[@]}") &
   done
+  wait
 }
 
-# Runs two groups at the same time. Each is a nice value followed by the arguments of `run_group`.
-run_in_parallel() {
-  printf '%s\n' "$@" | xargs -L 1 -P 2 bash -c 'nice -n "$0" bash -c "run_group $*"'
+job() {
+  local IFS=$'\t'
+  echo "$*"
 }
 
-# Reads the output of `run_crate`. libtest lists the failed tests just before its result line.
+# Reads the output of `run_job`. libtest lists the failed tests just before its result line.
 summarize() {
   awk '
     function rerun(rest) { list = list "  make test CRATE=" crate rest "\n"; explained = 1 }
@@ -70,15 +72,14 @@ summarize() {
     /^failures:$/ { count = 0; listing = 1; next }
     listing && /^    [^ ]/ { names[++count] = substr($0, 5); next }
     listing && !/^$/ { listing = 0; if (!/^test result: /) count = 0 }
-    /^test result: (ok|FAILED)\. [0-9]+ passed; [0-9]+ failed/ { passed += $4; failed += $6 }
-    /^error: (doc)?test failed, to rerun pass `/ {
+    /^test result: (ok|FAILED)\. [0-9]+ passed; [0-9]+ failed/ {
+      passed += $4; failed += $6
       for (n = 1; n <= count; n++) rerun(names[n] ~ / / ? "  # doctest " names[n] : " ONLY=" names[n])
-      if (!count) { failed++; rerun("  # a test binary exited before its tests finished") }
       count = 0
     }
     /^== exit status / {
       unfinished--
-      if ($4 != 0 && !explained) { failed++; rerun("  # cargo failed") }
+      if ($4 != 0 && !explained) { failed++; rerun("  # a test program exited before its tests finished") }
     }
     END {
       failed += unfinished
@@ -87,54 +88,80 @@ summarize() {
     }
   ' "$@"
 }
-export -f cargo_test run_crate run_group summarize
 
 declare -A packages
-members=$("$cargo" tree --locked --workspace --depth 0 --prefix none) || exit
+members=$("$CARGO" tree --locked --workspace --depth 0 --prefix none) || exit
 while read -r package _ path; do
   path=${path#"($(pwd -P)/"}
   [ -n "$package" ] && [ "$package" != anneal-test-features ] && packages[${path%)}]=$package
 done <<<"$members"
-mapfile -t crates < <(printf '%s\n' "${!packages[@]}" | sort)
+mapfile -t all < <(printf '%s\n' "${!packages[@]}" | sort)
 
-# A crate can be named without its group: `heat` for `interfaces/heat`.
-for crate in "${crates[@]}"; do
-  [ -n "$selected" ] && [ -z "${packages[$selected]:-}" ] && [ "${crate##*/}" = "$selected" ] && selected=$crate
-done
-
-if [ -n "$selected" ]; then
-  if [ -z "${packages[$selected]:-}" ]; then
-    echo "error: unknown crate '$selected'; choose one of: ${crates[*]}" >&2
+# Selecting anneal-test-features keeps the features of dependencies the same as in a workspace build.
+crates=() selection=(-p anneal-test-features)
+for name in "${selected[@]%/}"; do
+  # A crate can be named without its group: `heat` for `interfaces/heat`.
+  for crate in "${all[@]}"; do
+    [ -z "${packages[$name]:-}" ] && [ "${crate##*/}" = "$name" ] && name=$crate
+  done
+  if [ -z "${packages[$name]:-}" ]; then
+    echo "error: unknown crate '$name'; choose one of: ${all[*]}" >&2
     exit 2
   fi
-  cargo_test "${packages[$selected]}" --tests --no-run || exit
-  run_crate "$selected" "${packages[$selected]}" 2>&1 | tee "$logs/all.log"
-else
-  "$cargo" test --locked --all-features --workspace --tests --no-run || exit
-  chaos= cpu_bound= end_to_end= others=
-  for crate in "${crates[@]}"; do
-    entry=" $crate:${packages[$crate]}"
-    case $crate in
-      tests) [ -n "$filter" ] && end_to_end=$entry || chaos=$entry:chaos end_to_end=$entry:rest ;;
-      tests/*) end_to_end+=$entry ;;
-      statemachine | languages/*) cpu_bound+=$entry ;;
-      *) others+=$entry ;;
-    esac
-  done
-  echo "Running the tests. Each crate is reported when it finishes; see $logs for progress."
-  # The chaos clusters use CPU for as long as they run, so slowing them down only adds work. They
-  # share the machine with nothing but CPU-bound tests. Those get a slightly lower priority: at the
-  # lowest, they would starve on a busy machine.
-  run_in_parallel "0$chaos" "5$cpu_bound" || exit
-  run_in_parallel "0$end_to_end" "0$others" || exit
-  for log in "$logs"/*.log; do
-    [ "$(tail -n 1 "$log")" = "== exit status 0" ] || cat "$log"
-  done
+  if [ -n "${FAST:-}" ] && [ "$(slow_tests "$name")" = all ]; then
+    echo "Skipping the integration tests of $name. To run them: make test CRATE=$name"
+  fi
+  crates+=("$name") selection+=(-p "${packages[$name]}")
+done
+if [ ${#crates[@]} = 0 ]; then
+  crates=("${all[@]}") selection=(--workspace)
+  # Tests otherwise ask Cargo to build the binaries that they run.
+  export ANNEAL_TEST_BINARIES_ARE_BUILT=yes
 fi
 
-cat "$logs"/*.log >"$target/test.log"
+# Build once, and run the programs directly: Cargo runs only one at a time.
+built=$("$CARGO" test --locked --all-features "${selection[@]}" --tests --no-run \
+  --message-format json-render-diagnostics) || exit
+pattern='s|.*"manifest_path":"\([^"]*\)/Cargo.toml".*"kind":\["\([^"]*\)".*"executable":"\([^"]*/deps/[^"]*\)".*|\1\t\2\t\3|p'
+chaos=() long=() short=()
+while IFS=$'\t' read -r crate kind program; do
+  crate=${crate#"$(pwd -P)/"} arguments=(${filter:+"$filter"}) slow=
+  [ "$kind" != test ] || kind=integration slow=$(slow_tests "$crate")
+  if [ -n "${FAST:-}" ]; then
+    [ "$slow" != all ] || continue
+    for module in $slow; do arguments+=(--skip "$module"); done
+  elif [ "$crate:$kind" = tests:integration ] && [ -z "$filter" ]; then
+    chaos+=("$(job "$crate" chaos "$program" chaos_runs::)")
+    arguments+=(--skip chaos_runs::)
+  fi
+  entry=$(job "$crate" "$kind" "$program" "${arguments[@]}")
+  case $crate:$slow in
+    tests:all) long=("$entry" "${long[@]}") ;;
+    *:all) long+=("$entry") ;;
+    statemachine:?*) chaos+=("$(job "$crate" "$kind" nice -n 5 "$program" "${arguments[@]}")") ;;
+    *) short+=("$entry") ;;
+  esac
+done < <(sed -n "$pattern" <<<"$built" | sort)
+for crate in "${crates[@]}"; do
+  if [ -f "$crate/src/lib.rs" ] && grep -rqE '^\s*//[/!]\s*```' "$crate/src"; then
+    short+=("$(job "$crate" doc "$CARGO" test --locked --all-features -p "${packages[$crate]}" \
+      -p anneal-test-features --doc -- ${filter:+"$filter"})")
+  fi
+done
+
+echo "Running the tests. Each program is reported when it finishes; see $logs for progress."
+# The chaos clusters use CPU for as long as they run, so slowing them down only adds work. They
+# share the machine with nothing but the simulation, which gets a slightly lower priority.
+run_jobs "${chaos[@]}"
+run_jobs "${long[@]}" "${short[@]}"
+
+shopt -s nullglob
+for log in "$logs"/*.log; do
+  [ "$(tail -n 1 "$log")" = "== exit status 0" ] || cat "$log"
+done
+cat /dev/null "$logs"/*.log >"$target/test.log"
 summary=$(summarize "$target/test.log")
-if [ "$summary" = "0 passed, 0 failed" ]; then
+if [ "$summary" = "0 passed, 0 failed" ] && [ -z "${FAST:-}" ]; then
   echo "error: no test name contains '$filter'" >&2
   exit 2
 fi

@@ -11,25 +11,21 @@ use std::{
     process::{Command, Stdio, exit},
 };
 
+/// The value of `ROCKSDB_LIB_DIR` in `.cargo/config.toml`, with which `anneal-store` compiles RocksDB.
+const USE_CACHE: &str = "/nonexistent/anneal-cache";
+/// The major version of RocksDB that the `rocksdb` crate is written for.
+const ROCKSDB_MAJOR: u32 = 11;
+
 fn main() {
     let mut missing = Vec::new();
     if !has_compiler("CC", "cc") {
         missing.push(("a C compiler", "gcc"));
     }
-    if !has_libclang() {
-        missing.push(("libclang", "libclang1-14 libclang-common-14-dev"));
+    if !has_compiler("CXX", "c++") {
+        missing.push(("a C++ compiler", "g++"));
     }
-    match env::var_os("ROCKSDB_LIB_DIR") {
-        Some(dir) if !has_library(Path::new(&dir), "librocksdb.", 0) => {
-            missing.push((
-                "the RocksDB library (not found in ROCKSDB_LIB_DIR)",
-                "librocksdb-dev",
-            ));
-        }
-        // `ROCKSDB_LIB_DIR` is unset, so RocksDB will be built from source. That build needs a C++
-        // compiler.
-        None if !has_compiler("CXX", "c++") => missing.push(("a C++ compiler", "g++")),
-        _ => {}
+    if !has_libclang() {
+        missing.push(("libclang", "libclang-dev"));
     }
     if !missing.is_empty() {
         let (names, packages): (Vec<_>, Vec<_>) = missing.into_iter().unzip();
@@ -40,7 +36,26 @@ fn main() {
         );
         exit(1);
     }
+    let uses_own_rocksdb = env::var_os("ROCKSDB_LIB_DIR").is_some_and(|dir| dir != USE_CACHE);
+    if uses_own_rocksdb && own_rocksdb_major().is_none_or(|major| major < ROCKSDB_MAJOR) {
+        eprintln!(
+            "ROCKSDB_LIB_DIR is set, but ROCKSDB_INCLUDE_DIR does not contain the headers of \
+             RocksDB {ROCKSDB_MAJOR} or later. Unset both variables to compile the bundled RocksDB."
+        );
+        exit(1);
+    }
     println!("cargo::rerun-if-changed=build.rs");
+    println!("cargo::rerun-if-env-changed=ROCKSDB_LIB_DIR");
+    println!("cargo::rerun-if-env-changed=ROCKSDB_INCLUDE_DIR");
+}
+
+/// Reads the major version from the headers in `ROCKSDB_INCLUDE_DIR`.
+fn own_rocksdb_major() -> Option<u32> {
+    let headers = PathBuf::from(env::var_os("ROCKSDB_INCLUDE_DIR")?);
+    let header = fs::read_to_string(headers.join("rocksdb/version.h")).ok()?;
+    let mut lines = header.lines();
+    let major = lines.find_map(|line| line.strip_prefix("#define ROCKSDB_MAJOR "))?;
+    major.trim().parse().ok()
 }
 
 /// Returns whether a compiler is available: either `variable` is set, or `default_command` can be

@@ -31,6 +31,10 @@ pub(crate) fn install() {
         if CryptoProvider::try_get_default().is_none() {
             let _ = PROVIDER.install_default();
         }
+        #[expect(
+            deprecated,
+            reason = "the replacement, aws-lc-rs, takes minutes to compile"
+        )]
         let _ = rustls::crypto::ring::default_provider().install_default();
     });
 }

@@ -130,12 +130,6 @@ impl From<io::Error> for Failure {
     }
 }
 
-impl From<anneal_tfstate::Error> for Failure {
-    fn from(error: anneal_tfstate::Error) -> Self {
-        Self::with_hint(error.message, error.hint)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

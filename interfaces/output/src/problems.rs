@@ -70,7 +70,7 @@ pub fn unlisted(more: usize) -> Option<v1::Problem> {
             "{} not listed",
             super::text::pluralize(more as u64, "more error")
         ),
-        code: anneal_template::ProblemCode::ProblemsOmitted.to_string(),
+        code: anneal_definition::ProblemCode::ProblemsOmitted.to_string(),
         arguments: [("count".to_owned(), more.to_string())].into(),
         ..Default::default()
     })

@@ -5,7 +5,7 @@ mod input;
 
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 
-use anneal_definition::{Budget, Limits};
+use anneal_budget::{Budget, Limits};
 use anneal_hcl_eval::{Scope, evaluate_for_console};
 use anneal_hcl_plan::{Console, Context, Options, State};
 use anneal_hcl_syntax::{Diagnostics, MAX_SOURCE_BYTES, Source, has_errors, parse_expression};

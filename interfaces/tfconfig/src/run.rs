@@ -8,8 +8,8 @@ mod tasks;
 use std::path::{Path, PathBuf};
 use std::{env, fs, panic, thread};
 
-use anneal_definition::budget::{self, Exhausted};
-use anneal_definition::{Budget, Limits};
+use anneal_budget::{self as budget, Exhausted};
+use anneal_budget::{Budget, Limits};
 use anneal_hcl_config::{InputValues, select_files};
 use anneal_hcl_plan::Context;
 use anneal_hcl_syntax::{

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-use anneal_definition::{Budget, Limits};
+use anneal_budget::{Budget, Limits};
 use anneal_hcl_config::{Config, Loaded, ModuleNode, Resource};
 use anneal_hcl_eval::evaluate_constant;
 use anneal_hcl_host::providers::LOCK_FILE;

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anneal_hcl_syntax::{Source, parse_native};
-use anneal_provider::{Companion, Hosts as _};
+use anneal_provider_core::{Companion, Hosts as _};
 use anneal_terraform::schema::Schema;
 use anneal_terraform::state_file::Provider;
 use anneal_terraform::{PortableState, TerraformProviders};

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use serde_json::Value as Json;
 
+use crate::Limits;
 use crate::definition::{Compiled, CompiledPatch, ParameterValues};
 use crate::evaluation::{EvaluateError, Evaluated, EvaluatedOutput, Lookup, PartlyEvaluated};
 use crate::excerpt::SourceLayout;
 use crate::incremental::{CompileIndex, Incremental};
 use crate::input::{Input, PatchInput, PatchedTemplate, RenderError, SourceText, StoredText};
-use crate::limits::Limits;
 use crate::locate::Locator;
 use crate::nested::{DeployedGroups, NestedView};
 use crate::problem::Problems;

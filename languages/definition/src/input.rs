@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
 
+use crate::Limits;
 use crate::definition::{Files, ParameterValues};
 use crate::delegated::Delegated;
-use crate::limits::Limits;
 use crate::schema::Catalog;
 use crate::stack_view::StackView;
 

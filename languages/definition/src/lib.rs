@@ -12,7 +12,6 @@
 //! modules are building blocks for front ends.
 
 pub mod body;
-pub mod budget;
 mod definition;
 pub mod delegated;
 mod evaluation;
@@ -21,7 +20,6 @@ mod frontend;
 mod graph;
 mod incremental;
 mod input;
-mod limits;
 mod locate;
 pub mod lookup;
 pub mod nested;
@@ -37,7 +35,7 @@ mod stack_view;
 pub mod text_constraint;
 pub mod value;
 
-pub use budget::{Budget, Exhausted};
+pub use anneal_budget::{self as budget, Allowance, Budget, Exhausted, Limits};
 pub use definition::{
     Compiled, CompiledOutput, CompiledPatch, CompiledResource, CustomCheck, Definition,
     DeletionPolicy, DriftPolicy, FileContent, Files, Fragment, Head, Meta, Moved, ParameterValue,
@@ -51,7 +49,6 @@ pub use frontend::{Evaluator, Frontend};
 pub use graph::DependencyGraph;
 pub use incremental::{CompileIndex, Incremental};
 pub use input::{Input, PatchInput, PatchedTemplate, RenderError, SourceText, StoredText};
-pub use limits::{Allowance, Limits};
 pub use locate::{Locator, Step};
 pub use problem::{Position, Problem, Problems, Severity};
 pub use problem_code::{ProblemCode, ProblemMessage};

@@ -15,8 +15,8 @@ mod template;
 
 use std::borrow::Cow;
 
-use anneal_definition::Limits;
-use anneal_definition::budget::{self, Exhausted};
+use anneal_budget::Limits;
+use anneal_budget::{self as budget, Exhausted};
 use anneal_hcl_syntax::{Diagnostic, Expr, ExprKind, ObjectItem, Span};
 use anneal_hcl_value::{Entries, Marks, Name, Number, Type, Value, convert};
 

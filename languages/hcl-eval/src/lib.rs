@@ -9,7 +9,7 @@ mod memo;
 mod scope;
 mod type_expression;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_functions::NoHost;
 use anneal_hcl_syntax::{Diagnostic, Expr, ExprKind};
 use anneal_hcl_value::Value;

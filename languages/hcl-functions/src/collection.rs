@@ -90,7 +90,7 @@ fn require_any(args: &[Value]) -> Result<()> {
 
 /// Builds a list if `ty` is a list type, and a tuple otherwise.
 fn list_or_tuple(ty: &Type, elements: Vec<Value>) -> Result<Value> {
-    anneal_definition::budget::spend(elements.len())?;
+    anneal_budget::spend(elements.len())?;
     Ok(match ty {
         Type::List(element) => Value::list(settled(element, &elements)?, elements),
         _ => Value::tuple(elements),

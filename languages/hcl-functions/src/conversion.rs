@@ -1,6 +1,6 @@
 //! Functions that change a value's type or its marks, such as sensitivity.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_value::{Marks, Type, Value, convert};
 
 use crate::error::Error;

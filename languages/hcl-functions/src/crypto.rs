@@ -2,7 +2,7 @@
 
 mod rsa;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_value::{Type, Value};
 use md5::Md5;
 use sha1::Sha1;

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use anneal_definition::budget::{self, Exhausted};
+use anneal_budget::{self as budget, Exhausted};
 
 /// The result of a function call, or of a step within a function.
 pub type Result<T> = std::result::Result<T, Error>;

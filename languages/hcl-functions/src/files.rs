@@ -2,7 +2,7 @@
 
 mod glob;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_value::{Type, Value};
 
 use crate::bytes::to_base64;

@@ -1,6 +1,6 @@
 //! `format` and `formatlist`.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_value::{Data, Number, Refinement, Type, Value, convert, json};
 use num_bigint::Sign;
 

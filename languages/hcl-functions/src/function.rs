@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_value::{Marks, Type, Value, convert};
 
 use crate::call::Call;

@@ -11,7 +11,7 @@ mod matcher;
 
 use std::io::Read;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use flate2::Crc;
 use flate2::bufread::MultiGzDecoder;
 

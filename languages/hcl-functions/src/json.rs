@@ -1,6 +1,6 @@
 //! `jsonencode` and `jsondecode`.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_value::{Type, Value, json};
 
 use crate::call::Call;

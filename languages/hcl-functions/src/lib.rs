@@ -2,7 +2,7 @@
 //!
 //! [`lookup`] finds a [`Function`], and [`Function::call`] converts the arguments, handles null,
 //! unknown and marked values, and runs the body. All effects go through the [`Host`] trait, and
-//! work and memory are charged to the thread's [budget](anneal_definition::budget).
+//! work and memory are charged to the thread's [budget](anneal_budget).
 //!
 //! This crate knows nothing about syntax or expressions.
 

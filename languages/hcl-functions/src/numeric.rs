@@ -1,6 +1,6 @@
 //! Functions on numbers.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_value::{Number, Type, Value, convert};
 
 use crate::call::Call;

@@ -1,7 +1,7 @@
 //! Helpers with which functions enforce size limits on their results, and charge their work and
 //! memory to the evaluation budget.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_value::{Type, Value};
 use unicode_segmentation::UnicodeSegmentation;
 

@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_value::{Type, Value};
 use regex::{Captures, Regex, RegexBuilder};
 

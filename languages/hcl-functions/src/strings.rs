@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_value::{Type, Value};
 
 use crate::call::Call;

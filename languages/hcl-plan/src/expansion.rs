@@ -1,6 +1,6 @@
 //! Evaluates `count`, `for_each` and `enabled`.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_config::Repetition;
 use anneal_hcl_config::address::InstanceKey;
 use anneal_hcl_eval::{Scope, evaluate};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_config::address::{
     ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, ModulePath, ModuleStep,
     ResourceAddress, ResourceMode, Target,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_config::address::{ConfigResource, ProviderAddress, ResourceMode};
 use anneal_hcl_eval::Scope;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};

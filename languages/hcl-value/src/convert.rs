@@ -6,7 +6,7 @@
 mod check;
 mod unify;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 
 use crate::error::Error;
 use crate::number::Number;

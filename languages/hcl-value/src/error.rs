@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use anneal_definition::budget::Exhausted;
+use anneal_budget::Exhausted;
 
 use crate::path::{Path, Step};
 

@@ -11,7 +11,7 @@ mod parse;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use num_bigint::{BigInt, BigUint, Sign};
 use num_traits::float::FloatCore;
 use num_traits::{Signed, ToPrimitive, Zero};

@@ -5,7 +5,7 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 
 /// Maximum size of a type that is free to compare. Comparisons of larger types count against the
 /// evaluation budget, unless both are the same allocation.

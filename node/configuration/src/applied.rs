@@ -11,7 +11,7 @@ use anneal_hcl_config::address::{InstanceAddress, ProviderAddress};
 use anneal_hcl_plan::{AppliedConfigs, ConfiguredInstance, ProviderInstance};
 use anneal_hcl_value::schema::{Block, Nesting};
 use anneal_hcl_value::{Data, Number, Value, json};
-use anneal_provider::Values;
+use anneal_provider_core::Values;
 use serde_json::Value as Json;
 
 use crate::stored::{Stored, applied_provider};

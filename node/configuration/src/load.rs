@@ -7,7 +7,7 @@ use anneal_hcl_functions::Host;
 use anneal_hcl_host::sources::Reader;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source};
 use anneal_proto::v1::{self, variable_source::Kind};
-use anneal_provider::Sandbox;
+use anneal_provider_core::Sandbox;
 use anneal_terraform::FileAccess;
 
 use crate::namespace;
@@ -86,7 +86,7 @@ mod tests {
     use std::fs;
 
     use anneal_hcl_host::files::{LocalHost, Phase};
-    use anneal_provider::SandboxSettings;
+    use anneal_provider_core::SandboxSettings;
 
     use super::*;
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use anneal_hcl_compile::InstanceRecord;
 use anneal_hcl_config::address::ResourceMode;
 use anneal_hcl_plan::{Providers, State, StateObject, resource_schema};
-use anneal_provider::Seals;
+use anneal_provider_core::Seals;
 use anneal_terraform::CreatedObject;
 
 use crate::stored::Stored;

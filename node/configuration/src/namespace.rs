@@ -5,7 +5,7 @@ use anneal_hcl_config::{Config, Provisioner, ProvisionerWhen};
 use anneal_hcl_plan::State;
 use anneal_hcl_syntax::{Diagnostic, Span};
 use anneal_policy::{Policy, Violation};
-use anneal_provider::Sandbox;
+use anneal_provider_core::Sandbox;
 
 /// Returns the namespace secret `TF_VAR_{variable}`, which sets a variable of the root module.
 pub(crate) fn secret<'a>(sandbox: &'a Sandbox, variable: &str) -> Option<&'a str> {

@@ -3,7 +3,7 @@
 use std::{error::Error, io, iter, time::Duration};
 
 use anneal_proto::v1::{StoredNotification, WebhookConfig};
-use anneal_provider::{SANDBOX_HEADER, client_for};
+use anneal_provider_core::{SANDBOX_HEADER, client_for};
 use anneal_telemetry::clock::now_ms;
 use reqwest::header::{CONTENT_TYPE, RETRY_AFTER, USER_AGENT};
 

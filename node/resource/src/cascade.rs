@@ -1,7 +1,7 @@
 //! Describes the dependents that are replaced along with an object. The planner computes them, and
 //! the runtime reports them.
 
-use anneal_provider::is_hosted;
+use anneal_provider_core::is_hosted;
 use anneal_statemachine::{
     StateMachine,
     command::ReplacementPolicy,

@@ -14,7 +14,7 @@ use anneal_definition::provider::{
 };
 use anneal_definition::{ParameterValues, body};
 use anneal_policy::{Policy, Violation};
-use anneal_provider::{Registry, is_hosted};
+use anneal_provider_core::{Registry, is_hosted};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::Difference;
 use anneal_statemachine::digest::Digest;

@@ -15,7 +15,7 @@ use anneal_definition::provider::{
     COMPUTED_KEY, LOCATION_POINTERS, ProviderConfig, merge_config, overlaps,
 };
 use anneal_definition::{EvaluatedOutput, Evaluator, KnownValue, ParameterValues};
-use anneal_provider::{Failure, FailureClass};
+use anneal_provider_core::{Failure, FailureClass};
 use anneal_statemachine::id::{InstanceId, StackId};
 use anneal_store::replica::Replica;
 use serde_json::Value as Json;

@@ -7,7 +7,7 @@ use anneal_definition::{
     Delegated, ParameterValues,
     provider::{DIRECTORY_KEY, PLUGIN_KEY, ProviderConfig, RESERVED_KEYS},
 };
-use anneal_provider::{PLUGIN_SCOPE_KEY, TypeSchema};
+use anneal_provider_core::{PLUGIN_SCOPE_KEY, TypeSchema};
 use anneal_statemachine::digest::Digest;
 use anneal_store::replica::Rows;
 use serde_json::Value;

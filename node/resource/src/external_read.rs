@@ -1,6 +1,6 @@
 //! Builds the request that reads an existing object by its id, for `external_id` and import previews.
 
-use anneal_provider::{ActionKind, Aim, Prior, ReadRequest, Values};
+use anneal_provider_core::{ActionKind, Aim, Prior, ReadRequest, Values};
 
 /// Builds the request that reads the external object.
 pub fn read_request<'a>(

@@ -5,7 +5,7 @@
 //! object has now, so that the update does not revert them. A create uses the template's values.
 
 use anneal_definition::PartlyEvaluated;
-use anneal_provider::{
+use anneal_provider_core::{
     AcceptRequest, CallContext, Failure, IgnoredPaths, Observed, Prior, PropertyDifference,
     Provider, ReadRequest, TypeSchema, Values,
 };
@@ -103,7 +103,7 @@ pub fn remove_ignored(
 
 #[cfg(test)]
 mod tests {
-    use anneal_provider::{ObjectState, PropertyPath, PropertySchema};
+    use anneal_provider_core::{ObjectState, PropertyPath, PropertySchema};
     use serde_json::json;
 
     use super::*;

@@ -3,7 +3,7 @@
 //! A value is secret if the type's schema marks it as secret, or if it was computed from a hidden
 //! parameter or a secret attribute. If that cannot be determined, all values are masked.
 
-use anneal_provider::{PropertyDifference, PropertyPath, Step, TypeSchema};
+use anneal_provider_core::{PropertyDifference, PropertyPath, Step, TypeSchema};
 
 use crate::secrets::{Secrets, contains_secret};
 
@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn shows_file_content_unless_derived_from_secret() {
-        let companion = anneal_provider::Companion::this_program();
+        let companion = anneal_provider_core::Companion::this_program();
         let registry = anneal_provider::Registry::built_in(&companion);
         let schema = registry.schema("Anneal::File");
         let edited = [difference(PropertyPath::property("content"))];
@@ -169,7 +169,7 @@ mod tests {
     #[test]
     fn masks_schema_secret_and_escapes_pointer() {
         let mut schema = TypeSchema::new("T", "A type.");
-        let secret = anneal_provider::PropertySchema::new("a/b", &[], "A secret.").secret();
+        let secret = anneal_provider_core::PropertySchema::new("a/b", &[], "A secret.").secret();
         schema.properties.push(secret);
         let found = masked(
             &[difference(PropertyPath::property("a/b"))],

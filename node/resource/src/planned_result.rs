@@ -2,7 +2,7 @@
 //!
 //! The encoding is stored in the log, and must stay readable.
 
-use anneal_provider::{ObjectState, Values};
+use anneal_provider_core::{ObjectState, Values};
 use bytes::Bytes;
 
 /// The physical id, the reference id, the attributes and the names of the secret attributes.

@@ -1,7 +1,7 @@
 //! Builds the sandbox of a namespace from its policy and secrets.
 
 use anneal_policy::Policy;
-use anneal_provider::{Sandbox, SandboxSettings, default_host_dir};
+use anneal_provider_core::{Sandbox, SandboxSettings, default_host_dir};
 use anneal_statemachine::{StateMachine, id::StackId};
 
 use crate::credentials;

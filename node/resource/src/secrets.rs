@@ -3,7 +3,7 @@
 //! Detection is based on string matching, so it works regardless of how a secret passed through the
 //! provider.
 
-use anneal_provider::{Values, redact};
+use anneal_provider_core::{Values, redact};
 use serde_json::Value as Json;
 
 /// Minimum length for substring matching. A shorter secret would match by chance, so it must equal
@@ -119,7 +119,7 @@ fn visit_scalars(value: &Json, visit: &mut impl FnMut(&str)) {
 
 #[cfg(test)]
 mod tests {
-    use anneal_provider::truncate;
+    use anneal_provider_core::truncate;
     use serde_json::json;
 
     use super::*;

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use anneal_provider::{BootTime, Failure, ObjectState};
+use anneal_provider_core::{BootTime, Failure, ObjectState};
 use anneal_statemachine::{digest::Digest, id::StackId};
 use tokio::sync::OnceCell;
 

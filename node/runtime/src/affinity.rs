@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use anneal_definition::provider::DATA_SOURCE_PREFIX;
-use anneal_provider::is_hosted;
+use anneal_provider_core::is_hosted;
 use anneal_statemachine::id::{EngineRef, StackId, Text};
 
 /// Maximum number of concurrent calls to a provider of a stack that sets no `parallelism`. Providers

@@ -253,8 +253,10 @@ impl Member {
                 address: address.clone(),
                 becomes_voter: true,
             };
+            // Unboxed, this future nests so deeply that callers exceed rustc's recursion limit.
+            let bootstrap = Box::pin(replica.bootstrap(node, config.settings.clone()));
             tokio::select! {
-                founded = replica.bootstrap(node, config.settings.clone()) => founded?,
+                founded = bootstrap => founded?,
                 // Also watch for a replica failure, after which bootstrapping might never complete.
                 reason = replica.failed() => return Err(MemberError::Part(reason)),
             }
@@ -266,7 +268,7 @@ impl Member {
             config: Arc::new(config),
             encryption,
             replica,
-            providers,
+            providers: providers.into(),
             frontend: Arc::new(languages::Languages),
             address,
             before: identity.before.clone().into(),

@@ -16,7 +16,7 @@ use anneal_planner::{
     submitter::Submitter,
 };
 use anneal_proto::peer::v1::{LateInputRequest, LateInputResponse};
-use anneal_provider::{Registry, default_host_dir};
+use anneal_provider_core::{Registry, default_host_dir};
 use anneal_runtime::{
     dispatch::AutoReviser,
     engine::{self, Part},

@@ -34,7 +34,7 @@ pub type Membership = openraft::Membership<u64, MemberNode>;
 /// The last log ID and membership included in a checkpoint.
 pub type CheckpointMeta = SnapshotMetaOf<TypeConfig>;
 /// Payload of a log entry: blank, a command or a membership config.
-pub type EntryPayload = openraft::EntryPayload<Proposal, u64, MemberNode>;
+pub type EntryPayload = openraft::EntryPayload<Proposal, Membership>;
 
 /// A command encoded by its proposer. Clones share the bytes.
 #[derive(Clone, PartialEq, Eq, Debug)]

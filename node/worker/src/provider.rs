@@ -12,7 +12,7 @@ use std::{
 };
 
 use anneal_proto::worker::v1::{self as proto, call::Action, failure, to_worker::Message};
-use anneal_provider::{
+use anneal_provider_core::{
     ActionKind, Applied, ApplyRequest, BootTime, CallContext, Failure, FailureClass, FailureEffect,
     Found, IdScope, IdScopeRequest, LookUpRequest, ObjectState, Observed, OnChange, Plan,
     PlanRequest, PlannedAction, Prior, Progress, PropertyDifference, PropertyDigests, PropertyPath,

@@ -8,7 +8,7 @@ use std::{
 };
 
 use anneal_proto::worker::v1 as proto;
-use anneal_provider::{
+use anneal_provider_core::{
     Kind, Limits, OnChange, PropertySchema, Registry, TypeSchema, Values, When,
     value::{as_boolean, as_integer, as_number, as_text},
 };

@@ -220,11 +220,11 @@ mod tests {
 
     #[test]
     fn forbidden_paths_are_unavailable() {
-        let mut settings = anneal_provider::SandboxSettings::default();
+        let mut settings = anneal_provider_core::SandboxSettings::default();
         settings.deny_host_access = true;
         let directory = tempfile::tempdir().unwrap();
         let files = FileAccess::new(
-            anneal_provider::Sandbox::new(settings),
+            anneal_provider_core::Sandbox::new(settings),
             directory.path(),
             &[],
         );

@@ -7,7 +7,7 @@ mod fields;
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{
+use anneal_provider_core::{
     Diagnostic, Failure, PropertyPath, TypeSchema, Values, is_physical_name_of, physical_name,
 };
 use async_trait::async_trait;

@@ -6,7 +6,7 @@
 mod container;
 mod secret;
 
-use anneal_provider::{ConstraintCheck, Failure, Values, physical_name};
+use anneal_provider_core::{ConstraintCheck, Failure, Values, physical_name};
 use serde_json::Value;
 
 use crate::cloud::exchange::{ServiceRequest, ServiceResponse, url_encode};

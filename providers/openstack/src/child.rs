@@ -1,7 +1,7 @@
 //! Resource types that are nested under a parent object, such as a policy's rules or a pool's
 //! members. The physical ID is `PARENT:CHILD`.
 
-use anneal_provider::{Failure, TypeSchema, Values};
+use anneal_provider_core::{Failure, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 

@@ -7,7 +7,7 @@ mod qos;
 mod volume;
 mod volume_type;
 
-use anneal_provider::Failure;
+use anneal_provider_core::Failure;
 
 use crate::cloud::Service;
 use crate::cloud::listing::Collection;

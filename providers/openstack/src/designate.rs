@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::value::as_text;
-use anneal_provider::{Diagnostic, Failure, PropertyPath, TypeSchema, Values};
+use anneal_provider_core::value::as_text;
+use anneal_provider_core::{Diagnostic, Failure, PropertyPath, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 

@@ -14,7 +14,7 @@ mod replace;
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{
+use anneal_provider_core::{
     ActionKind, Aim, Applied, Failure, FailureClass, FailureEffect, Found, ObjectState, Observed,
     OnChange, Prior, PropertyDifference, PropertyDigests, PropertyPath, Values,
 };

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{Diagnostic, Failure, FailureClass, PropertyPath, Values};
+use anneal_provider_core::{Diagnostic, Failure, FailureClass, PropertyPath, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 

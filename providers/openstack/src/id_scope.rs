@@ -1,7 +1,7 @@
 //! Determines where a physical ID is unique. Unlike a generated UUID, a name or small integer can
 //! identify different objects in different clouds or regions.
 
-use anneal_provider::{IdScope, IdScopeRequest};
+use anneal_provider_core::{IdScope, IdScopeRequest};
 
 use crate::cloud::find::is_uuid;
 use crate::location::Location;

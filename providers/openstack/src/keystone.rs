@@ -5,7 +5,7 @@
 mod grant;
 mod principal;
 
-use anneal_provider::{Failure, Values};
+use anneal_provider_core::{Failure, Values};
 use async_trait::async_trait;
 use serde_json::json;
 

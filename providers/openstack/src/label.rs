@@ -1,7 +1,7 @@
 //! Generates object names that are valid as a DNS label or a URL segment. A generated name includes
 //! the stack and resource names, so their special characters must be replaced.
 
-use anneal_provider::{CallContext, physical_name};
+use anneal_provider_core::{CallContext, physical_name};
 use serde_json::Value;
 
 fn sanitized(name: &str) -> String {

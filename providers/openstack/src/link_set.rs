@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{
+use anneal_provider_core::{
     Diagnostic, Failure, OnChange, PropertyPath, TypeSchema, Values, physical_name,
 };
 use async_trait::async_trait;

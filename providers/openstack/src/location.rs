@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use anneal_provider::{Failure, ObjectState, Prior, TypeSchema, Values};
+use anneal_provider_core::{Failure, ObjectState, Prior, TypeSchema, Values};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -11,7 +11,7 @@ pub(crate) mod tag;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use anneal_provider::{
+use anneal_provider_core::{
     CallContext, Diagnostic, Failure, HandoverStep, ObjectState, PropertyDigests, PropertyPath,
     TypeSchema, Values,
 };

@@ -3,7 +3,7 @@
 //! Each type maps to a single REST object. A load balancer and its child objects accept a single
 //! change at a time.
 
-use anneal_provider::{Diagnostic, PropertyPath, TypeSchema, Values};
+use anneal_provider_core::{Diagnostic, PropertyPath, TypeSchema, Values};
 
 use crate::child::ChildType;
 use crate::cloud::find::ReferenceKind;

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use anneal_provider::{
+use anneal_provider_core::{
     Applied, CallContext, Failure, FailureEffect, ObjectState, Observed, Prior, PropertyPath,
     Reference, TypeSchema,
 };

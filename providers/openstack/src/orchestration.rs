@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use anneal_provider::Failure;
+use anneal_provider_core::Failure;
 use http::Method;
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! Implicit dependencies between resource types.
 
-use anneal_provider::{ComesAfter, TypeSchema};
+use anneal_provider_core::{ComesAfter, TypeSchema};
 
 /// A dependency that templates need not declare, as `(other type, property of this type, property
 /// of the other type)`.

@@ -3,7 +3,7 @@
 //! A stored ID does not prove ownership. Another cluster may have imported the object, and
 //! user-chosen IDs (key pair names, flavor IDs, region IDs) can be reused for an unrelated object.
 
-use anneal_provider::{Failure, Prior, Values};
+use anneal_provider_core::{Failure, Prior, Values};
 use serde_json::Value;
 
 use crate::cloud::Service;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use anneal_provider::{
+use anneal_provider_core::{
     AcceptRequest, Accepted, Applied, ApplyRequest, BootTime, CallContext, Capabilities,
     ConstraintCheck, Diagnostic, Duplicate, Failure, HandoverRequest, HandoverStep, IdScope,
     IdScopeRequest, ImportRequest, LookUpRequest, ObjectState, Observed, OnChange, Plan,
@@ -163,7 +163,7 @@ impl Provider for OpenStackProvider {
     }
 
     async fn check_constraint(&self, config: &Value, name: &str, value: &Value) -> ConstraintCheck {
-        let Some(reference) = anneal_provider::value::as_text(value) else {
+        let Some(reference) = anneal_provider_core::value::as_text(value) else {
             return ConstraintCheck::Refused("expected a name or an ID".to_owned());
         };
         let cloud = match self.clouds.cloud(config).await {
@@ -292,7 +292,7 @@ impl Provider for OpenStackProvider {
         operation.require_same_location().await?;
         let aimed = request.aim.and_then(|aim| aim.properties);
         let aimed = aimed.map(|properties| self.normalized(request.type_name, properties));
-        let aim = request.aim.map(|aim| anneal_provider::Aim {
+        let aim = request.aim.map(|aim| anneal_provider_core::Aim {
             properties: aimed.as_ref(),
             ..aim
         });

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{Failure, Values};
+use anneal_provider_core::{Failure, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 

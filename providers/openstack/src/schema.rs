@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use anneal_provider::{
+use anneal_provider_core::{
     AttributeSchema, Constraint, Kind, Nested, OnChange, PropertySchema, TypeSchema, Values,
 };
 use serde::Deserialize;

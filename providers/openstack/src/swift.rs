@@ -8,7 +8,7 @@ mod signal;
 mod signal_handle;
 mod temp_url;
 
-use anneal_provider::{Failure, FailureClass, FailureEffect, Values};
+use anneal_provider_core::{Failure, FailureClass, FailureEffect, Values};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use serde_json::{Value, json};
 

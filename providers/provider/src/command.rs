@@ -2,7 +2,6 @@
 //! commands.
 
 mod actions;
-mod output;
 mod ownership;
 mod schema;
 mod scope;
@@ -15,29 +14,29 @@ use async_trait::async_trait;
 use serde_json::Value;
 
 use self::actions::physical_id_of;
-pub use self::output::CommandLog;
 use self::ownership::{
     ObjectOwnership, ReadOutcome, determine_ownership, record_owner, withdraw_claim,
 };
 use self::schema::{on_change, schema};
 use self::spec::CommandSpec;
-use crate::call::{CallContext, ChangeListener};
-use crate::companion::Companion;
-use crate::compare::Comparison;
-use crate::failure::Failure;
-use crate::identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
 use crate::instance_record::InstanceRecords;
-use crate::log_file::{Logs, LogsRequest};
-use crate::name::physical_name;
-use crate::path::PropertyPath;
-use crate::provider::Provider;
-use crate::read_values::given;
-use crate::request::{
+use anneal_provider_core::call::{CallContext, ChangeListener};
+use anneal_provider_core::command_log::{self, CommandLog};
+use anneal_provider_core::companion::Companion;
+use anneal_provider_core::compare::Comparison;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
+use anneal_provider_core::log_file::{Logs, LogsRequest};
+use anneal_provider_core::name::physical_name;
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::provider::Provider;
+use anneal_provider_core::read_values::given;
+use anneal_provider_core::request::{
     ActionKind, Applied, ApplyRequest, Diagnostic, Found, ImportRequest, LookUpRequest,
     ObjectState, Observed, Plan, PlanRequest, Prior, ReadRequest, Values,
 };
-use crate::sandbox::Sandbox;
-use crate::schema::{OnChange, TypeSchema};
+use anneal_provider_core::sandbox::Sandbox;
+use anneal_provider_core::schema::{OnChange, TypeSchema};
 
 /// Stores the `CommandSpec` of each create on the host, so that the object can be read and deleted
 /// even if the result of the create is lost.
@@ -116,7 +115,7 @@ impl Provider for CommandProvider {
         request: ApplyRequest<'_>,
     ) -> Result<Applied, Failure> {
         RECORDS.seal_plaintext(ctx);
-        output::seal_plaintext(ctx);
+        command_log::seal_plaintext(ctx);
         match request {
             ApplyRequest::Create { properties, .. } => {
                 self.create(ctx, CommandSpec::parse(properties)?).await
@@ -144,7 +143,7 @@ impl Provider for CommandProvider {
 
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         RECORDS.seal_plaintext(ctx);
-        output::seal_plaintext(ctx);
+        command_log::seal_plaintext(ctx);
         let prior = request.prior;
         let intended = request
             .aim
@@ -319,7 +318,7 @@ impl Provider for CommandProvider {
 
     /// Commands leave no background process to watch, so this hook only removes expired log files.
     async fn watch(&self, host_dir: &Path, _attention: &dyn ChangeListener) {
-        output::remove_expired(host_dir);
+        command_log::remove_expired(host_dir);
     }
 
     async fn logs(

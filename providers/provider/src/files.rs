@@ -22,7 +22,7 @@ use directory::Directory;
 use file::File;
 use named::NamedProvider;
 
-use crate::provider::Provider;
+use anneal_provider_core::provider::Provider;
 
 /// The provider of `Anneal::File`.
 pub type FileProvider = NamedProvider<File>;

@@ -6,9 +6,7 @@ mod config;
 mod delay;
 mod deployed_server;
 mod deployment;
-pub mod flow_wait;
-mod group;
-mod internal;
+mod flow_wait;
 mod launch_config;
 mod nested;
 mod none;
@@ -22,9 +20,7 @@ mod wait_handle;
 pub use config::ConfigProvider;
 pub use delay::DelayProvider;
 pub use deployment::DeploymentProvider;
-pub(crate) use group::groups;
 pub use launch_config::LaunchConfigProvider;
-pub(crate) use nested::NESTED;
 pub use nested::NestedProvider;
 pub use none::NoneProvider;
 pub use random_string::RandomStringProvider;
@@ -36,11 +32,12 @@ pub use wait_handle::WaitHandleProvider;
 
 use std::sync::Arc;
 
-use crate::call::CallContext;
-use crate::name::physical_name;
-use crate::provider::Provider;
-use crate::request::{ImportRequest, Prior, Values};
-use crate::schema::{Capabilities, TypeSchema, When};
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::internal::{self, imported_id};
+use anneal_provider_core::name::physical_name;
+use anneal_provider_core::provider::Provider;
+use anneal_provider_core::request::{Prior, Values};
+use anneal_provider_core::schema::{Capabilities, TypeSchema, When};
 
 /// Returns the providers of this module, for the registry.
 pub(crate) fn providers() -> Vec<Arc<dyn Provider>> {
@@ -68,17 +65,6 @@ pub(crate) fn providers() -> Vec<Arc<dyn Provider>> {
 fn id_of(ctx: &CallContext, prior: Option<Prior<'_>>) -> String {
     let known = prior.and_then(|prior| prior.physical_id);
     known.map_or_else(|| physical_name(ctx), str::to_owned)
-}
-
-/// Returns the physical id for an imported resource, normally the id in `request`.
-///
-/// If the resource had no physical id, `request` holds the resource's name as a placeholder. In
-/// that case, generates an id.
-fn imported_id(ctx: &CallContext, request: &ImportRequest<'_>) -> String {
-    match *request.physical_id == *ctx.resource {
-        true => physical_name(ctx),
-        false => request.physical_id.to_owned(),
-    }
 }
 
 /// Sets the capabilities of a type that has no external object.

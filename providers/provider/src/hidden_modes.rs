@@ -4,7 +4,9 @@
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use crate::{guard, process};
+use anneal_provider_core::guard;
+
+use crate::process;
 
 /// Runs the guard or supervisor if the program was started with one of their hidden subcommands,
 /// and returns `None` otherwise.

@@ -11,7 +11,7 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 use tempfile::NamedTempFile;
 
-use crate::sandbox::as_member;
+use anneal_provider_core::sandbox::as_member;
 
 /// A record file in the host directory.
 #[derive(Debug)]

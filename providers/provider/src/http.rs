@@ -4,7 +4,6 @@ mod absence;
 mod accept;
 mod actions;
 mod body;
-mod clients;
 mod duplicates;
 mod exchange;
 mod fields;
@@ -16,7 +15,6 @@ mod probe;
 mod schema;
 mod scope;
 mod spec;
-mod trust;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,25 +27,24 @@ use self::ownership::clear_pending_create;
 use self::probe::LostCreateOutcome;
 use self::schema::schema;
 use self::spec::{HttpSpec, INVALID_POINTER, is_pointer};
-use crate::call::CallContext;
-use crate::compare::Comparison;
-use crate::failure::Failure;
-use crate::identity::{Duplicate, IdScope, IdScopeRequest, Occupant, OccupantRequest};
-use crate::ignore::{AcceptRequest, Accepted};
-use crate::path::PropertyPath;
-use crate::provider::Provider;
-use crate::read_values::{from_private, given, to_private};
-use crate::request::{
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::Comparison;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::identity::{
+    Duplicate, IdScope, IdScopeRequest, Occupant, OccupantRequest,
+};
+use anneal_provider_core::ignore::{AcceptRequest, Accepted};
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::provider::Provider;
+use anneal_provider_core::read_values::{from_private, given, to_private};
+use anneal_provider_core::request::{
     ActionKind, Applied, ApplyRequest, Diagnostic, Found, ImportRequest, LookUpRequest,
     ObjectState, Observed, PartialProperties, Plan, PlanRequest, Prior, ReadRequest, Values,
 };
-use crate::schema::{OnChange, TypeSchema};
-use crate::value::as_text;
+use anneal_provider_core::schema::{OnChange, TypeSchema};
+use anneal_provider_core::value::as_text;
 
-pub(crate) use clients::HEALTH_CHECK_CLIENT;
-pub use clients::{choose_tls, client_for};
 pub(crate) use exchange::error_chain;
-pub use trust::TlsSettings;
 
 /// Maximum size of a non-JSON response that is stored in the `body` attribute.
 const TEXT_ATTRIBUTE_MAX_BYTES: usize = 64 * 1024;
@@ -167,7 +164,7 @@ impl HttpSpec {
 fn drifted_fields(
     spec: &HttpSpec,
     response: &ApiResponse,
-) -> Vec<crate::request::PropertyDifference> {
+) -> Vec<anneal_provider_core::request::PropertyDifference> {
     spec.desired()
         .map(|desired| fields::differences(desired, &response.json(), &spec.seen_fields))
         .unwrap_or_default()
@@ -221,7 +218,7 @@ fn unknown_spec_error() -> Failure {
 /// Marks a failure as having no side effects. Used for reads, which never modify the object.
 fn without_effect(failure: Failure) -> Failure {
     Failure {
-        verdict: crate::failure::FailureEffect::NothingDone,
+        verdict: anneal_provider_core::failure::FailureEffect::NothingDone,
         ..failure
     }
 }

@@ -9,10 +9,10 @@ use std::path::PathBuf;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::call::CallContext;
-use crate::failure::{Failure, FailureClass};
 use crate::host_record::HostRecord;
-use crate::read_values::{digest, from_private, to_private};
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::{Failure, FailureClass};
+use anneal_provider_core::read_values::{digest, from_private, to_private};
 
 /// The store of instance records for one provider.
 #[derive(Clone, Copy, Debug)]

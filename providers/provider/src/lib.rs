@@ -1,106 +1,58 @@
 //! The [`Provider`] trait and the built-in providers.
 //!
-//! A provider manages the objects of an external system, such as a file system or a REST API. This
-//! crate knows nothing about stacks, Raft or templates: a provider receives plain values and a
+//! A provider manages the objects of an external system, such as a file system or a REST API. It
+//! knows nothing about stacks, Raft or templates: a provider receives plain values and a
 //! [`CallContext`], and returns the result of an action or the state of an object.
+//!
+//! The trait and its types are defined in `anneal-provider-core`, so that a change to a built-in
+//! provider does not recompile the engine. Only the paths in this crate are stable.
 
 #![warn(missing_docs)]
 
-pub mod agent;
-mod aliases;
-mod call;
 mod command;
-mod companion;
-mod compare;
-mod failure;
 mod files;
-mod guard;
-mod handover;
 mod heat;
 mod hidden_modes;
-mod host_lock;
 mod host_record;
 #[cfg(test)]
+#[path = "../../core/src/hostile.rs"]
 mod hostile;
-mod hosts;
 mod http;
-mod identity;
-mod ignore;
 mod instance_record;
-mod log_file;
-pub mod mime;
-mod name;
-mod path;
 mod process;
-mod process_id;
-mod provider;
-mod read_values;
-mod redact;
 mod registry;
-mod request;
-mod sandbox;
-mod sandboxed;
-mod schema;
-mod script;
-mod shell;
-mod signal_token;
-mod simple;
-pub mod truncate;
-pub mod value;
-mod wait;
 
-pub use aliases::*;
-/// Encryption key types. `Seals` holds the keys in [`CallContext::seals`], and `WriteKey` is the
-/// write-only key for child processes.
-pub use anneal_seal::{Seals, WriteKey};
-pub use call::{
-    BootTime, CallContext, ChangeListener, HOST_DIR_VARIABLE, Progress, default_host_dir,
+#[doc(inline)]
+pub use anneal_provider_core::{
+    AcceptRequest, Accepted, ActionKind, Aim, Applied, ApplyRequest, AttributeSchema, BootTime,
+    CallContext, Capabilities, ChangeListener, ComesAfter, CommandLog, Companion, Constraint,
+    ConstraintCheck, ContinueDeleteRequest, Diagnostic, DownloadOutcome, Duplicate,
+    DuplicateTypeError, Failure, FailureClass, FailureEffect, Found, HOST_DIR_VARIABLE, HOSTS,
+    HandoverRequest, HandoverStep, HostLock, Hosts, IdScope, IdScopeRequest, IgnoredPaths,
+    ImportRequest, Kind, Limits, Logs, LogsRequest, LookUpRequest, MESSAGE_MAX_BYTES,
+    METADATA_PATH, Nested, ObjectClaim, ObjectState, Objects, Observed, Occupant, OccupantRequest,
+    OnChange, PLUGIN_SCOPE_KEY, PartialProperties, Plan, PlanRequest, PlannedAction,
+    PluginDownload, PluginPeers, Prior, ProcessSandbox, Progress, PropertyDifference,
+    PropertyDigests, PropertyPath, PropertySchema, Provider, ReadOnly, ReadRequest,
+    ReceivedSignals, Reference, SANDBOX_HEADER, SIGNAL_PATH, SUSPENDED, Sandbox, SandboxSettings,
+    Scope, Seals, ShellCommand, ShellExit, Signal, SimpleProvider, Step, TERRAFORM_PROPERTY,
+    TIMED_OUT, TlsSettings, TypeSchema, UnixUser, Values, When, WriteKey, agent, choose_tls,
+    client_for, default_host_dir, flow_wait, hosted_id, is_hosted, is_physical_name_of, mime,
+    nearest, own_id, physical_name, redact, shown_id, signal_token, signalled_instance,
+    token_digest, truncate, value, without_credentials,
 };
-pub use command::{CommandLog, CommandProvider};
-pub use companion::{Companion, without_credentials};
-pub use compare::PropertyDigests;
-pub use failure::{Failure, FailureClass, FailureEffect, MESSAGE_MAX_BYTES};
+#[doc(hidden)]
+pub use anneal_provider_core::{
+    Attention, Certain, Checked, DoubleType, Heard, Lenders, Lent, Made, Recorded, Verdict, Wanted,
+};
+pub use command::CommandProvider;
 pub use files::{DirectoryProvider, FileProvider};
-pub use handover::{HandoverRequest, HandoverStep};
 pub use heat::{
     ConfigProvider, DelayProvider, DeploymentProvider, LaunchConfigProvider, NestedProvider,
     NoneProvider, RandomStringProvider, ScalingPolicyProvider, TestResourceProvider, ValueProvider,
-    WaitConditionProvider, WaitHandleProvider, flow_wait,
+    WaitConditionProvider, WaitHandleProvider,
 };
 pub use hidden_modes::companion_main;
-pub use host_lock::HostLock;
-pub use hosts::{
-    DownloadOutcome, HOSTS, Hosts, PLUGIN_SCOPE_KEY, PluginDownload, PluginPeers, hosted_id,
-    is_hosted, own_id, shown_id,
-};
-pub use http::{HttpProvider, TlsSettings, choose_tls, client_for};
-pub use identity::{Duplicate, IdScope, IdScopeRequest, ObjectClaim, Occupant, OccupantRequest};
-pub use ignore::{AcceptRequest, Accepted, IgnoredPaths};
-pub use log_file::{Logs, LogsRequest};
-pub use name::{is_physical_name_of, physical_name};
-pub use path::{PropertyPath, Step};
+pub use http::HttpProvider;
 pub use process::ProcessProvider;
-pub use provider::Provider;
-pub use redact::redact;
-pub use registry::{DuplicateTypeError, Registry};
-pub use request::{
-    ActionKind, Aim, Applied, ApplyRequest, ConstraintCheck, ContinueDeleteRequest, Diagnostic,
-    Found, ImportRequest, LookUpRequest, ObjectState, Observed, PartialProperties, Plan,
-    PlanRequest, PlannedAction, Prior, PropertyDifference, ReadRequest, ReceivedSignals, Signal,
-    Values,
-};
-pub use sandbox::{ProcessSandbox, SANDBOX_HEADER, Sandbox, SandboxSettings, UnixUser};
-pub use schema::{
-    AttributeSchema, Capabilities, ComesAfter, Constraint, Kind, Limits, Nested, OnChange,
-    PropertySchema, ReadOnly, Reference, SUSPENDED, Scope, TERRAFORM_PROPERTY, TypeSchema, When,
-    nearest,
-};
-pub use shell::{ShellCommand, ShellExit};
-pub use signal_token::{
-    METADATA_PATH, SIGNAL_PATH, signal_token, signalled_instance, token_digest,
-};
-pub use simple::{Objects, SimpleProvider};
-
-/// The phrase that built-in providers include in timeout messages. [`Failure`] has no field for the
-/// cause, so the member looks for this phrase to assign the code `read_timed_out`.
-pub const TIMED_OUT: &str = "timed out";
+pub use registry::Registry;

@@ -24,27 +24,27 @@ use serde_json::{Value, json};
 use self::health::HealthCheck;
 use self::listener::{PortOwner, find_port_owner};
 use self::record::{ProcessConfig, ProcessRecord, RestartPolicy, SupervisorState};
-use crate::call::{CallContext, ChangeListener};
-use crate::companion::Companion;
-use crate::compare::{Comparison, PropertyDigests};
-use crate::failure::{Failure, FailureClass};
-use crate::log_file::{Logs, LogsRequest, log_read_failure};
-use crate::name::physical_name;
-use crate::path::PropertyPath;
-use crate::process_id::{ProcessId, tagged_processes};
-use crate::provider::Provider;
-use crate::read_values::{
+use anneal_provider_core::call::{CallContext, ChangeListener};
+use anneal_provider_core::companion::Companion;
+use anneal_provider_core::compare::{Comparison, PropertyDigests};
+use anneal_provider_core::failure::{Failure, FailureClass};
+use anneal_provider_core::log_file::{Logs, LogsRequest, log_read_failure};
+use anneal_provider_core::name::physical_name;
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::process_id::{ProcessId, tagged_processes};
+use anneal_provider_core::provider::Provider;
+use anneal_provider_core::read_values::{
     from_private, optional_seconds, optional_text, program, text_map, to_private,
 };
-use crate::request::{
+use anneal_provider_core::request::{
     Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, ObjectState, Observed, Plan,
     PlanRequest, Prior, PropertyDifference, ReadRequest, Values,
 };
-use crate::sandbox::Sandbox;
-use crate::schema::{
+use anneal_provider_core::sandbox::Sandbox;
+use anneal_provider_core::schema::{
     AttributeSchema, Capabilities, Kind, Nested, OnChange, PropertySchema, Scope, TypeSchema, When,
 };
-use crate::wait::ensure_active;
+use anneal_provider_core::wait::ensure_active;
 
 pub(crate) use supervisor::{LAUNCH_SUBCOMMAND, SUPERVISE_SUBCOMMAND, launch_main, supervise_main};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use anneal_provider::{CallContext, Companion, Failure, ShellCommand};
+use anneal_provider_core::{CallContext, Companion, Failure, ShellCommand};
 use serde::Deserialize;
 
 use crate::transcript::Transcript;

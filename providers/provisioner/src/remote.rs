@@ -8,7 +8,7 @@ mod session;
 use std::path::Path;
 use std::time::Duration;
 
-use anneal_provider::{CallContext, Failure, FailureClass, Sandbox, TIMED_OUT};
+use anneal_provider_core::{CallContext, Failure, FailureClass, Sandbox, TIMED_OUT};
 use anneal_terraform::{FileAccess, ProvisionRequest};
 
 use self::connection::Connection;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anneal_provider::{CallContext, Companion, Failure, FailureClass, truncate};
+use anneal_provider_core::{CallContext, Companion, Failure, FailureClass, truncate};
 use anneal_terraform::{ProvisionRequest, ProvisionWhen, Provisioners};
 use async_trait::async_trait;
 use serde::Deserialize;

@@ -3,7 +3,7 @@
 use anneal_definition::body::TYPES_ATTRIBUTE;
 use anneal_definition::{EvaluatedOutput, Evaluator, KnownValue, Lookup};
 use anneal_hcl_compile::HclEvaluator;
-use anneal_provider::{CommandLog, Failure};
+use anneal_provider_core::{CommandLog, Failure};
 use anneal_terraform::ProvisionRequest;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

@@ -1,7 +1,7 @@
 //! Writes the output of a provisioner to the resource's log, and keeps its tail for the resource's
 //! event or failure message.
 
-use anneal_provider::{CallContext, CommandLog, truncate};
+use anneal_provider_core::{CallContext, CommandLog, truncate};
 
 /// Number of trailing output bytes that are reported. The text is stored in the replicated log, and
 /// must fit in a failure message.
@@ -98,7 +98,7 @@ mod tests {
         let mut tail = Tail::default();
         tail.push(b"swordfish");
         tail.push(&[b'0'; OUTPUT_MAX_BYTES - 5]);
-        let masked = anneal_provider::redact(&tail.text(), &["swordfish".to_owned()], "***");
+        let masked = anneal_provider_core::redact(&tail.text(), &["swordfish".to_owned()], "***");
         assert!(masked.starts_with("…***000"), "{masked}");
     }
 }

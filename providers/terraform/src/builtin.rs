@@ -8,7 +8,7 @@ mod data;
 
 use std::sync::Arc;
 
-use anneal_provider::{
+use anneal_provider_core::{
     AcceptRequest, Accepted, ActionKind, Applied, ApplyRequest, CallContext, Diagnostic, Failure,
     ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest, PropertyPath, Provider,
     ReadRequest, TypeSchema, Values,

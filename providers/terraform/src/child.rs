@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anneal_provider::{Companion, Seals, without_credentials};
+use anneal_provider_core::{Companion, Seals, without_credentials};
 
 use crate::call_error::CallError;
 use crate::client::{Client, Version};

@@ -6,7 +6,7 @@
 
 use std::error::Error as _;
 
-use anneal_provider::Seals;
+use anneal_provider_core::Seals;
 use bytes::Bytes;
 use prost::Message;
 use tonic::metadata::{AsciiMetadataValue, MetadataValue};

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use anneal_provider::Seals;
+use anneal_provider_core::Seals;
 use bytes::Bytes;
 use prost::Message as _;
 

@@ -12,7 +12,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
-use anneal_provider::{ProcessSandbox, Values};
+use anneal_provider_core::{ProcessSandbox, Values};
 use serde_json::Value as Json;
 use tempfile::NamedTempFile;
 
@@ -115,7 +115,7 @@ fn collect_strings(value: &Json, texts: &mut Vec<OsString>) {
 
 #[cfg(test)]
 mod tests {
-    use anneal_provider::UnixUser;
+    use anneal_provider_core::UnixUser;
     use serde_json::json;
 
     use super::*;

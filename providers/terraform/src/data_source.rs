@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use anneal_provider::{
+use anneal_provider_core::{
     Applied, ApplyRequest, Failure, Found, ObjectState, Observed, Plan, PlanRequest, PlannedAction,
     Prior, PropertyPath, ReadRequest, Values, hosted_id,
 };

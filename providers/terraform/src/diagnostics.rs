@@ -1,6 +1,6 @@
 //! Formats provider diagnostics and classifies them as engine failures.
 
-use anneal_provider::{Failure, FailureClass};
+use anneal_provider_core::{Failure, FailureClass};
 
 use crate::call_error::CallError;
 use crate::plan::property_path;
@@ -114,7 +114,7 @@ pub(crate) fn error_summary(diagnostics: &[Diagnostic]) -> Option<String> {
 }
 
 /// Joins property validation errors into a single message.
-pub(crate) fn format_problems(all: &[anneal_provider::Diagnostic]) -> String {
+pub(crate) fn format_problems(all: &[anneal_provider_core::Diagnostic]) -> String {
     let all = all.iter().map(|it| format!("{}: {}", it.path, it.message));
     all.collect::<Vec<_>>().join("; ")
 }

@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind};
 use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::path::{Component, Path, PathBuf};
 
-use anneal_provider::Sandbox;
+use anneal_provider_core::Sandbox;
 use rustix::fs::{CWD, Mode, OFlags, PROC_SUPER_MAGIC, ResolveFlags, fstatfs, openat2};
 use rustix::io::Errno;
 
@@ -155,7 +155,7 @@ impl FileAccess {
 mod tests {
     use std::os::unix::fs::symlink;
 
-    use anneal_provider::SandboxSettings;
+    use anneal_provider_core::SandboxSettings;
 
     use super::*;
 

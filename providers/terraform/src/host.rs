@@ -8,7 +8,7 @@ use std::process::Stdio;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant, SystemTime};
 
-use anneal_provider::{Companion, Seals, without_credentials};
+use anneal_provider_core::{Companion, Seals, without_credentials};
 use bytes::Bytes;
 use prost::Message as _;
 use tokio::process::Command;

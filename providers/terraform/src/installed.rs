@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use anneal_provider::{Failure, FailureClass, Values};
+use anneal_provider_core::{Failure, FailureClass, Values};
 
 use crate::diagnostics::{call_failure, format_problems};
 use crate::host::{Executable, Host};

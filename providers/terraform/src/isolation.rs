@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
-use anneal_provider::{Failure, ProcessSandbox, Sandbox};
+use anneal_provider_core::{Failure, ProcessSandbox, Sandbox};
 use ring::rand::{SystemRandom, generate};
 
 use crate::digest::digest;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use anneal_provider::Failure;
+use anneal_provider_core::Failure;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};

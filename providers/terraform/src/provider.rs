@@ -8,7 +8,7 @@ mod router;
 
 use std::sync::Arc;
 
-use anneal_provider::{
+use anneal_provider_core::{
     AcceptRequest, Accepted, ActionKind, Applied, ApplyRequest, CallContext, Failure,
     ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest, PlannedAction,
     Provider, ReadRequest, TypeSchema, Values, When, own_id, shown_id,

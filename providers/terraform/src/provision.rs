@@ -13,7 +13,7 @@ mod journal;
 use std::path::Path;
 use std::sync::Arc;
 
-use anneal_provider::{
+use anneal_provider_core::{
     Aim, Applied, CallContext, CommandLog, Failure, FailureClass, ObjectState, Observed, Prior,
     Values,
 };

@@ -5,7 +5,7 @@
 //! submitted, and other likely paths cause a warning when they are applied. Reads and deletes are
 //! never checked, so existing objects stay manageable.
 
-use anneal_provider::{CallContext, Diagnostic, PropertyPath, Values};
+use anneal_provider_core::{CallContext, Diagnostic, PropertyPath, Values};
 
 use crate::installed::split_type_name;
 use crate::reserved::is_hcl;

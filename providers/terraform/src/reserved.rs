@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use anneal_provider::{PLUGIN_SCOPE_KEY, Values};
+use anneal_provider_core::{PLUGIN_SCOPE_KEY, Values};
 use serde_json::Value as Json;
 
 use crate::digest::digest;
@@ -12,7 +12,7 @@ use crate::value::{Type, TypeExt as _, Value};
 
 /// The reserved property `$terraform`. Holds the data of a Terraform resource that is not in the
 /// provider's schema, under the keys `provider_meta`, `provisioners`, `result` and `types`.
-pub const METADATA: &str = anneal_provider::TERRAFORM_PROPERTY;
+pub const METADATA: &str = anneal_provider_core::TERRAFORM_PROPERTY;
 /// The reserved attribute in which Anneal records the concrete types of an object's dynamically
 /// typed values.
 pub const TYPES: &str = "$types";

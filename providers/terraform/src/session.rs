@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Once, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
-use anneal_provider::{
+use anneal_provider_core::{
     CallContext, Companion, Failure, FailureClass, PluginPeers, Sandbox, Seals, Values,
     default_host_dir,
 };

@@ -1,7 +1,7 @@
 //! The record persisted for each object between calls, including the last state that the provider
 //! returned. The format is durable, so fields may only be added.
 
-use anneal_provider::Failure;
+use anneal_provider_core::Failure;
 use bytes::Bytes;
 use prost::Message;
 

@@ -10,7 +10,7 @@ mod dynamic;
 
 use std::collections::BTreeMap;
 
-use anneal_provider::{Diagnostic, PropertyPath, Values, nearest};
+use anneal_provider_core::{Diagnostic, PropertyPath, Values, nearest};
 use serde_json::Value as Json;
 
 use crate::reserved::{self, METADATA};
@@ -105,7 +105,9 @@ impl ConfigBuilder<'_> {
 
     fn report_missing(&mut self, path: &PropertyPath) {
         let (parent, name) = match path.0.split_last() {
-            Some((anneal_provider::Step::Name(name), parent)) => (parent.to_vec(), name.as_str()),
+            Some((anneal_provider_core::Step::Name(name), parent)) => {
+                (parent.to_vec(), name.as_str())
+            }
             _ => return,
         };
         let noun = noun(&PropertyPath(parent));

@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
-use anneal_provider::Sandbox;
+use anneal_provider_core::Sandbox;
 
 use crate::digest::digest;
 

@@ -11,17 +11,14 @@ use std::{
 /// Name of the copied tree inside the mutation test directory.
 pub(super) const TREE: &str = "tree";
 
-/// Untracked Cargo configuration, written by `scripts/setup.sh`, that locates system libraries.
-const CARGO_CONFIGURATION: &str = ".cargo/config.toml";
-
 /// Returns the root of the workspace that contains this crate.
 pub fn workspace() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     here.parent().unwrap_or(here).to_owned()
 }
 
-/// Synchronizes `to` with `from`. Copies tracked files, untracked files that are not ignored, and
-/// the Cargo configuration, and removes all other files.
+/// Synchronizes `to` with `from`. Copies tracked files and untracked files that are not ignored,
+/// and removes all other files.
 pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     let listed = Command::new("git")
         .args(["ls-files", "-z", "--cached", "--others"])
@@ -32,7 +29,6 @@ pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
         String::from_utf8_lossy(&check_success("git ls-files", listed)?.stdout).into_owned();
     let wanted: BTreeSet<PathBuf> = listed
         .split('\0')
-        .chain([CARGO_CONFIGURATION])
         .filter(|name| !name.is_empty() && from.join(name).is_file())
         .map(PathBuf::from)
         .collect();

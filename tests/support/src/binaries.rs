@@ -29,7 +29,9 @@ fn locate(package: &str, name: &str) -> PathBuf {
         dir.pop();
     }
     let binary = dir.join(name);
-    if is_test || !binary.exists() {
+    // `scripts/test.sh` sets this variable after building the whole workspace.
+    let is_built = std::env::var_os("ANNEAL_TEST_BINARIES_ARE_BUILT").is_some();
+    if (is_test && !is_built) || !binary.exists() {
         build(&dir, package, name);
     }
     binary

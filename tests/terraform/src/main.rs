@@ -58,6 +58,10 @@ async fn run_provider() -> ExitCode {
     }
     // The HTTP client requires a crypto provider even without TLS. Installation fails only if a
     // provider is already installed.
+    #[expect(
+        deprecated,
+        reason = "the replacement, aws-lc-rs, takes minutes to compile"
+    )]
     let _ = rustls::crypto::ring::default_provider().install_default();
     let protocol = match variable("REHEARSAL_START").as_str() {
         "garbage" => {

@@ -1,7 +1,7 @@
 //! Tests that a missing build prerequisite produces a one-sentence error that names the package to
 //! install.
 
-use std::process::Command;
+use std::{fs, os::unix::fs::symlink, process::Command};
 
 use tempfile::TempDir;
 
@@ -34,17 +34,47 @@ fn missing_prerequisite_names_package_to_install() {
             "Anneal can't be built without a C compiler and a C++ compiler. On Debian: apt-get install gcc g++\n".into()
         )
     );
-    assert_eq!(
-        run(&[("CC", "cc"), ("ROCKSDB_LIB_DIR", "/nowhere"), libclang]),
-        (
-            Some(1),
-            "Anneal can't be built without the RocksDB library (not found in ROCKSDB_LIB_DIR). \
-             On Debian: apt-get install librocksdb-dev\n"
-                .into()
-        )
-    );
+    let headers = directory.path().to_str().unwrap();
+    let version = directory.path().join("rocksdb/version.h");
+    fs::create_dir(version.parent().unwrap()).unwrap();
+    for (major, code) in [(7, 1), (11, 0)] {
+        fs::write(&version, format!("#define ROCKSDB_MAJOR {major}\n")).unwrap();
+        let own = [
+            ("ROCKSDB_LIB_DIR", "/usr/lib"),
+            ("ROCKSDB_INCLUDE_DIR", headers),
+            libclang,
+        ];
+        let (status, error) = run(&own);
+        assert_eq!(status, Some(code), "{error}");
+        assert_eq!(error.contains("RocksDB 11 or later"), code == 1, "{error}");
+    }
     assert_eq!(
         run(&[("CC", "cc"), ("CXX", "c++"), libclang]),
         (Some(0), String::new())
+    );
+}
+
+#[test]
+fn setup_without_apt_lists_what_is_missing() {
+    let path = TempDir::with_prefix("anneal-test-").unwrap();
+    for present in ["cargo", "cc", "git"] {
+        symlink("/bin/true", path.path().join(present)).unwrap();
+    }
+    let output = Command::new("/bin/bash")
+        .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/setup.sh"))
+        .args(["git", "node-typescript"])
+        .env_clear()
+        .env("PATH", path.path())
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(1));
+    assert_eq!(
+        String::from_utf8_lossy(&output.stderr),
+        "setup: install the following, then try again:
+  a C++20 compiler (c++)
+  libclang and its headers
+  the TypeScript compiler (tsc)
+On Debian: apt-get install g++ libclang-dev node-typescript
+"
     );
 }

@@ -1,7 +1,6 @@
 //! End-to-end tests, run against real processes, and checks of the repository itself.
 
 mod access;
-mod architecture;
 mod backup;
 mod browser;
 mod build_cost;

@@ -10,7 +10,7 @@ use rcgen::{
     KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData as _, SerialNumber, date_time_ymd,
 };
 use rustls::RootCertStore;
-use rustls::crypto::ring::default_provider;
+use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 
@@ -122,7 +122,11 @@ impl Authority {
     fn verify(&self, certificate: &CertificateDer<'_>) -> Outcome {
         let mut roots = RootCertStore::empty();
         let checked = roots.add(self.certificate.clone()).and_then(|()| {
-            let provider = Arc::new(default_provider());
+            #[expect(
+                deprecated,
+                reason = "the replacement, aws-lc-rs, takes minutes to compile"
+            )]
+            let provider = Arc::new(ring::default_provider());
             let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
             let verifier = verifier
                 .build()

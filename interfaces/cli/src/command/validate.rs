@@ -152,7 +152,7 @@ fn check(
     limits: &Limits,
     problems: &mut Vec<v1::Problem>,
 ) -> ValidationResult {
-    let mut compiler = Compiler::new(Arc::new(Hot), Arc::new(providers::registry()));
+    let mut compiler = Compiler::new(Arc::new(Hot), Arc::new(providers::registry().into()));
     compiler.limits = Arc::new(limits.clone());
     let received = received(bundle, stack, namespace);
     // The providers' validation code blocks the thread, so use `block_in_place`.

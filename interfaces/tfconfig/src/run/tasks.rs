@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::mem;
 use std::path::Path;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_config::{Config, InputValues};
 use anneal_hcl_plan::{Context, Options, State};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors, printable};

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_config::address::{ModulePath, Name, ResourceAddress, ResourceMode};
 use anneal_hcl_config::{Config, InputValues, Loaded, ModuleCall, ModuleNode, Repetition};
 use anneal_hcl_eval::{ProviderCallError, ProviderFunction, Resolved, Scope, evaluate_with};

@@ -1,6 +1,6 @@
 //! References, attributes, indexes and splats.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_syntax::{Accessor, AccessorKind, Expr, Span, StepKind, Traversal};
 use anneal_hcl_value::{Error, Refinement, Type, Value, ops};
 

@@ -1,6 +1,6 @@
 //! Function calls, including `try` and `can`.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_functions::{self as functions, ErrorKind, Function};
 use anneal_hcl_syntax::{Call, Diagnostic, Expr, Span, closest};
 use anneal_hcl_value::{Type, Value};

@@ -1,6 +1,6 @@
 //! Unary and binary operators.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_syntax::{BinaryOp, Expr, Span, UnaryOp};
 use anneal_hcl_value::ops::{self, Arithmetic, Comparison};
 use anneal_hcl_value::{Error, Type, Value, convert};

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_functions::{self as functions, Function, Param};
 use anneal_hcl_syntax::{Call, Diagnostic, Expr, Source, Span, is_identifier, parse_template};
 use anneal_hcl_value::{Type, Value};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_syntax::{Accessor, AccessorKind, Expr, Traversal};
 use anneal_hcl_value::Value;
 

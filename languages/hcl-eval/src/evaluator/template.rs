@@ -1,6 +1,6 @@
 //! String templates.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_syntax::{Diagnostic, Expr, ExprKind, Span};
 use anneal_hcl_value::{Marks, Refinement, Type, Value};
 

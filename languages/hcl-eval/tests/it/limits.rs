@@ -1,6 +1,6 @@
 //! Limits on steps, memory and depth.
 
-use anneal_definition::{Budget, Limits};
+use anneal_budget::{Budget, Limits};
 use anneal_hcl_syntax::{MAX_DEPTH, Source, parse_expression};
 
 use crate::console;

@@ -1,6 +1,6 @@
 //! The contract between the evaluator and a `Scope`.
 
-use anneal_definition::{Budget, Limits};
+use anneal_budget::{Budget, Limits};
 use anneal_hcl_eval::{
     Memo, ProviderCallError, ProviderFunction, Resolved, Scope, evaluate_constant, evaluate_with,
 };

@@ -1,6 +1,6 @@
 //! Functions that measure a collection, or select or test its elements.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_value::{Bound, Type, Value, convert};
 use unicode_segmentation::UnicodeSegmentation;
 

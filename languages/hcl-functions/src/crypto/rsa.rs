@@ -3,7 +3,7 @@
 //! The arithmetic does not run in constant time. The key and the ciphertext both come from the
 //! configuration, so whoever can time a decryption already has the key.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use num_bigint::BigUint;
 
 use crate::bytes::from_base64;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::str::Chars;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 
 use super::{STEPS_PER_ACCESS, clean, inaccessible};
 use crate::error::{Error, Result};

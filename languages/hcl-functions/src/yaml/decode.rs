@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_value::{Entries, Type, Value, convert};
 use libyaml_safer::EventData;
 

@@ -1,6 +1,6 @@
 //! Writes YAML in block style, with the layout of OpenTofu's `yamlencode`.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_value::{Data, Entries, Value};
 
 use crate::error::Result;

@@ -6,7 +6,7 @@
 //! Version 0.3 panics on a last line without a line break, and on a comma directly after a tag.
 //! This module ensures that such input never reaches the parser.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_value::MAX_DEPTH;
 use libyaml_safer::{Event, EventData, Parser, ScalarStyle};
 

@@ -1,7 +1,7 @@
 //! Tests that functions enforce their limits when a small input would need excessive memory or CPU
 //! time.
 
-use anneal_definition::{Budget, Limits};
+use anneal_budget::{Budget, Limits};
 use anneal_hcl_functions::ErrorKind;
 use anneal_hcl_value::Value;
 

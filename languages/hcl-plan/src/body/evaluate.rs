@@ -1,6 +1,6 @@
 //! Evaluates a `Template` (a block body matched with its schema), and expands its `dynamic` blocks.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_eval::{Scope, evaluate_with};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Expr, Span};
 use anneal_hcl_value::schema::Nesting;

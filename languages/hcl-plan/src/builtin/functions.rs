@@ -1,6 +1,6 @@
 //! The functions of the built-in provider, which convert between values and HCL source.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_eval::evaluate_constant;
 use anneal_hcl_syntax::{Source, is_identifier, parse_native, quote};
 use anneal_hcl_value::schema::{FunctionSchema, Parameter};

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_config::address::{ConfigResource, Target};
 
 use super::{Graph, NodeId, ROOT, ResourceNode};

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_config::Repetition;
 
 use super::{Mode, Walk};

@@ -1,6 +1,6 @@
 //! Evaluates `import` blocks during planning, and reads the objects to import from their providers.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_config::address::{InstanceAddress, InstanceKey, ModuleStep};
 use anneal_hcl_config::{Import, Repetition};
 use anneal_hcl_eval::evaluate;

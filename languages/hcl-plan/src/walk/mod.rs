@@ -24,7 +24,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_config::address::{
     ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, ModulePath,
 };

@@ -1,6 +1,6 @@
 //! Expands `module` blocks into their instances, and collects the outputs of those instances.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_config::Repetition;
 use anneal_hcl_syntax::{Diagnostic, Span};
 

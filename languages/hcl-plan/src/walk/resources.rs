@@ -2,7 +2,7 @@
 
 use std::mem;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 use anneal_hcl_config::Resource;
 use anneal_hcl_config::address::{AbsResource, InstanceAddress, InstanceKey, ResourceMode};
 use anneal_hcl_syntax::Diagnostic;

@@ -1,7 +1,7 @@
 //! Tests the planner on very large and deeply nested configurations.
 
-use anneal_definition::Limits;
-use anneal_definition::budget::Budget;
+use anneal_budget::Budget;
+use anneal_budget::Limits;
 use anneal_hcl_plan::State;
 
 use crate::harness::{Setup, assert_contains, render};

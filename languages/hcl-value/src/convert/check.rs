@@ -1,6 +1,6 @@
 //! Decides from types alone whether a conversion can succeed.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 
 use super::unify::unify;
 use crate::error::Error;

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::mem::discriminant;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 
 use super::check::can_convert;
 use crate::types::Type;

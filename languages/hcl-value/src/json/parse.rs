@@ -1,7 +1,7 @@
 //! Parses JSON text into values. Unlike `serde_json`, the parser keeps all digits of numbers and
 //! accepts unpaired surrogates.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 
 use crate::error::Error;
 use crate::number::Number;

@@ -1,6 +1,6 @@
 //! Writes values as JSON text.
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 
 use super::types::encode_type;
 use crate::error::Error;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anneal_definition::budget;
+use anneal_budget as budget;
 
 use super::{Bound, Data, Refinement, Value};
 use crate::types::Type;

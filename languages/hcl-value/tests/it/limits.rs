@@ -1,5 +1,5 @@
-use anneal_definition::Limits;
-use anneal_definition::budget::Budget;
+use anneal_budget::Budget;
+use anneal_budget::Limits;
 use anneal_hcl_value::{MAX_DEPTH, Marks, Type, Value, convert, json, unify};
 
 fn nested(depth: usize, leaf: Value) -> Value {

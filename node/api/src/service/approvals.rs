@@ -2,7 +2,7 @@
 
 use anneal_planner::{submit::SubmitError, submitter::SubmitOutcome};
 use anneal_proto::v1;
-use anneal_provider::shown_id;
+use anneal_provider_core::shown_id;
 use anneal_statemachine::{
     StateMachine,
     command::{Approval, CommandKind, MAX_APPROVALS_PER_ENTRY},

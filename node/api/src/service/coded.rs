@@ -82,7 +82,7 @@ pub(super) fn differences(text: &str) -> Vec<v1::PropertyDifference> {
 
 /// Describes a resource that a drift check could not read.
 pub(super) fn check_failure(resource: String, message: String) -> v1::CheckFailure {
-    let class = match message.contains(anneal_provider::TIMED_OUT) {
+    let class = match message.contains(anneal_provider_core::TIMED_OUT) {
         true => Message::ReadTimedOut,
         false => Message::ReadFailed,
     };

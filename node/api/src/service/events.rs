@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use anneal_planner::submit::{is_by_cluster, values::has_hidden_parameters};
 use anneal_proto::v1::{self, events_server::Events};
-use anneal_provider::shown_id;
+use anneal_provider_core::shown_id;
 use anneal_statemachine::{
     StateMachine,
     event::{Event, EventKind},

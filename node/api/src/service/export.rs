@@ -13,7 +13,7 @@ use anneal_planner::submit::{
     read_parameters, stored_head,
 };
 use anneal_proto::v1;
-use anneal_provider::{Registry, shown_id};
+use anneal_provider_core::{Registry, shown_id};
 use anneal_statemachine::{
     id::{Revision, StackId},
     view::Phase,

@@ -15,7 +15,7 @@ use anneal_planner::submit::{
     values::{SecretScope, StackValues},
 };
 use anneal_proto::v1::{self, resources_client::ResourcesClient};
-use anneal_provider::{Logs, LogsRequest, Values as Properties};
+use anneal_provider_core::{Logs, LogsRequest, Values as Properties};
 use anneal_resource::config::hidden_texts;
 use anneal_resource::secrets::{masked, texts_at, texts_of};
 use anneal_statemachine::{

@@ -67,7 +67,7 @@ use anneal_proto::v1::{
     secrets_server::SecretsServer, signals_server::SignalsServer, stacks_server::StacksServer,
     webhooks_server::WebhooksServer,
 };
-use anneal_provider::Registry;
+use anneal_provider_core::Registry;
 use anneal_runtime::{dispatch::StackGate, host::Host, observe::Observer};
 use anneal_store::replica::Replica;
 use tokio::sync::watch as tokio_watch;

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
 
-use anneal_provider::{BootTime, CallContext, default_host_dir};
+use anneal_provider_core::{BootTime, CallContext, default_host_dir};
 use anneal_statemachine::{
     StateMachine,
     digest::Digest,
@@ -28,7 +28,7 @@ pub(super) struct ResourceObject {
     /// The object's host, if the object is host-bound.
     pub(super) host: Option<Text>,
     host_bound: bool,
-    pub(super) sandbox: anneal_provider::Sandbox,
+    pub(super) sandbox: anneal_provider_core::Sandbox,
 }
 
 /// A cluster member on a host where the resource's object may be located.

@@ -6,7 +6,7 @@ use anneal_planner::submit::{
     values::{SecretScope, StackValues, present_instance},
 };
 use anneal_proto::{stored::v1 as stored, v1};
-use anneal_provider::Registry;
+use anneal_provider_core::Registry;
 use anneal_statemachine::id::StackId;
 use anneal_store::replica::Replica;
 

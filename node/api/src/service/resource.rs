@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use anneal_definition::body::external_id;
 use anneal_planner::submit::values::is_secret_by_type;
 use anneal_proto::v1;
-use anneal_provider::{Registry, shown_id};
+use anneal_provider_core::{Registry, shown_id};
 use anneal_statemachine::{
     StateMachine,
     digest::Digest,

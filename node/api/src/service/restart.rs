@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anneal_planner::submit::Unavailable;
 use anneal_proto::v1::{self, resources_client::ResourcesClient};
-use anneal_provider::Prior;
+use anneal_provider_core::Prior;
 use tonic::{Code, Request, Response, Status};
 
 use super::{

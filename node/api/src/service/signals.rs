@@ -7,7 +7,7 @@ use anneal_proto::{
     SUSPENDED_SIGNAL_ID,
     v1::{self, signals_client::SignalsClient, signals_server::Signals},
 };
-use anneal_provider::{signalled_instance, token_digest};
+use anneal_provider_core::{signalled_instance, token_digest};
 use anneal_resource::values::canonical;
 use anneal_statemachine::{
     StateMachine,

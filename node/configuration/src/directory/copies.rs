@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use anneal_definition::Files;
-use anneal_provider::Sandbox;
+use anneal_provider_core::Sandbox;
 
 use super::head::Pin;
 use super::layout::Layout;

@@ -7,7 +7,7 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use anneal_provider::Sandbox;
+use anneal_provider_core::Sandbox;
 
 /// Name under which a file is written before being renamed into place. The temporary file is
 /// created inside the tree, at the top level. A namespace's Unix user cannot write anywhere outside

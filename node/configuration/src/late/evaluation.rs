@@ -23,7 +23,7 @@ use anneal_hcl_value::{Name, Value};
 use anneal_planner::submit::SubmitError;
 use anneal_policy::Policy;
 use anneal_proto::peer::v1::LateInputRequest;
-use anneal_provider::Sandbox;
+use anneal_provider_core::Sandbox;
 use anneal_terraform::FileAccess;
 use serde_json::Value as Json;
 

@@ -4,7 +4,7 @@
 use anneal_definition::{Files, ParameterValues};
 use anneal_hcl_config::{InputSource, ModuleLoader, ModuleLocation, ModuleRequest, select_files};
 use anneal_hcl_syntax::{Diagnostic, Source};
-use anneal_provider::Sandbox;
+use anneal_provider_core::Sandbox;
 use serde_json::{Map, Value as Json};
 
 use super::LateSettings;

@@ -10,7 +10,7 @@ use anneal_definition::{
     Compiled, ParameterValues,
     provider::{PLUGIN_KEY, ProviderConfig, keep_provider_secrets},
 };
-use anneal_provider::{Registry, is_hosted};
+use anneal_provider_core::{Registry, is_hosted};
 use anneal_statemachine::{
     command::{Difference, ExistingObject, Import, StackOptions},
     id::Text,

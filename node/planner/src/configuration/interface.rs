@@ -12,7 +12,7 @@ use std::sync::Arc;
 use anneal_definition::{Compiled, Files, Limits, ParameterValues};
 use anneal_policy::Policy;
 use anneal_proto::v1;
-use anneal_provider::{Sandbox, Seals, Values};
+use anneal_provider_core::{Sandbox, Seals, Values};
 use bytes::Bytes;
 
 use crate::submit::{OutputReader, SubmitError};

@@ -4,7 +4,7 @@
 
 use anneal_definition::{Files, ParameterValues};
 use anneal_policy::Policy;
-use anneal_provider::Sandbox;
+use anneal_provider_core::Sandbox;
 use anneal_resource::sandbox;
 use anneal_statemachine::{StateMachine, id::StackId, record::RecordKind};
 use anneal_store::replica::Replica;

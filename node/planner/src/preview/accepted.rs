@@ -2,7 +2,7 @@
 //! has, for example to accept a manual change.
 
 use anneal_definition::PartlyEvaluated;
-use anneal_provider::{ActionKind, Aim, Observed, PlannedAction, Prior, ReadRequest, Values};
+use anneal_provider_core::{ActionKind, Aim, Observed, PlannedAction, Prior, ReadRequest, Values};
 use anneal_statemachine::{command::Definition, id::Text};
 use tokio::runtime::Handle;
 

@@ -5,7 +5,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use anneal_definition::Evaluator;
-use anneal_provider::{Registry, is_hosted};
+use anneal_provider_core::{Registry, is_hosted};
 use anneal_resource::cascade::{ReplacementCascade, replacement_policy};
 use anneal_statemachine::{
     StateMachine,

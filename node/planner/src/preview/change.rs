@@ -6,7 +6,7 @@ use std::{cell::Cell, collections::BTreeSet};
 use anneal_definition::PartlyEvaluated;
 use anneal_plan::MASK;
 use anneal_proto::v1;
-use anneal_provider::{TypeSchema, Values};
+use anneal_provider_core::{TypeSchema, Values};
 use anneal_resource::{
     mask::MaskedDifference,
     secrets::{Secrets, contains_secret},
@@ -139,7 +139,7 @@ pub(super) fn secret_attributes(
 
 #[cfg(test)]
 mod tests {
-    use anneal_provider::PropertySchema;
+    use anneal_provider_core::PropertySchema;
     use serde_json::json;
 
     use super::*;

@@ -2,7 +2,7 @@
 //! resources or data sources. See [`anneal_resource::computed`].
 
 use anneal_definition::{KnownValue, PartlyEvaluated, provider::ProviderConfig};
-use anneal_provider::{Failure, Values, is_hosted};
+use anneal_provider_core::{Failure, Values, is_hosted};
 use anneal_resource::{
     computed::{ConfigError, ConfigSources, NewValues},
     config::{ResolvedConfig, declared_config},

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use anneal_definition::Evaluator;
 use anneal_proto::v1;
-use anneal_provider::{PropertySchema, TypeSchema, Values};
+use anneal_provider_core::{PropertySchema, TypeSchema, Values};
 use anneal_statemachine::{
     command::{Blob, SetResource},
     digest::Digest,

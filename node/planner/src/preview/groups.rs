@@ -8,7 +8,7 @@ use anneal_definition::{
     nested::{RESOLVED_ATTRIBUTE, RESOLVED_PREFIX, RESOLVER_SUFFIX, is_group, store_resolved},
 };
 use anneal_proto::v1;
-use anneal_provider::Values;
+use anneal_provider_core::Values;
 use anneal_statemachine::{command::Definition, id::Text};
 
 use super::{

@@ -2,7 +2,7 @@
 //! real update.
 
 use anneal_definition::PartlyEvaluated;
-use anneal_provider::{AcceptRequest, Accepted, Prior, is_hosted};
+use anneal_provider_core::{AcceptRequest, Accepted, Prior, is_hosted};
 use anneal_resource::{
     config::declared_config,
     ignore::{ignored_paths, keep_values},

@@ -5,7 +5,7 @@ use std::{collections::HashMap, time::Duration};
 
 use anneal_definition::Evaluator;
 use anneal_proto::v1;
-use anneal_provider::{
+use anneal_provider_core::{
     BootTime, CallContext, Observed, PlanRequest, PlannedAction, Prior, PropertyPath, Registry,
     shown_id,
 };

@@ -4,7 +4,9 @@
 use std::collections::{BTreeSet, HashMap};
 
 use anneal_definition::{KnownValue, Lookup, PartlyEvaluated};
-use anneal_provider::{ImportRequest, ObjectState, PlannedAction, Prior, PropertyPath, Values};
+use anneal_provider_core::{
+    ImportRequest, ObjectState, PlannedAction, Prior, PropertyPath, Values,
+};
 use anneal_resource::ignore::ignored_paths;
 use anneal_statemachine::{
     StateMachine,

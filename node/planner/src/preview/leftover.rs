@@ -8,7 +8,7 @@ use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
 use anneal_definition::{Evaluator, Lookup};
 use anneal_proto::v1;
-use anneal_provider::{BootTime, CallContext, LookUpRequest, Provider, Registry, Values};
+use anneal_provider_core::{BootTime, CallContext, LookUpRequest, Provider, Registry, Values};
 use anneal_resource::{
     config::{ResolvedConfig, declared_config},
     secrets::{Secrets, masked},
@@ -337,7 +337,7 @@ impl SearchTarget {
             type_name: type_name.to_owned(),
             // Capture the sandbox now. `Sandbox::current` is only valid inside the preview's
             // blocking job, and the provider is called after that job has finished.
-            provider: anneal_provider::Sandbox::current().wrap(provider),
+            provider: anneal_provider_core::Sandbox::current().wrap(provider),
             host_bound: schema.is_host_bound(&known.properties),
             secrets: Secrets::at(&known.properties, &known.sensitive).texts,
             properties: known.properties,

@@ -8,7 +8,7 @@ use std::{
 };
 
 use anneal_definition::body::external_id;
-use anneal_provider::{CallContext, Observed, Prior, ReadRequest, is_hosted};
+use anneal_provider_core::{CallContext, Observed, Prior, ReadRequest, is_hosted};
 use anneal_resource::{
     ignore::{ignored_paths, read_drift, remove_ignored},
     mask::{self, MaskedDifference},

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use anneal_provider::is_hosted;
+use anneal_provider_core::is_hosted;
 use anneal_statemachine::{
     command::{Definition, DriftPolicy},
     id::{InstanceId, Text},

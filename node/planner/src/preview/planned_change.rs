@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anneal_definition::KnownValue;
 use anneal_proto::v1;
-use anneal_provider::{PropertyPath, Values};
+use anneal_provider_core::{PropertyPath, Values};
 use anneal_statemachine::{
     command::Definition,
     digest::Digest,

@@ -13,7 +13,7 @@ use std::{
 
 use anneal_definition::{Evaluator, ParameterValues};
 use anneal_plan::MAX_VALUES_BYTES;
-use anneal_provider::{ObjectState, Provider, Registry, is_hosted};
+use anneal_provider_core::{ObjectState, Provider, Registry, is_hosted};
 use anneal_resource::tokens::TokenCache;
 use anneal_statemachine::{
     command::{Definition, StackAction, StackOptions},
@@ -225,7 +225,7 @@ impl<'a> Planner<'a> {
 
     pub(super) fn provider(&self, type_name: &str) -> Option<Arc<dyn Provider>> {
         let provider = self.registry.provider(type_name)?;
-        Some(anneal_provider::Sandbox::current().wrap(provider))
+        Some(anneal_provider_core::Sandbox::current().wrap(provider))
     }
 
     /// Plans `seeds`, and every dependent that their changes affect.

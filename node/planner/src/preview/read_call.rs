@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use anneal_definition::{Evaluator, provider::ProviderConfig};
-use anneal_provider::{BootTime, CallContext, Failure, Provider, Registry, default_host_dir};
+use anneal_provider_core::{BootTime, CallContext, Failure, Provider, Registry, default_host_dir};
 use anneal_resource::{
     computed::{ConfigSources, PreparedConfig},
     config::ResolvedConfig,

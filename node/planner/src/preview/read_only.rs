@@ -4,7 +4,7 @@
 use std::{cell::RefCell, collections::HashMap};
 
 use anneal_definition::{KnownValue, PartlyEvaluated};
-use anneal_provider::{Applied, ApplyRequest, ObjectState, Prior, PropertyPath, Values};
+use anneal_provider_core::{Applied, ApplyRequest, ObjectState, Prior, PropertyPath, Values};
 use anneal_resource::{
     ignore::ignored_paths,
     planned_result,

@@ -7,7 +7,7 @@
 use std::{cell::RefCell, collections::HashMap};
 
 use anneal_definition::Lookup as _;
-use anneal_provider::{ObjectState, Observed, Prior, ReadRequest, Values, is_hosted};
+use anneal_provider_core::{ObjectState, Observed, Prior, ReadRequest, Values, is_hosted};
 use anneal_resource::secrets::contains_secret;
 use anneal_statemachine::{
     command::Definition,

@@ -9,7 +9,7 @@ use std::{
 
 use anneal_definition::{KnownValue, Lookup, PartlyEvaluated, body::external_id};
 use anneal_proto::v1;
-use anneal_provider::{
+use anneal_provider_core::{
     CallContext, Failure, ImportRequest, ObjectState, Observed, Prior, Progress,
     PropertyDifference, Provider, ReadRequest, Values, shown_id,
 };

@@ -7,7 +7,7 @@ use anneal_definition::{
     Evaluator, KnownValue, Lookup, PartlyEvaluated, body::external_id as stands_for,
 };
 use anneal_proto::v1;
-use anneal_provider::{
+use anneal_provider_core::{
     OnChange, PlanRequest, PlannedAction, Prior, PropertyPath, TypeSchema, Values, is_hosted,
 };
 use anneal_resource::{

@@ -4,7 +4,7 @@
 use std::collections::HashSet;
 
 use anneal_proto::v1;
-use anneal_provider::is_hosted;
+use anneal_provider_core::is_hosted;
 use anneal_statemachine::{
     command::DeletionPolicy,
     digest::Digest,

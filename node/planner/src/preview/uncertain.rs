@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use anneal_definition::{KnownValue, Lookup as _, PartlyEvaluated};
-use anneal_provider::{OnChange, PlannedAction, PropertyPath, Values, is_hosted};
+use anneal_provider_core::{OnChange, PlannedAction, PropertyPath, Values, is_hosted};
 use anneal_statemachine::command::{Definition, Reference, ReplacementPolicy};
 use serde_json::Value as Json;
 

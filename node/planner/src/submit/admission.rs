@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use anneal_policy::{Policy, Violation};
 use anneal_proto::v1;
-use anneal_provider::Registry;
+use anneal_provider_core::Registry;
 use anneal_resource::compliance::{Compliance, ComplianceError};
 use anneal_statemachine::{command::Difference, id::StackId};
 use anneal_store::replica::Replica;

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use anneal_definition::{KnownValue, Lookup, PartlyEvaluated};
 use anneal_proto::v1;
-use anneal_provider::OnChange;
+use anneal_provider_core::OnChange;
 use anneal_statemachine::{
     command::{Difference, OnFailure},
     digest::Digest,
@@ -227,13 +227,14 @@ impl Lookup for UnaffectedValues<'_> {
 
 #[cfg(test)]
 mod tests {
-    use anneal_provider::{Companion, Registry};
+    use anneal_provider_core::{Companion, Registry};
 
     use super::*;
 
     #[test]
     fn every_built_in_adoption_property_is_listed() {
-        let registry = Registry::built_in(&Companion::this_program());
+        let registry: Registry =
+            anneal_provider::Registry::built_in(&Companion::this_program()).into();
         for schema in registry.schemas() {
             let mut names = ["adopt", "overwrite"].into_iter();
             let declared = names.find(|name| schema.property(name).is_some());

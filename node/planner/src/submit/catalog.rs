@@ -2,7 +2,7 @@
 //! type-specific logic.
 
 use anneal_definition as template;
-use anneal_provider as provider;
+use anneal_provider_core as provider;
 
 /// Builds the compiler's catalog from the types in `registry`.
 pub fn catalog(registry: &provider::Registry) -> template::MapCatalog {
@@ -130,7 +130,7 @@ fn nested(property: &provider::PropertySchema) -> Option<template::Nested> {
 
 #[cfg(test)]
 mod tests {
-    use anneal_provider::{Kind, Nested, PropertySchema, Registry, TypeSchema};
+    use anneal_provider_core::{Kind, Nested, PropertySchema, Registry, TypeSchema};
 
     use super::*;
 
@@ -175,7 +175,8 @@ mod tests {
 
     #[test]
     fn every_built_in_type_is_in_the_catalog() {
-        let registry = Registry::built_in(&provider::Companion::this_program());
+        let registry: Registry =
+            anneal_provider::Registry::built_in(&provider::Companion::this_program()).into();
         assert_eq!(catalog(&registry).types.len(), registry.schemas().count());
     }
 }

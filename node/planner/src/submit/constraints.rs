@@ -16,7 +16,7 @@ use std::{
 use anneal_definition::{CustomCheck, Evaluator, Frontend, Limits, ParameterValues};
 use anneal_definition::{ProblemCode, ProblemMessage};
 use anneal_proto::v1;
-use anneal_provider::{
+use anneal_provider_core::{
     Constraint, ConstraintCheck, Nested, PropertyPath, PropertySchema, Provider, Registry,
     TypeSchema, Values,
 };
@@ -286,7 +286,7 @@ impl ConstraintChecks {
         self.checks.push(PendingCheck {
             // Capture the sandbox now. `Sandbox::current` is only valid inside the compilation job,
             // and the check runs after that job has finished.
-            provider: anneal_provider::Sandbox::current().wrap(provider),
+            provider: anneal_provider_core::Sandbox::current().wrap(provider),
             configured: Arc::clone(&self.configured[config_index]),
             constraint: constraint.to_owned(),
             value: value.clone(),

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use anneal_definition::{self as template, CompiledResource, Frontend, KnownValue, Limits, Lookup};
-use anneal_provider::{PropertyPath, Registry, TypeSchema, Values, When, is_hosted};
+use anneal_provider_core::{PropertyPath, Registry, TypeSchema, Values, When, is_hosted};
 use anneal_resource::{
     secrets::{Secrets, masked},
     values::canonical,
@@ -247,7 +247,7 @@ impl<'a> DefinitionBuilder<'a> {
 pub(super) const RESOURCE_PATH_DEPTH: usize = 2;
 
 pub(super) fn document_path((resource, path): &(String, PropertyPath)) -> Vec<template::Step<'_>> {
-    use anneal_provider::Step;
+    use anneal_provider_core::Step;
     let within = path.0.iter().map(|step| match step {
         Step::Name(name) => template::Step::Key(name),
         Step::Index(index) => template::Step::Item(*index),
@@ -497,7 +497,7 @@ impl Lookup for UnknownValues {
 
 #[cfg(test)]
 mod tests {
-    use anneal_provider::{ReadOnly, Scope};
+    use anneal_provider_core::{ReadOnly, Scope};
     use serde_json::json;
 
     use super::*;

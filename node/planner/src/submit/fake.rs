@@ -6,7 +6,7 @@ use std::{
 };
 
 use anneal_definition::{Lookup, nested::MemberHealth};
-use anneal_provider::Registry;
+use anneal_provider_core::Registry;
 use anneal_statemachine::{
     command::{Difference, StackOptions},
     digest::Digest,

@@ -4,7 +4,7 @@
 use std::collections::{HashMap, HashSet};
 
 use anneal_proto::v1;
-use anneal_provider::{Registry, hosted_id, is_hosted};
+use anneal_provider_core::{Registry, hosted_id, is_hosted};
 use anneal_statemachine::{
     command::{Definition, Difference, ExistingObject, Import, OnFailure, StackOptions},
     id::Text,

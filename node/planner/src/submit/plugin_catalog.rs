@@ -15,7 +15,7 @@ use anneal_definition::{
     self as template, Catalog, MapCatalog, ParameterValues, excerpt::ExcerptContext,
     source_stack::SourceStack,
 };
-use anneal_provider::{Hosts, Provider, Registry, is_hosted};
+use anneal_provider_core::{Hosts, Provider, Registry, is_hosted};
 use anneal_statemachine::{command::SetResource, level::Feature};
 use serde_json::Value;
 use tokio::runtime::Handle;
@@ -144,7 +144,7 @@ impl Catalog for PluginCatalog<'_> {
     }
 
     fn secret_parameter(&self, name: &str) -> Option<String> {
-        let sandbox = anneal_provider::Sandbox::current();
+        let sandbox = anneal_provider_core::Sandbox::current();
         sandbox.secrets().get(&format!("PARAM_{name}")).cloned()
     }
 

@@ -13,7 +13,7 @@ use anneal_definition::{
     Moved, ParameterValues, SourceText, nested::DeployedGroups,
 };
 use anneal_proto::v1;
-use anneal_provider::Registry;
+use anneal_provider_core::Registry;
 use anneal_statemachine::{
     command::{Difference, StackAction, StackOptions},
     level::Feature,

@@ -7,7 +7,7 @@ use anneal_definition::{
     Lookup,
     nested::{MemberHealth, is_nested},
 };
-use anneal_provider::Registry;
+use anneal_provider_core::Registry;
 use anneal_statemachine::{
     command::StackOptions,
     digest::Digest,

@@ -12,7 +12,7 @@
 use std::collections::{HashMap, HashSet};
 
 use anneal_definition::{Evaluator, Moved, rename::properties_with_renames};
-use anneal_provider::{OnChange, Registry};
+use anneal_provider_core::{OnChange, Registry};
 use anneal_statemachine::{command::Difference, id::Text};
 use serde_json::json;
 

@@ -9,7 +9,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use anneal_definition::body::with_suspended;
-use anneal_provider::{Registry, agent::RUNS_ON_SUSPEND};
+use anneal_provider_core::{Registry, agent::RUNS_ON_SUSPEND};
 use anneal_statemachine::{
     command::{Consent, Definition, Difference, SetResource, StackAction, StackOptions},
     digest::{Digest, definition_digest},

@@ -4,7 +4,7 @@
 use anneal_definition::{
     Delegated, KnownValue, Lookup, ParameterValues, nested::is_internal_parameter,
 };
-use anneal_provider::{Reference, Registry};
+use anneal_provider_core::{Reference, Registry};
 use anneal_statemachine::{
     StateMachine,
     id::{InstanceId, StackId, Text},

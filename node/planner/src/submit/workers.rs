@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use anneal_provider::Registry;
+use anneal_provider_core::Registry;
 use anneal_statemachine::id::Text;
 use anneal_store::replica::Replica;
 use anneal_worker::{provider::WorkerProvider, types::declared_schemas};

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use anneal_definition::provider::LOCATION_POINTERS;
-use anneal_provider::Failure;
+use anneal_provider_core::Failure;
 use anneal_statemachine::command::Value;
 use anneal_statemachine::digest::value_digest;
 use anneal_statemachine::id::{InstanceId, Text};

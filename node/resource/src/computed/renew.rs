@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use anneal_definition::provider::merge_config;
 use anneal_definition::{Evaluator, KnownValue, Lookup};
-use anneal_provider::{
+use anneal_provider_core::{
     BootTime, CallContext, Failure, FailureClass, ObjectState, Observed, Prior, ReadRequest,
     Registry, Values,
 };
@@ -135,7 +135,7 @@ impl DataSourceRead {
         let key = (stack, value_digest(&canonical(&request)));
         let read = async {
             let provider = registry.provider(type_name);
-            let provider = provider.map(|it| anneal_provider::Sandbox::current().wrap(it));
+            let provider = provider.map(|it| anneal_provider_core::Sandbox::current().wrap(it));
             let missing = || Failure::refused(format!("no provider supports type {type_name}"));
             let ctx = CallContext {
                 config,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anneal_failpoint::{self as failpoint, Failpoint};
-use anneal_provider::Registry;
+use anneal_provider_core::Registry;
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::CommandKind;
 use anneal_statemachine::id::{EngineRef, Text};

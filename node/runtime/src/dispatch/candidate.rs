@@ -90,8 +90,14 @@ impl<'a> Candidates<'a> {
 mod tests {
     #[test]
     fn provider_and_state_machine_agree_on_plugin_constants() {
-        assert_eq!(anneal_provider::HOSTS, anneal_statemachine::row::HOSTED);
+        assert_eq!(
+            anneal_provider_core::HOSTS,
+            anneal_statemachine::row::HOSTED
+        );
         let apart = anneal_statemachine::row::ID_SUFFIX_SEPARATOR;
-        assert_eq!(anneal_provider::hosted_id("a", "b"), format!("a{apart}b"));
+        assert_eq!(
+            anneal_provider_core::hosted_id("a", "b"),
+            format!("a{apart}b")
+        );
     }
 }

@@ -35,7 +35,7 @@ pub use self::rollback::AutoReviser;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use anneal_provider::Registry;
+use anneal_provider_core::Registry;
 use anneal_store::replica::{Leadership, LeadershipView, Replica};
 use tokio::sync::{SetOnce, watch};
 use tokio::task::{JoinHandle, JoinSet};

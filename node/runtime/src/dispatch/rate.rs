@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use anneal_provider::{Limits, Registry};
+use anneal_provider_core::{Limits, Registry};
 use anneal_statemachine::id::Text;
 
 use crate::budget::TokenBucket;

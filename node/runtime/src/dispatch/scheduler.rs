@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use anneal_provider::{Registry, TypeSchema};
+use anneal_provider_core::{Registry, TypeSchema};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::event::{Event, EventKind};
 use anneal_statemachine::id::{EngineRef, InstanceId, StackId, Text, Token};

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Bound;
 use std::time::Instant;
 
-use anneal_provider::{Registry, TypeSchema};
+use anneal_provider_core::{Registry, TypeSchema};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{AssignItem, AssignWork};
 use anneal_statemachine::id::{EngineRef, StackId, Text};

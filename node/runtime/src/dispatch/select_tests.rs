@@ -1,6 +1,6 @@
 //! Tests for work selection, using small state machines built from commands.
 
-use anneal_provider::{Capabilities, Companion, Registry};
+use anneal_provider_core::{Capabilities, Companion, Registry};
 use anneal_statemachine::command::{
     Blob, Change, ChangeStack, Command, CommandKind, Definition, Difference, Policy,
     RegisterEngine, SetResource, StackOptions, Stamp, TypeTraits,
@@ -29,7 +29,8 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Self {
-        let registry = Registry::built_in(&Companion::this_program());
+        let registry: Registry =
+            anneal_provider::Registry::built_in(&Companion::this_program()).into();
         let derived = |name: &str| {
             let capabilities: &Capabilities = &registry
                 .schema(name)
@@ -474,7 +475,7 @@ fn calls_of_a_stacks_plugin_go_to_one_engine_within_the_parallelism() {
     ] {
         let mut fixture = Fixture::new();
         for member in 1..=3 {
-            fixture.engine_with(member, 64, &[anneal_provider::HOSTS]);
+            fixture.engine_with(member, 64, &[anneal_provider_core::HOSTS]);
         }
         fixture.stack("a", 40, type_name, false, parallelism);
         let picked = fixture.decide();

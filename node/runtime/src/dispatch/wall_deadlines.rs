@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use anneal_provider::flow_wait;
+use anneal_provider_core::flow_wait;
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{CommandKind, Stamp};
 use anneal_statemachine::id::{InstanceId, RequestId};

@@ -3,7 +3,7 @@
 use std::{path::PathBuf, sync::Arc};
 
 use anneal_definition::Evaluator;
-use anneal_provider::Registry;
+use anneal_provider_core::Registry;
 use anneal_store::replica::Replica;
 use tokio::sync::{SetOnce, watch};
 use tokio_util::sync::CancellationToken;

@@ -8,7 +8,7 @@ mod context;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anneal_provider::{Registry, default_host_dir};
+use anneal_provider_core::{Registry, default_host_dir};
 use async_trait::async_trait;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;

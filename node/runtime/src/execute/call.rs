@@ -9,7 +9,7 @@ use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::task::{Context, Poll, Waker};
 
-use anneal_provider::{
+use anneal_provider_core::{
     Applied, ApplyRequest, BootTime, CallContext, Failure, FailureClass, FailureEffect,
     IgnoredPaths, ImportRequest, LookUpRequest, Observed, PlanRequest, PlannedAction, PropertyPath,
     Provider, ReadRequest,
@@ -234,7 +234,7 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use anneal_provider::{Plan, TypeSchema, Values};
+    use anneal_provider_core::{Plan, TypeSchema, Values};
     use async_trait::async_trait;
     use tokio::sync::watch;
     use tokio_util::sync::CancellationToken;

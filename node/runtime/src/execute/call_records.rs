@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anneal_provider::Hosts;
+use anneal_provider_core::Hosts;
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::id::InstanceId;
 use anneal_store::{cluster_id::id_at_creation, replica::Replica};

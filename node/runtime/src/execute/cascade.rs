@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anneal_definition::Evaluator;
-use anneal_provider::{CallContext, Registry};
+use anneal_provider_core::{CallContext, Registry};
 use anneal_resource::cascade::{ReplacementCascade, may_cascade};
 use anneal_statemachine::command::ActionResult;
 use anneal_statemachine::id::{InstanceId, StackId, Text};

@@ -3,7 +3,7 @@
 //! A drift check reports duplicates but does not delete them, because they may be in use by then.
 //! Deleting the instance deletes its duplicates too.
 
-use anneal_provider::{
+use anneal_provider_core::{
     Applied, ApplyRequest, CallContext, Duplicate, Failure, FailureClass, FailureEffect, Observed,
     Prior, PropertyDifference, PropertyPath, Provider, ReadRequest,
 };

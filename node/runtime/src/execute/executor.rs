@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use anneal_failpoint::{self as failpoint, Failpoint};
-use anneal_provider::{BootTime, Progress};
+use anneal_provider_core::{BootTime, Progress};
 use anneal_resource::compliance::{ComplianceCache, ComplianceError, PendingCall};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{ActionResult, ReportItem, ReportedObject, ReportedScope};
@@ -406,7 +406,7 @@ impl Executor {
         request: &ProviderRequest,
         cancel: CancellationToken,
         call_progress: Option<Arc<CallProgress>>,
-    ) -> anneal_provider::CallContext {
+    ) -> anneal_provider_core::CallContext {
         let assignment = &request.snapshot.assignment;
         // Cap the deadline at the current time plus the action's timeout. This matters when a test
         // advances the clock: until the next heartbeat, `to_boot_time` uses the old offset and

@@ -1,7 +1,7 @@
 //! Handles resources that reference an existing object through `external_id`. Such an object is
 //! read by id and never modified.
 
-use anneal_provider::{Applied, Failure, FailureEffect, Observed, TypeSchema};
+use anneal_provider_core::{Applied, Failure, FailureEffect, Observed, TypeSchema};
 use anneal_statemachine::command::{ActionResult, ErrorClass, Failure as Failed, ReportedObject};
 
 use super::outcome::{self, ActionInputs};

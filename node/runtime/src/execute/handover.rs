@@ -6,7 +6,7 @@
 
 use std::panic::AssertUnwindSafe;
 
-use anneal_provider::{
+use anneal_provider_core::{
     Applied, ApplyRequest, CallContext, Failure, FailureClass, FailureEffect, HandoverRequest,
     HandoverStep, Observed, Prior,
 };

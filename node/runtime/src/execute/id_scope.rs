@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use anneal_provider::{
+use anneal_provider_core::{
     ActionKind, Applied, ApplyRequest, FailureEffect, IdScopeRequest, ObjectState, Observed, Prior,
     Provider, Values,
 };
@@ -176,7 +176,7 @@ impl Scopes {
     }
 
     fn compute(&self, owner: &ScopeOwner, instance: Prior<'_>) -> ReportedScope {
-        use anneal_provider::IdScope::{Exclusive, Instance, Shared};
+        use anneal_provider_core::IdScope::{Exclusive, Instance, Shared};
         let request = IdScopeRequest {
             type_name: &self.type_name,
             instance,

@@ -1,6 +1,6 @@
 //! Imports an existing object. A failed import leaves the object unchanged.
 
-use anneal_provider::{
+use anneal_provider_core::{
     Applied, ApplyRequest, CallContext, Failure, FailureClass, FailureEffect, IgnoredPaths,
     ImportRequest, LookUpRequest, PlanRequest, PlannedAction, Prior, PropertyPath, Provider,
     TypeSchema, Values, shown_id,

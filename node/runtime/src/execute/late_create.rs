@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use anneal_provider::{CallContext, Failure, Observed, ReadRequest};
+use anneal_provider_core::{CallContext, Failure, Observed, ReadRequest};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::level::Feature;
 use anneal_statemachine::row::Action;

@@ -3,7 +3,7 @@
 //! A successful update does not prove that the object exists: if no property has changed, many
 //! providers make no request at all.
 
-use anneal_provider::{Applied, CallContext, Failure, FailureEffect, Observed, ReadRequest};
+use anneal_provider_core::{Applied, CallContext, Failure, FailureEffect, Observed, ReadRequest};
 use anneal_statemachine::row::Action;
 
 use super::call::{ProviderResponse, query};

@@ -4,7 +4,7 @@
 //! Naming that object makes the state machine delete it first. Someone else may hold the name
 //! instead, so the old object is named only if its properties show the same name.
 
-use anneal_provider::{Applied, Failure, FailureClass, is_hosted};
+use anneal_provider_core::{Applied, Failure, FailureClass, is_hosted};
 use anneal_store::replica::Replica;
 use serde_json::Value as Json;
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{
+use anneal_provider_core::{
     Applied, Failure, FailureClass, FailureEffect, ObjectState, Observed, PropertyPath, TypeSchema,
     flow_wait,
 };
@@ -360,8 +360,8 @@ fn reported_values(schema: &TypeSchema, object: &ObjectState, secrets: &Secrets)
 
 #[cfg(test)]
 mod tests {
-    use anneal_provider::AttributeSchema;
-    use anneal_provider::Kind;
+    use anneal_provider_core::AttributeSchema;
+    use anneal_provider_core::Kind;
     use serde_json::json;
 
     use super::*;

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use anneal_provider::IgnoredPaths;
+use anneal_provider_core::IgnoredPaths;
 use anneal_resource::{ignore::ignored_paths, values::ChunkValues};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{ExistingObject, Reference, TypeTraits};
@@ -79,7 +79,7 @@ pub(crate) enum DeclineReason {
 pub(crate) struct ActionSnapshot {
     pub(crate) assignment: AssignmentView,
     pub(crate) namespace: Text,
-    pub(crate) sandbox: anneal_provider::Sandbox,
+    pub(crate) sandbox: anneal_provider_core::Sandbox,
     pub(crate) stack_name: Text,
     /// Trace context of the stack's most recent change.
     pub(crate) trace: Option<Text>,

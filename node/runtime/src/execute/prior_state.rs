@@ -1,6 +1,6 @@
 //! Loads an instance's stored state for a provider call.
 
-use anneal_provider::Values as Properties;
+use anneal_provider_core::Values as Properties;
 use anneal_statemachine::id::{InstanceId, Text};
 use anneal_statemachine::row::{Action, AttributeRow};
 use anneal_store::replica::Rows;

@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use anneal_provider::{ObjectClaim, Progress};
+use anneal_provider_core::{ObjectClaim, Progress};
 use anneal_statemachine::command::ActionResult;
 use anneal_statemachine::id::Text;
 use anneal_statemachine::view::AssignmentView;

@@ -16,7 +16,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anneal_definition::{Evaluator, body::external_id};
-use anneal_provider::{
+use anneal_provider_core::{
     ActionKind, Aim, Applied, ApplyRequest, BootTime, CallContext, ContinueDeleteRequest,
     ImportRequest, LookUpRequest, PartialProperties, Prior, Progress, Provider, ReadRequest,
     ReceivedSignals, Registry, Seals, Signal, Values as Properties, shown_id,

@@ -5,8 +5,8 @@ use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use anneal_definition::body::external_id;
-use anneal_provider::agent::{DEPLOYMENTS, SERVER_TYPES};
-use anneal_provider::{
+use anneal_provider_core::agent::{DEPLOYMENTS, SERVER_TYPES};
+use anneal_provider_core::{
     CallContext, ContinueDeleteRequest, Failure, FailureClass, Observed, Prior, ReadRequest,
 };
 use anneal_resource::config::ResolvedConfig;

@@ -1,6 +1,6 @@
 //! Loads the signals that a resource has received.
 
-use anneal_provider::{Signal, flow_wait};
+use anneal_provider_core::{Signal, flow_wait};
 use anneal_statemachine::{StateMachine, id::InstanceId};
 use anneal_store::replica::Rows;
 

@@ -10,7 +10,7 @@
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-use anneal_provider::{ApplyRequest, CallContext, ObjectClaim, Occupant, OccupantRequest};
+use anneal_provider_core::{ApplyRequest, CallContext, ObjectClaim, Occupant, OccupantRequest};
 use anneal_resource::values::canonical;
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{ActionResult, DeletionPolicy};

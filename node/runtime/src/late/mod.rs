@@ -17,7 +17,7 @@ use std::time::Duration;
 use anneal_proto::peer::v1::{
     LateInputRequest, LateInputResponse, late_inputs_server::LateInputsServer,
 };
-use anneal_provider::Registry;
+use anneal_provider_core::Registry;
 use anneal_store::replica::Replica;
 use async_trait::async_trait;
 use tokio::task::{JoinHandle, spawn_blocking};

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use anneal_provider::{CallContext, ObjectClaim, Progress};
+use anneal_provider_core::{CallContext, ObjectClaim, Progress};
 use anneal_resource::secrets::{masked, texts_of};
 use serde_json::Value as Json;
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use anneal_proto::peer::v1::LateInputRequest;
-use anneal_provider::{
+use anneal_provider_core::{
     AcceptRequest, Accepted, Applied, ApplyRequest, CallContext, Diagnostic, Failure,
     FailureEffect, ImportRequest, Logs, LogsRequest, LookUpRequest, ObjectState, Observed, Plan,
     PlanRequest, PropertyPath, Provider, ReadRequest, TERRAFORM_PROPERTY, TypeSchema, Values,

@@ -8,7 +8,7 @@ use anneal_proto::peer::v1::{
     LateInputRequest, LateInputResponse, late_inputs_client::LateInputsClient,
     late_inputs_server::LateInputs,
 };
-use anneal_provider::{CallContext, Failure, FailureClass, PLUGIN_SCOPE_KEY};
+use anneal_provider_core::{CallContext, Failure, FailureClass, PLUGIN_SCOPE_KEY};
 use anneal_resource::parameters::read_parameters;
 use anneal_statemachine::{
     StateMachine,

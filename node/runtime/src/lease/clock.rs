@@ -11,7 +11,7 @@ use rustix::time::{
 };
 use tokio::io::unix::AsyncFd;
 
-pub use anneal_provider::BootTime;
+pub use anneal_provider_core::BootTime;
 
 /// Saturating millisecond arithmetic on the lease clock.
 pub trait BootTimeExt {

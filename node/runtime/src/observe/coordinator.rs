@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use anneal_policy::Policy;
 use anneal_proto::engine::v1::{self as proto, from_leader, observation_answer::Found};
 use anneal_proto::log::v1::Observed;
-use anneal_provider::Registry;
+use anneal_provider_core::Registry;
 use anneal_statemachine::command::{CommandKind, DriftObservation, ObserveItem};
 use anneal_statemachine::event::EventKind;
 use anneal_statemachine::id::{EngineRef, InstanceId, Revision, StackId, Text};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use anneal_provider::Registry;
+use anneal_provider_core::Registry;
 use anneal_statemachine::id::{InstanceId, StackId, Text};
 use anneal_store::replica::Replica;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};

@@ -16,7 +16,7 @@ pub mod schedule;
 use std::sync::Arc;
 
 use anneal_proto::engine::v1 as proto;
-use anneal_provider::Registry;
+use anneal_provider_core::Registry;
 use anneal_statemachine::id::{StackId, Text};
 use anneal_store::replica::{Leadership, ProposeError, Replica};
 use tokio::sync::{mpsc, oneshot};

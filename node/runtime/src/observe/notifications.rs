@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anneal_provider::ChangeListener;
+use anneal_provider_core::ChangeListener;
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::id::InstanceId;
 use anneal_store::cluster_id::id_at_creation;

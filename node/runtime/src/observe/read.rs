@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anneal_definition::{Evaluated, provider::DATA_SOURCE_PREFIX};
 use anneal_proto::engine::v1 as proto;
-use anneal_provider::{
+use anneal_provider_core::{
     BootTime, CallContext, IgnoredPaths, Observed, Prior, PropertyDifference, ReadRequest,
     TIMED_OUT, Values as Properties,
 };
@@ -68,7 +68,7 @@ pub(super) struct SettledInstance {
     origin: InstanceId,
     pub(super) last_change: u64,
     stack_id: StackId,
-    sandbox: anneal_provider::Sandbox,
+    sandbox: anneal_provider_core::Sandbox,
     stack: Text,
     resource: Text,
     physical_id: Option<Text>,

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{IgnoredPaths, ObjectState, PropertyDifference, PropertyPath};
+use anneal_provider_core::{IgnoredPaths, ObjectState, PropertyDifference, PropertyPath};
 use anneal_resource::values::canonical;
 use anneal_statemachine::{digest::value_digest, id::Text, row::AttributeRow};
 use serde_json::Value;

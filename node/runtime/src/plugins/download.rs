@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anneal_proto::peer::v1::{OfferedRequest, SendProgramRequest, programs_client::ProgramsClient};
-use anneal_provider::{DownloadOutcome, PluginDownload, PluginPeers};
+use anneal_provider_core::{DownloadOutcome, PluginDownload, PluginPeers};
 use anneal_statemachine::digest::Digest;
 use anneal_store::{
     network::{Addressee, Purpose},

@@ -10,7 +10,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use anneal_provider::Registry;
+use anneal_provider_core::Registry;
 use anneal_store::replica::Replica;
 use tonic::service::RoutesBuilder;
 

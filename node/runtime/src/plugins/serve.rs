@@ -9,7 +9,7 @@ use anneal_proto::peer::v1::{
     OfferedRequest, OfferedResponse, ProgramPart, SendProgramRequest,
     programs_server::{Programs, ProgramsServer},
 };
-use anneal_provider::Hosts;
+use anneal_provider_core::Hosts;
 use anneal_store::network::Addressee;
 use bytes::Bytes;
 use tokio::sync::mpsc;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anneal_proto::peer::v1::programs_client::ProgramsClient;
-use anneal_provider::{Hosts, PluginDownload, PluginPeers, Provider};
+use anneal_provider_core::{Hosts, PluginDownload, PluginPeers, Provider};
 use anneal_store::network::Addressee;
 use async_trait::async_trait;
 use serde_json::{Value, json};

@@ -15,7 +15,7 @@ use anneal_proto::worker::v1::{
     to_worker::Message,
     workers_server::{Workers, WorkersServer},
 };
-use anneal_provider::{Registry, TypeSchema};
+use anneal_provider_core::{Registry, TypeSchema};
 use anneal_statemachine::{StateMachine, level::Feature};
 use anneal_worker::{
     provider::{WorkerCalls, WorkerProvider},

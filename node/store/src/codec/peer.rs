@@ -2,8 +2,8 @@
 
 use anneal_proto::peer::v1 as proto;
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
 use super::{
@@ -11,7 +11,7 @@ use super::{
     raft::{entry, log_id, read_entry, read_log_id, read_vote, vote},
     required,
 };
-use crate::types::TypeConfig;
+use crate::types::{TypeConfig, Vote};
 
 /// Converts an `AppendEntries` request to protobuf.
 pub fn append_request(request: &AppendEntriesRequest<TypeConfig>) -> proto::AppendRequest {
@@ -43,15 +43,19 @@ pub fn read_append_request(
 }
 
 /// Converts an `AppendEntries` response to protobuf.
-pub fn append_response(result: &StreamAppendResult<TypeConfig>) -> proto::AppendResponse {
+pub fn append_response(result: &AppendResult<TypeConfig>) -> proto::AppendResponse {
     use proto::append_response::Result;
     proto::AppendResponse {
         result: Some(match result {
             Ok(last) => Result::Matched(proto::Matched {
                 last: last.as_ref().map(log_id),
             }),
-            Err(StreamAppendError::Conflict(id)) => Result::Conflict(log_id(id)),
-            Err(StreamAppendError::HigherVote(higher)) => Result::HigherVote(vote(higher)),
+            // The protocol has no field for the hint, so the leader searches for the common prefix.
+            Err(AppendError::Conflict {
+                log_id: id,
+                hint: _,
+            }) => Result::Conflict(log_id(id)),
+            Err(AppendError::HigherVote(higher)) => Result::HigherVote(vote(higher)),
         }),
     }
 }
@@ -59,7 +63,7 @@ pub fn append_response(result: &StreamAppendResult<TypeConfig>) -> proto::Append
 /// Converts an `AppendEntries` response from protobuf.
 pub fn read_append_response(
     response: proto::AppendResponse,
-) -> Result<StreamAppendResult<TypeConfig>, DecodeError> {
+) -> Result<AppendResult<TypeConfig>, DecodeError> {
     use proto::append_response::Result;
     Ok(
         match required(
@@ -67,8 +71,11 @@ pub fn read_append_response(
             "the `result` field of a Raft append response is missing",
         )? {
             Result::Matched(matched) => Ok(matched.last.map(read_log_id)),
-            Result::Conflict(id) => Err(StreamAppendError::Conflict(read_log_id(id))),
-            Result::HigherVote(higher) => Err(StreamAppendError::HigherVote(read_vote(higher))),
+            Result::Conflict(id) => Err(AppendError::Conflict {
+                log_id: read_log_id(id),
+                hint: None,
+            }),
+            Result::HigherVote(higher) => Err(AppendError::HigherVote(read_vote(higher))),
         },
     )
 }
@@ -78,21 +85,25 @@ pub fn vote_request(request: &VoteRequest<TypeConfig>) -> proto::VoteRequest {
     proto::VoteRequest {
         vote: Some(vote(&request.vote)),
         last: request.last_log_id.as_ref().map(log_id),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
+        transfer_from: request.leadership_transfer_from.as_ref().map(vote),
     }
 }
 
-/// Converts a vote request from protobuf.
+/// Converts a vote request from protobuf. A member of an earlier release does not say which leader
+/// asked for a transfer, so that is assumed to be the leader in `own_vote`.
 pub fn read_vote_request(
     request: proto::VoteRequest,
+    own_vote: Vote,
 ) -> Result<VoteRequest<TypeConfig>, DecodeError> {
+    let assumed = request.leadership_transfer.then_some(own_vote);
     Ok(VoteRequest {
         vote: read_vote(required(
             request.vote,
             "the `vote` field of a Raft vote request is missing",
         )?),
         last_log_id: request.last.map(read_log_id),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer_from: request.transfer_from.map(read_vote).or(assumed),
     })
 }
 
@@ -189,4 +200,29 @@ pub fn read_transfer_response(
             actual: refusal.found.map(read_log_id),
         }),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn leadership_transfer_is_understood_across_releases() {
+        let (former, current) = (Vote::new_committed(1, 1), Vote::new_committed(2, 2));
+        let mut request = VoteRequest::new(Vote::new(3, 3), None);
+        let transfer_from = |sent| {
+            read_vote_request(sent, current)
+                .unwrap()
+                .leadership_transfer_from
+        };
+        assert_eq!(transfer_from(vote_request(&request)), None);
+
+        request.leadership_transfer_from = Some(former);
+        let mut sent = vote_request(&request);
+        assert_eq!(transfer_from(sent), Some(former));
+        // Earlier releases read and write only the flag.
+        assert!(sent.leadership_transfer);
+        sent.transfer_from = None;
+        assert_eq!(transfer_from(sent), Some(current));
+    }
 }

@@ -19,7 +19,7 @@ use openraft::{
         Backoff, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption,
     },
     raft::{
-        AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
@@ -36,9 +36,9 @@ use crate::{
     types::{MemberNode, TypeConfig, Vote},
 };
 
-/// Timeout for opening an append stream, unless Raft's own timeout is longer. Long enough to
-/// tolerate a peer that is starved of CPU.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a peer may take to accept an append stream, and then to answer a heartbeat, unless
+/// Raft's own timeout is longer. Long enough to tolerate a peer that is starved of CPU.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to sleep before telling Raft that a replication stream could not be opened. The delay
 /// doubles with each consecutive failure.
 ///
@@ -218,8 +218,7 @@ impl NetBackoff<TypeConfig> for PeerConnection {
     }
 }
 
-type AppendResults<'s> =
-    BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
+type AppendResults<'s> = BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
 impl NetStreamAppend<TypeConfig> for PeerConnection {
     fn stream_append<'s, S>(
@@ -232,8 +231,8 @@ impl NetStreamAppend<TypeConfig> for PeerConnection {
     {
         Box::pin(async move {
             let requests = input.map(|request| codec::peer::append_request(&request));
-            let open_timeout = option.soft_ttl().max(OPEN_TIMEOUT);
-            let replies = match self.open(requests, open_timeout).await {
+            let timeout = option.soft_ttl().max(RESPONSE_TIMEOUT);
+            let replies = match self.open(requests, timeout).await {
                 Ok(replies) => replies,
                 Err(error) => {
                     self.delay_reopen(&error).await;
@@ -251,7 +250,12 @@ impl NetStreamAppend<TypeConfig> for PeerConnection {
                 let result = codec::peer::read_append_response(reply);
                 Ok(result.map_err(|error| malformed(&error))?)
             });
-            let replies: AppendResults<'s> = Box::pin(replies);
+            // Raft sends no other heartbeat to the peer until this stream ends, and a peer whose
+            // disk hangs still answers keep-alive pings.
+            let replies: AppendResults<'s> = match self.purpose {
+                Purpose::Heartbeat => Box::pin(replies.take_until(tokio::time::sleep(timeout))),
+                _ => Box::pin(replies),
+            };
             Ok(replies)
         })
     }

@@ -1,4 +1,4 @@
-//! Tests that data is not sent to a member whose release cannot read it.
+//! Tests of connections to a member that is too old or does not answer.
 
 use std::pin::Pin;
 
@@ -12,7 +12,8 @@ use tonic::Response;
 
 use super::*;
 
-/// Fake peer that behaves like the first release, which reports no feature level.
+/// Fake peer that behaves like the first release, which reports no feature level. It accepts append
+/// streams, but never answers a request.
 struct FirstRelease;
 
 type RpcResult<T> = Result<Response<T>, Status>;
@@ -26,7 +27,7 @@ impl Peer for FirstRelease {
     type AppendStream = Pin<Box<dyn Stream<Item = Result<AppendResponse, Status>> + Send>>;
 
     async fn append(&self, _: Request<Streaming<AppendRequest>>) -> RpcResult<Self::AppendStream> {
-        unimplemented_rpc()
+        Ok(Response::new(Box::pin(stream::pending())))
     }
 
     async fn vote(&self, _: Request<proto::VoteRequest>) -> RpcResult<proto::VoteResponse> {
@@ -70,21 +71,42 @@ impl Peer for FirstRelease {
     }
 }
 
-#[tokio::test]
-async fn encrypted_checkpoint_is_not_sent_to_old_release() {
+/// Starts the fake peer, which stops with the test's runtime.
+async fn connect(purpose: Purpose) -> PeerConnection {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let server = tonic::transport::Server::builder()
         .add_service(PeerServer::new(FirstRelease))
         .serve_with_incoming(TcpListenerStream::new(listener));
-    let server = tokio::spawn(server);
+    tokio::spawn(server);
 
     let network = PeerNetwork::new("c".into(), ClusterLevel::default(), Channels::new(None));
     let node = MemberNode {
         address,
         ..MemberNode::default()
     };
-    let mut connection = network.connection(2, &node, Purpose::Checkpoint);
+    network.connection(2, &node, purpose)
+}
+
+#[tokio::test]
+async fn unanswered_heartbeat_ends_so_that_raft_can_send_another() {
+    let mut connection = connect(Purpose::Heartbeat).await;
+    let heartbeat = AppendEntriesRequest {
+        vote: Vote::new_committed(1, 1),
+        prev_log_id: None,
+        entries: Vec::new(),
+        leader_commit: None,
+    };
+    let option = RPCOption::new(Duration::from_millis(300));
+    let replies = connection.stream_append(stream::iter([heartbeat]), option);
+    let mut replies = replies.await.unwrap();
+    let reply = tokio::time::timeout(Duration::from_secs(60), replies.next()).await;
+    assert!(matches!(reply, Ok(None)));
+}
+
+#[tokio::test]
+async fn encrypted_checkpoint_is_not_sent_to_old_release() {
+    let mut connection = connect(Purpose::Checkpoint).await;
     let option = RPCOption::new(Duration::from_secs(60));
     connection
         .check_checkpoint_support(false, &option)
@@ -96,5 +118,4 @@ async fn encrypted_checkpoint_is_not_sent_to_old_release() {
         .unwrap_err();
     let expected = "member 2 runs a release that cannot read encrypted checkpoints";
     assert!(error.to_string().contains(expected), "{error}");
-    server.abort();
 }

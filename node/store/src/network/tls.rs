@@ -15,6 +15,7 @@ use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error, RootCertStore,
     ServerConfig, SignatureScheme,
     client::danger::HandshakeSignatureValid,
+    crypto::{CryptoProvider, ring},
     pki_types::{CertificateDer, PrivateKeyDer, UnixTime, pem::PemObject as _},
     server::{
         WebPkiClientVerifier,
@@ -198,6 +199,16 @@ fn read_files(files: &TlsFiles) -> Result<[Vec<u8>; 3], TlsError> {
     ])
 }
 
+/// Returns the process's default crypto provider, or `ring` if the process has not chosen one.
+#[expect(
+    deprecated,
+    reason = "the replacement, aws-lc-rs, takes minutes to compile"
+)]
+fn crypto_provider() -> Arc<CryptoProvider> {
+    let installed = CryptoProvider::get_default().cloned();
+    installed.unwrap_or_else(|| Arc::new(ring::default_provider()))
+}
+
 impl LoadedCertificates {
     fn read(files: &TlsFiles, any_certificate: bool) -> Result<Self, TlsError> {
         let file_contents = read_files(files)?;
@@ -213,7 +224,10 @@ impl LoadedCertificates {
             added.map_err(|error| unusable(&files.ca, error))?;
         }
         let roots = Arc::new(roots);
-        let client_verifier = WebPkiClientVerifier::builder(Arc::clone(&roots)).build();
+        let provider = crypto_provider();
+        let client_verifier =
+            WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider.clone())
+                .build();
         let client_verifier = client_verifier.map_err(|error| unusable(&files.ca, error))?;
         let own = Identity::from_der(&chain[0]);
         let own = own.map_err(|error| unusable(&files.certificate, error))?;
@@ -235,12 +249,16 @@ impl LoadedCertificates {
             }
             error => unusable(&files.certificate, error),
         };
-        let server = ServerConfig::builder()
+        let server = ServerConfig::builder_with_provider(provider.clone())
+            .with_safe_default_protocol_versions()
+            .map_err(mismatch)?
             .with_client_cert_verifier(Arc::new(DeferredVerifier(Arc::clone(&client_verifier))))
             .with_single_cert(chain.clone(), key.clone_key());
         let mut server = server.map_err(mismatch)?;
         server.alpn_protocols = vec![HTTP2.to_vec(), HTTP1.to_vec()];
-        let client = ClientConfig::builder()
+        let client = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .map_err(mismatch)?
             .with_root_certificates(roots)
             .with_client_auth_cert(chain, key);
         let mut client = client.map_err(mismatch)?;

@@ -545,7 +545,7 @@ pub(super) async fn run(replica: Replica) {
             }
         }
         let due: Vec<u64> = membership
-            .learner_ids()
+            .non_write_voter_ids()
             .filter(|id| {
                 membership
                     .get_node(id)

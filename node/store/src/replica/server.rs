@@ -10,7 +10,7 @@ use anneal_proto::peer::v1::{
     peer_server::{Peer, PeerServer},
 };
 use futures_util::{Stream, StreamExt};
-use openraft::alias::SnapshotOf;
+use openraft::{alias::SnapshotOf, async_runtime::WatchReceiver, raft::VoteRequest};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::{
@@ -47,6 +47,14 @@ impl PeerService {
             .level()
             .admit(advertised_level(request.metadata()))?;
         Ok(request.into_inner())
+    }
+
+    fn read_vote_request(
+        &self,
+        request: Request<proto::VoteRequest>,
+    ) -> Result<VoteRequest<TypeConfig>, Status> {
+        let own_vote = self.replica.raft().metrics().borrow_watched().vote;
+        codec::peer::read_vote_request(self.validate(request)?, own_vote).map_err(malformed)
     }
 }
 
@@ -112,7 +120,7 @@ impl Peer for PeerService {
         &self,
         request: Request<proto::VoteRequest>,
     ) -> Result<Response<proto::VoteResponse>, Status> {
-        let request = codec::peer::read_vote_request(self.validate(request)?).map_err(malformed)?;
+        let request = self.read_vote_request(request)?;
         let response = self.replica.raft().vote(request).await.map_err(stopped)?;
         Ok(Response::new(codec::peer::vote_response(&response)))
     }
@@ -121,7 +129,7 @@ impl Peer for PeerService {
         &self,
         request: Request<proto::VoteRequest>,
     ) -> Result<Response<proto::VoteResponse>, Status> {
-        let request = codec::peer::read_vote_request(self.validate(request)?).map_err(malformed)?;
+        let request = self.read_vote_request(request)?;
         let response = self
             .replica
             .raft()

@@ -128,6 +128,7 @@ impl ReplicaStorage {
         let mark = directory.format_marker().clone();
         let shared = SharedState::open(directory.state(), checkpoints, mark)?;
         let store = shared.read(|state| state.store.clone());
+        shared.checkpoints().discard_if_unreliable(&store)?;
         shared.checkpoints().reencrypt(&store)?;
         check_no_data_lost(&log, &shared)?;
         if let Some(applied) = shared.read(|state| state.position.last) {

@@ -23,6 +23,9 @@ use super::{
 
 /// Name prefix of checkpoint directories that are being built or removed.
 const UNFINISHED_PREFIX: &str = "unfinished-";
+/// The first major version of RocksDB whose checkpoints are always consistent. Before 8.1, a
+/// checkpoint taken during writes could lack rows of an idle column family.
+const FIRST_RELIABLE_ROCKSDB: u32 = 9;
 
 /// Manages the checkpoints of a member. Clones share the same state.
 #[derive(Clone)]
@@ -177,6 +180,22 @@ impl Checkpoints {
         &self.shared.seals
     }
 
+    /// Removes the current checkpoint if an affected version of RocksDB wrote it, unless it is newer
+    /// than `state`. Raft then builds another checkpoint from `state` if it needs one.
+    pub(crate) fn discard_if_unreliable(&self, state: &StateStore) -> io::Result<()> {
+        let applied = state.position()?.last;
+        let lock = self.shared.current.lock();
+        let mut current = lock.expect("checkpoint lock is not poisoned");
+        if let Some(checkpoint) = current.as_ref()
+            && checkpoint.position.last <= applied
+            && rocksdb_major(checkpoint.path())? < Some(FIRST_RELIABLE_ROCKSDB)
+        {
+            discard(checkpoint.path())?;
+            *current = None;
+        }
+        Ok(())
+    }
+
     /// Replaces the current checkpoint if it is not encrypted with the current key, so that no data
     /// remains under an older key. `state` must already use the current key.
     pub fn reencrypt(&self, state: &StateStore) -> io::Result<()> {
@@ -326,6 +345,19 @@ impl Checkpoints {
         }
         Ok(created)
     }
+}
+
+/// Returns the major version of RocksDB that wrote a checkpoint, according to its options file.
+fn rocksdb_major(checkpoint: &Path) -> io::Result<Option<u32>> {
+    for entry in fs::read_dir(checkpoint)? {
+        let entry = entry?;
+        if entry.file_name().to_string_lossy().starts_with("OPTIONS-") {
+            let options = fs::read_to_string(entry.path())?;
+            let version = options.split_once("rocksdb_version=");
+            return Ok(version.and_then(|(_, rest)| rest.split('.').next()?.parse().ok()));
+        }
+    }
+    Ok(None)
 }
 
 /// Removes a finished checkpoint if it exists. The directory is renamed first, so a crash cannot

@@ -8,10 +8,12 @@ pub mod directory;
 pub mod files;
 mod generation;
 pub mod log;
+mod options;
 pub(crate) mod pinned;
 mod reseal;
 pub mod state;
-mod tables;
+#[cfg(test)]
+mod tests;
 mod write_behind;
 
 use std::{io, ops::Deref};
@@ -48,20 +50,6 @@ impl Deref for Database {
     fn deref(&self) -> &rocksdb::DB {
         &self.db
     }
-}
-
-/// Number of RocksDB info log files to retain.
-const INFO_LOG_FILES: usize = 2;
-
-/// Turns off almost all of RocksDB's diagnostic logging (the info log), apart from the options
-/// printed at startup.
-///
-/// The info log is on the same disk as the data. If that disk is full, some RocksDB builds
-/// (Debian's 7.8) abort on the second failed log write, before Anneal can report the cause.
-/// Important failures are returned as errors anyway.
-fn minimize_info_log(options: &mut rocksdb::Options) {
-    options.set_log_level(rocksdb::LogLevel::Fatal);
-    options.set_keep_log_file_num(INFO_LOG_FILES);
 }
 
 /// Converts a RocksDB error to an `io::Error` of the matching kind.

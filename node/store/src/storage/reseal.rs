@@ -7,25 +7,22 @@ use std::{fs, io, path::Path};
 
 use anneal_seal::Seals;
 use rocksdb::{
-    DB, DEFAULT_COLUMN_FAMILY_NAME, IngestExternalFileOptions, IteratorMode, Options, ReadOptions,
+    DB, DEFAULT_COLUMN_FAMILY_NAME, IngestExternalFileOptions, IteratorMode, ReadOptions,
     SstFileWriter, WriteBatch,
 };
 
 use super::{
     cipher::Cipher,
-    files, io_error, minimize_info_log,
+    files, io_error, options,
     state::{self, APPLIED},
-    tables,
 };
 
 /// Copies the closed database at `from` to the new directory `to`, decrypting with `source_seals`
 /// and encrypting with `seals`. The copy is durable when this function returns.
 pub(super) fn copy(from: &Path, source_seals: &Seals, to: &Path, seals: &Seals) -> io::Result<()> {
-    let mut options = Options::default();
-    minimize_info_log(&mut options);
+    let options = options::database();
     let families = DB::list_cf(&options, from).map_err(io_error)?;
     let source = DB::open_cf_for_read_only(&options, from, &families, false).map_err(io_error)?;
-    tables::check_first_blocks(&source).map_err(io_error)?;
     let source_cipher = Cipher::for_existing(&source, source_seals)?;
     let mut names: Vec<&str> = families.iter().map(String::as_str).collect();
     names.retain(|name| *name != DEFAULT_COLUMN_FAMILY_NAME);
@@ -81,7 +78,7 @@ fn write_family(
     if rows.peek().is_none() {
         return Ok(false);
     }
-    let options = state::table_options()?;
+    let options = state::table_options();
     let mut writer = SstFileWriter::create(&options);
     writer.open(file).map_err(io_error)?;
     for row in rows {

@@ -20,8 +20,9 @@ use anneal_seal::Seals;
 use bytes::Bytes;
 use prost::Message;
 use rocksdb::{
-    BlockBasedOptions, Cache, ColumnFamilyDescriptor, DB, DBCompactionStyle, DBCompressionType,
-    IteratorMode, Options, ReadOptions, checkpoint::Checkpoint as RocksCheckpoint,
+    BlockBasedOptions, Cache, ColumnFamilyDescriptor, DB, DBCompactionStyle,
+    DEFAULT_COLUMN_FAMILY_NAME, IteratorMode, Options, ReadOptions,
+    checkpoint::Checkpoint as RocksCheckpoint,
 };
 
 use super::{
@@ -29,9 +30,9 @@ use super::{
     cipher::{self, Cipher},
     files,
     generation::RowOp,
-    io_error, minimize_info_log,
+    io_error, options,
     pinned::RowSnapshot,
-    reseal, tables,
+    reseal,
     write_behind::WriteBehind,
 };
 use tokio::sync::watch;
@@ -335,20 +336,19 @@ impl RowBatch<'_> {
 
 /// Opens or creates a state database.
 pub(super) fn database(path: &Path, families: &[&str]) -> io::Result<DB> {
-    let cache = Cache::new_lru_cache(BLOCK_CACHE_BYTES).map_err(io_error)?;
-    let mut options = family_options(&cache);
+    let cache = Cache::new_lru_cache(BLOCK_CACHE_BYTES);
+    let mut options = options::database();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_atomic_flush(true);
     options.set_db_write_buffer_size(MEMTABLE_BYTES);
     options.set_max_open_files(MAX_OPEN_FILES);
-    minimize_info_log(&mut options);
-    let descriptors = families
+    let metadata = options::family(cached_blocks(&cache));
+    let metadata = ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, metadata);
+    let rows = families
         .iter()
-        .map(|name| ColumnFamilyDescriptor::new(*name, family_options(&cache)));
-    let opened = DB::open_cf_descriptors(&options, path, descriptors);
-    let checked = opened.and_then(|db| tables::check_first_blocks(&db).map(|()| db));
-    checked.map_err(|error| {
+        .map(|name| ColumnFamilyDescriptor::new(*name, row_options(&cache)));
+    DB::open_cf_descriptors(&options, path, rows.chain([metadata])).map_err(|error| {
         let error = io_error(error);
         let text = format!("cannot open the state in {}: {error}", path.display());
         io::Error::new(error.kind(), text)
@@ -356,33 +356,33 @@ pub(super) fn database(path: &Path, families: &[&str]) -> io::Result<DB> {
 }
 
 /// Returns the options for writing table files of a state database.
-pub(super) fn table_options() -> io::Result<Options> {
-    Ok(family_options(&Cache::new_lru_cache(0).map_err(io_error)?))
+pub(super) fn table_options() -> Options {
+    row_options(&Cache::new_lru_cache(0))
 }
 
 /// Reads the applied position and the data key ID from a closed checkpoint or state database. A key
 /// ID of 0 means unencrypted.
 pub(super) fn read_metadata(path: &Path) -> io::Result<(AppliedPosition, u32)> {
-    let families = [rocksdb::DEFAULT_COLUMN_FAMILY_NAME];
-    let mut options = Options::default();
-    minimize_info_log(&mut options);
-    let db = DB::open_cf_for_read_only(&options, path, families, false).map_err(io_error)?;
+    let families = [DEFAULT_COLUMN_FAMILY_NAME];
+    let db = DB::open_cf_for_read_only(&options::database(), path, families, false);
+    let db = db.map_err(io_error)?;
     Ok((AppliedPosition::read(&db)?, cipher::initial_key_id(&db)?))
 }
 
-fn family_options(cache: &Cache) -> Options {
+fn cached_blocks(cache: &Cache) -> BlockBasedOptions {
     let mut blocks = BlockBasedOptions::default();
     blocks.set_block_cache(cache);
+    blocks
+}
+
+fn row_options(cache: &Cache) -> Options {
+    let mut blocks = cached_blocks(cache);
     blocks.set_bloom_filter(FILTER_BITS, false);
-    let mut options = Options::default();
+    let mut options = options::family(blocks);
     options.set_compaction_style(DBCompactionStyle::Universal);
     options.set_level_zero_file_num_compaction_trigger(COMPACTION_TRIGGER_RUNS);
     options.set_level_zero_slowdown_writes_trigger(WRITE_STALL_RUNS[0]);
     options.set_level_zero_stop_writes_trigger(WRITE_STALL_RUNS[1]);
-    options.set_block_based_table_factory(&blocks);
-    // Disable compression, because checkpoints are read by members whose RocksDB build may not
-    // support the same algorithms.
-    options.set_compression_type(DBCompressionType::None);
     options
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anneal_node::dispatch::scheduler::Scheduler;
 use anneal_node::dispatch::select::{Candidate, SelectedWork};
-use anneal_provider::{Limits, Registry};
+use anneal_provider_core::{Limits, Registry};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::AssignItem;
 use anneal_statemachine::id::{EngineRef, InstanceId, Text, Token};

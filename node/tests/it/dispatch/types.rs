@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anneal_provider::{
+use anneal_provider_core::{
     Applied, ApplyRequest, CallContext, Failure, Limits, LookUpRequest, Observed, Plan,
     PlanRequest, Provider, ReadRequest, Registry, TypeSchema,
 };

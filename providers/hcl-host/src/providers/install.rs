@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anneal_hcl_config::address::ProviderAddress;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
-use anneal_provider::{Companion, default_host_dir};
+use anneal_provider_core::{Companion, default_host_dir};
 use anneal_terraform::FileAccess;
 use anneal_terraform::install::{
     Address, Constraint, Error, ProviderSources, Requirement, SelectedProvider, resolve,
@@ -310,7 +310,7 @@ pub(super) fn explain(error: &Error) -> String {
 mod tests {
     use std::fs;
 
-    use anneal_provider::{Sandbox, SandboxSettings};
+    use anneal_provider_core::{Sandbox, SandboxSettings};
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! Maps the properties of an alarm to the fields of Aodh's API, and back.
 
-use anneal_provider::value::as_text;
-use anneal_provider::{SIGNAL_PATH, Values};
+use anneal_provider_core::value::as_text;
+use anneal_provider_core::{SIGNAL_PATH, Values};
 use serde_json::{Value, json};
 
 use crate::cloud::exchange::url_encode;

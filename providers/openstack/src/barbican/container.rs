@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_provider::{Diagnostic, Failure, PropertyPath, Values, physical_name};
+use anneal_provider_core::{Diagnostic, Failure, PropertyPath, Values, physical_name};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 

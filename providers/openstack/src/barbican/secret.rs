@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{Diagnostic, Failure, PropertyPath, TypeSchema, Values, physical_name};
+use anneal_provider_core::{Diagnostic, Failure, PropertyPath, TypeSchema, Values, physical_name};
 use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -306,7 +306,7 @@ impl ResourceType for Secret {
         let mut candidates = Vec::new();
         for secret in super::list(call, SECRETS, name).await? {
             let found = secret["name"].as_str().unwrap_or_default();
-            if name.is_some() || anneal_provider::is_physical_name_of(call.ctx, found) {
+            if name.is_some() || anneal_provider_core::is_physical_name_of(call.ctx, found) {
                 candidates.push(with_metadata(call, secret).await?);
             }
         }

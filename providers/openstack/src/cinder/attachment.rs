@@ -2,7 +2,7 @@
 //!
 //! The physical ID is `SERVER:VOLUME`, so an attachment can be found without an ownership tag.
 
-use anneal_provider::{Failure, FailureClass, OnChange, TypeSchema, Values};
+use anneal_provider_core::{Failure, FailureClass, OnChange, TypeSchema, Values};
 use async_trait::async_trait;
 use http::StatusCode;
 use serde_json::{Value, json};

@@ -1,6 +1,6 @@
 //! `OS::Cinder::Backup`: a backup of a volume's data. Heat has no such type; stack snapshots use it.
 
-use anneal_provider::{Failure, Values};
+use anneal_provider_core::{Failure, Values};
 use async_trait::async_trait;
 use serde_json::Value;
 

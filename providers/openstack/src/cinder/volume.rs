@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::value::as_integer;
-use anneal_provider::{
+use anneal_provider_core::value::as_integer;
+use anneal_provider_core::{
     Diagnostic, Failure, FailureClass, OnChange, PropertyPath, TypeSchema, Values,
 };
 use async_trait::async_trait;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{Failure, TypeSchema, Values};
+use anneal_provider_core::{Failure, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 

@@ -13,7 +13,7 @@ pub(crate) mod settings;
 mod tests;
 mod yaml;
 
-use anneal_provider::Failure;
+use anneal_provider_core::Failure;
 use serde_json::Value;
 
 pub(crate) use self::environment::Environment;

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::time::{Duration, SystemTime};
 
-use anneal_provider::{BootTime, CallContext, Failure, FailureClass};
+use anneal_provider_core::{BootTime, CallContext, Failure, FailureClass};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::header::{ACCEPT, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, RETRY_AFTER};
@@ -188,7 +188,7 @@ impl ServiceResponse {
             .or_else(|| within?.as_str());
         let text = self.text();
         let detail = detail.unwrap_or(&text).trim();
-        anneal_provider::truncate::head(detail, ERROR_MESSAGE_MAX_BYTES)
+        anneal_provider_core::truncate::head(detail, ERROR_MESSAGE_MAX_BYTES)
     }
 
     /// Returns whether Octavia rejected the request because an earlier change is still in progress.

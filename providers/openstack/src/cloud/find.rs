@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use anneal_provider::{ConstraintCheck, Failure};
+use anneal_provider_core::{ConstraintCheck, Failure};
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
@@ -246,7 +246,7 @@ impl Cloud {
                     .filter(|name| !name.is_empty())
                     .collect();
                 let suggestion =
-                    anneal_provider::nearest(reference, names.iter().map(String::as_str));
+                    anneal_provider_core::nearest(reference, names.iter().map(String::as_str));
                 if let Some(suggestion) = suggestion.filter(|_| names.len() > MAX_LISTED_NAMES) {
                     return Ok(NameLookup::Unresolved(format!(
                         "{noun} `{reference}` not found; did you mean `{suggestion}`?"

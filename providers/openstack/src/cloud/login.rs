@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use anneal_provider::{Failure, FailureClass};
+use anneal_provider_core::{Failure, FailureClass};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use anneal_provider::{Failure, FailureClass, Sandbox};
+use anneal_provider_core::{Failure, FailureClass, Sandbox};
 use serde_json::Value;
 
 use crate::cloud::auth::Connection;

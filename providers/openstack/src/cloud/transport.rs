@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use std::{env, fs, io};
 
-use anneal_provider::TlsSettings;
+use anneal_provider_core::TlsSettings;
 use http::StatusCode;
 use http::header::{AUTHORIZATION, HeaderMap, LOCATION};
 use reqwest::redirect::Policy;
@@ -50,7 +50,7 @@ pub(crate) fn request_timeout(settings: &Settings) -> Result<Duration, String> {
 /// Creates a client that trusts the system's certificate authorities and those in `cacert`, and
 /// presents the client certificate in `cert` and `key`. Send its requests with [`send`].
 pub(crate) fn client(settings: &Settings) -> Result<Client, String> {
-    anneal_provider::choose_tls();
+    anneal_provider_core::choose_tls();
     let mut headers = HeaderMap::new();
     settings.sandbox.mark_request(&mut headers);
     let builder = tls_builder(settings)?

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anneal_provider::{BootTime, CallContext};
+use anneal_provider_core::{BootTime, CallContext};
 
 /// Polling interval at the start of a wait.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(250);

@@ -7,7 +7,7 @@
 //! The value from the template is not overwritten, because the service may report it in another
 //! form, such as an ID instead of a name.
 
-use anneal_provider::{AcceptRequest, Failure, PropertyPath, Values};
+use anneal_provider_core::{AcceptRequest, Failure, PropertyPath, Values};
 use serde_json::Value;
 
 use super::Flow;

@@ -1,7 +1,7 @@
 //! Supports `up --adopt`, which is used after a cluster's state was lost. Finds the object that the
 //! lost cluster created for a resource. The search is read-only.
 
-use anneal_provider::{Failure, Values, is_physical_name_of};
+use anneal_provider_core::{Failure, Values, is_physical_name_of};
 use serde_json::Value;
 
 use super::Flow;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anneal_provider::{Duplicate, Failure, Values};
+use anneal_provider_core::{Duplicate, Failure, Values};
 use serde_json::Value;
 
 use super::Flow;

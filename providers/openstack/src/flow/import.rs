@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use anneal_provider::{
+use anneal_provider_core::{
     Failure, Found, ObjectState, PropertyDifference, PropertyDigests, PropertyPath, Values,
 };
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use anneal_provider::{Failure, FailureClass, HandoverStep, Prior, Values};
+use anneal_provider_core::{Failure, FailureClass, HandoverStep, Prior, Values};
 use serde_json::Value;
 
 use super::Flow;

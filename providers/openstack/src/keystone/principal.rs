@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{Diagnostic, Failure, PropertyPath, Values};
+use anneal_provider_core::{Diagnostic, Failure, PropertyPath, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 

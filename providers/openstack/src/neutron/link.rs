@@ -9,7 +9,7 @@ mod gateway;
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{
+use anneal_provider_core::{
     Diagnostic, Failure, FailureClass, OnChange, PropertyPath, TypeSchema, Values,
 };
 use async_trait::async_trait;

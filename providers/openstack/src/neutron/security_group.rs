@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{Failure, Values};
+use anneal_provider_core::{Failure, Values};
 use async_trait::async_trait;
 use http::StatusCode;
 use serde_json::{Map, Value, json};
@@ -360,7 +360,7 @@ async fn create_rules(call: &Call<'_>, rules: Vec<Value>) -> Result<(), Failure>
             )
             .await?;
         if response.status != StatusCode::CONFLICT
-            || response.failure().class == anneal_provider::FailureClass::Quota
+            || response.failure().class == anneal_provider_core::FailureClass::Quota
         {
             response.into_body()?;
         }

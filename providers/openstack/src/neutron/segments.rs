@@ -1,6 +1,6 @@
 //! The `segments` attribute of a network.
 
-use anneal_provider::Failure;
+use anneal_provider_core::Failure;
 use serde_json::Value;
 
 use crate::cloud::Service;

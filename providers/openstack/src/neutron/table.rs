@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{Diagnostic, Failure, PropertyPath, TypeSchema, Values};
+use anneal_provider_core::{Diagnostic, Failure, PropertyPath, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 

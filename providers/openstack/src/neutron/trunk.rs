@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{Failure, FailureClass, TypeSchema, Values};
+use anneal_provider_core::{Failure, FailureClass, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! Updates `value_specs`, the property that passes arbitrary fields to Neutron.
 
-use anneal_provider::Values;
+use anneal_provider_core::Values;
 use serde_json::Value;
 
 use crate::object::compare::satisfies;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_provider::{Failure, Values};
+use anneal_provider_core::{Failure, Values};
 use futures_util::future::{try_join, try_join_all};
 use serde_json::Value;
 

@@ -6,9 +6,9 @@
 //!
 //! This module knows nothing about the deployments themselves.
 
-use anneal_provider::mime::Part;
-use anneal_provider::value::as_text;
-use anneal_provider::{CallContext, Failure, Values, agent, signal_token, token_digest};
+use anneal_provider_core::mime::Part;
+use anneal_provider_core::value::as_text;
+use anneal_provider_core::{CallContext, Failure, Values, agent, signal_token, token_digest};
 use serde_json::{Value, json};
 
 use crate::cloud::exchange::url_encode;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::value::as_text;
-use anneal_provider::{Failure, Values};
+use anneal_provider_core::value::as_text;
+use anneal_provider_core::{Failure, Values};
 use serde_json::{Value, json};
 
 use crate::cinder::attach_version;

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::value::as_text;
-use anneal_provider::{Failure, TypeSchema, Values, physical_name};
+use anneal_provider_core::value::as_text;
+use anneal_provider_core::{Failure, TypeSchema, Values, physical_name};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! Replaces a server in the same order as Heat: the old server releases its ports first, and is
 //! deleted only after the new server is active.
 
-use anneal_provider::{Failure, HandoverStep, Values};
+use anneal_provider_core::{Failure, HandoverStep, Values};
 use serde_json::Value;
 
 use super::block_device::{attached_volumes, declared_volumes};

@@ -1,6 +1,6 @@
 //! Import of a server: compares it with the template, and records which interfaces are declared.
 
-use anneal_provider::{Failure, Values};
+use anneal_provider_core::{Failure, Values};
 use serde_json::{Value, json};
 
 use super::block_device::declared_volumes;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use anneal_provider::{Failure, FailureClass, Values};
+use anneal_provider_core::{Failure, FailureClass, Values};
 use serde_json::{Value, json};
 
 use super::SERVERS;

@@ -8,7 +8,7 @@
 //! Nova shows a key pair only to its owner and to administrators. When Anneal runs as any other
 //! user, it assumes that the key pair is unchanged, and cannot delete it.
 
-use anneal_provider::{Failure, FailureClass, Kind, Prior, TypeSchema, Values};
+use anneal_provider_core::{Failure, FailureClass, Kind, Prior, TypeSchema, Values};
 use async_trait::async_trait;
 use http::StatusCode;
 use serde_json::{Value, json};

@@ -5,7 +5,7 @@
 //! `port_extra_properties`, the provider creates an *implicit port* instead, tags it with the
 //! server's ownership tag, and deletes it after the server.
 
-use anneal_provider::{Diagnostic, Failure, PropertyPath, Values, physical_name};
+use anneal_provider_core::{Diagnostic, Failure, PropertyPath, Values, physical_name};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 

@@ -5,7 +5,7 @@
 //! editing the entry changes the expected name. This module runs first. It applies the new
 //! `port_extra_properties` and renames the port, so the port keeps its id and addresses.
 
-use anneal_provider::{Failure, Values};
+use anneal_provider_core::{Failure, Values};
 use serde_json::{Value, json};
 
 use super::import::imported_ports;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{Failure, FailureClass, Values};
+use anneal_provider_core::{Failure, FailureClass, Values};
 use serde_json::{Value, json};
 
 use super::agent::AgentConfig;

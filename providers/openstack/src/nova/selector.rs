@@ -1,6 +1,6 @@
 //! Matches the entries of a server's `networks` with its interfaces, without creating any port.
 
-use anneal_provider::{Failure, Values};
+use anneal_provider_core::{Failure, Values};
 use serde_json::Value;
 
 use super::networks::declared;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::value::as_text;
-use anneal_provider::{
+use anneal_provider_core::value::as_text;
+use anneal_provider_core::{
     AttributeSchema, Diagnostic, Failure, FailureEffect, HandoverStep, Kind, OnChange,
     PropertyPath, TypeSchema, Values,
 };

@@ -1,7 +1,7 @@
 //! `OS::Nova::ServerGroup`. A server group has no field for an ownership tag, and its name need not
 //! be unique.
 
-use anneal_provider::{Failure, FailureEffect, Values, physical_name};
+use anneal_provider_core::{Failure, FailureEffect, Values, physical_name};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 

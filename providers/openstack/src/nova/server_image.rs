@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::value::as_text;
-use anneal_provider::{Failure, Values, physical_name};
+use anneal_provider_core::value::as_text;
+use anneal_provider_core::{Failure, Values, physical_name};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 

@@ -5,8 +5,8 @@
 //! three cases: the flag may differ from the template, Nova acts on the flag even if the server
 //! failed to boot, and the volume may belong to another resource.
 
-use anneal_provider::value::as_boolean;
-use anneal_provider::{Failure, ObjectClaim, Values};
+use anneal_provider_core::value::as_boolean;
+use anneal_provider_core::{Failure, ObjectClaim, Values};
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

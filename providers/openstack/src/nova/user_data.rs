@@ -6,9 +6,9 @@
 //! `SOFTWARE_CONFIG` also adds the configuration of the server's [agent](super::agent), as a MIME
 //! part. An Ignition document is not wrapped, so the agent's files are added to its JSON.
 
-use anneal_provider::mime::{Part, message, raw_parts};
-use anneal_provider::value::as_text;
-use anneal_provider::{Failure, Values};
+use anneal_provider_core::mime::{Part, message, raw_parts};
+use anneal_provider_core::value::as_text;
+use anneal_provider_core::{Failure, Values};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::Value;

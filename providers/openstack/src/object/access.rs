@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{Failure, Values};
+use anneal_provider_core::{Failure, Values};
 use serde_json::{Value, json};
 
 use crate::cloud::Service;

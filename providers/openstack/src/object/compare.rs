@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use anneal_provider::value::{as_boolean, as_number, as_text};
-use anneal_provider::{Failure, FailureClass, Values};
+use anneal_provider_core::value::{as_boolean, as_number, as_text};
+use anneal_provider_core::{Failure, FailureClass, Values};
 use serde_json::{Value, json};
 
 use crate::cidr::network_of;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::value::as_text;
-use anneal_provider::{Failure, FailureClass, Kind, TypeSchema, Values, physical_name};
+use anneal_provider_core::value::as_text;
+use anneal_provider_core::{Failure, FailureClass, Kind, TypeSchema, Values, physical_name};
 use serde_json::{Value, json};
 
 use crate::cloud::Service;

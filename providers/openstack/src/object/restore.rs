@@ -5,7 +5,7 @@
 //! approach, the next update with the original template would change the value back and discard the
 //! restored data.
 
-use anneal_provider::{Kind, Nested, PropertySchema, Values};
+use anneal_provider_core::{Kind, Nested, PropertySchema, Values};
 use serde_json::Value;
 
 use super::ObjectRecord;

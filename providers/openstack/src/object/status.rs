@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use anneal_provider::{Failure, FailureClass};
+use anneal_provider_core::{Failure, FailureClass};
 use serde_json::{Value, json};
 
 use crate::cloud::exchange::ServiceRequest;

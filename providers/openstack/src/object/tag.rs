@@ -4,7 +4,7 @@
 //! The create request itself writes the tag. The tag is visible in the cloud's own tools, but is
 //! stripped from property and attribute values.
 
-use anneal_provider::{CallContext, Failure, Values, physical_name};
+use anneal_provider_core::{CallContext, Failure, Values, physical_name};
 use serde_json::{Value, json};
 
 use crate::cloud::Service;

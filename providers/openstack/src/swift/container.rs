@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::value::as_text;
-use anneal_provider::{Diagnostic, Failure, PropertyPath, Values};
+use anneal_provider_core::value::as_text;
+use anneal_provider_core::{Diagnostic, Failure, PropertyPath, Values};
 use async_trait::async_trait;
 use http::{Method, StatusCode};
 use reqwest::Url;

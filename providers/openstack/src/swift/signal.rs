@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
-use anneal_provider::value::{as_integer, as_number, as_text};
-use anneal_provider::{Failure, FailureClass, TypeSchema, Values, physical_name};
+use anneal_provider_core::value::{as_integer, as_number, as_text};
+use anneal_provider_core::{Failure, FailureClass, TypeSchema, Values, physical_name};
 use async_trait::async_trait;
 use bytes::Bytes;
 use http::Method;

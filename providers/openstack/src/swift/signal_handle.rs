@@ -4,7 +4,7 @@
 //! key, and stores earlier signals as versions of the object. Heat instead shares a container among
 //! the handles of a stack, so a handle that was adopted from Heat has the ID `CONTAINER/OBJECT`.
 
-use anneal_provider::{Failure, ObjectState, Reference, TypeSchema, Values};
+use anneal_provider_core::{Failure, ObjectState, Reference, TypeSchema, Values};
 use async_trait::async_trait;
 use http::Method;
 use serde_json::{Value, json};

@@ -212,9 +212,17 @@ async fn require_certificate(upstream: String, client: &rcgen::Certificate) -> (
     let server = params.self_signed(&server_key).expect("a certificate");
     let mut clients = RootCertStore::empty();
     clients.add(client.der().clone()).expect("a trust anchor");
-    let verifier = WebPkiClientVerifier::builder(clients.into()).build();
+    #[expect(
+        deprecated,
+        reason = "the replacement, aws-lc-rs, takes minutes to compile"
+    )]
+    let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
+    let verifier =
+        WebPkiClientVerifier::builder_with_provider(clients.into(), provider.clone()).build();
     let key = PrivatePkcs8KeyDer::from(server_key.serialize_der());
-    let config = ServerConfig::builder()
+    let config = ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .expect("versions")
         .with_client_cert_verifier(verifier.expect("a verifier"))
         .with_single_cert(vec![server.der().clone()], key.into());
     let acceptor = TlsAcceptor::from(Arc::new(config.expect("a valid key")));

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::output::CommandLog;
 use super::ownership::{
     CreateCheck, ReadOutcome, confirm_absence, found_after_failed_create, lock_for_create,
     record_owner, release_ownership,
@@ -12,13 +11,16 @@ use super::ownership::{
 use super::schema::{ENDED_ATTRIBUTE, on_change};
 use super::spec::CommandSpec;
 use super::{CommandProvider, FAILURE_MARKERS, RECORDS};
-use crate::call::CallContext;
-use crate::failure::{Failure, FailureClass, FailureEffect};
-use crate::guard::{self, BackgroundProcess, CommandExit, GuardedCommand, Termination};
-use crate::path::PropertyPath;
-use crate::request::{Applied, ObjectState, Prior, Values};
-use crate::schema::OnChange;
-use crate::value::as_text;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::command_log::CommandLog;
+use anneal_provider_core::failure::{Failure, FailureClass, FailureEffect};
+use anneal_provider_core::guard::{
+    self, BackgroundProcess, CommandExit, GuardedCommand, Termination,
+};
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::request::{Applied, ObjectState, Prior, Values};
+use anneal_provider_core::schema::OnChange;
+use anneal_provider_core::value::as_text;
 
 /// Maximum size of `ANNEAL_ATTRIBUTES`. Larger attributes are omitted, because Linux limits an
 /// environment variable to 128 KiB.
@@ -470,7 +472,7 @@ mod tests {
 
     use super::*;
     use crate::hostile::corrupted;
-    use crate::read_values::{from_private, to_private};
+    use anneal_provider_core::read_values::{from_private, to_private};
 
     const PRINTED: &[u8] = br#"{"id": "i-7", "port": 80, "list": [1.5e3, null, {"a": "\u00e9"}]}"#;
 

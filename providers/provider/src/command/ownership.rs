@@ -15,14 +15,14 @@ use serde::{Deserialize, Serialize};
 use super::actions::physical_id_of;
 use super::spec::CommandSpec;
 use super::{CommandProvider, FAILURE_MARKERS, RECORDS};
-use crate::call::CallContext;
-use crate::failure::{Failure, FailureClass};
-use crate::guard::CommandExit;
-use crate::host_lock::HostLock;
-use crate::read_values::{digest, to_private};
-use crate::request::{Applied, ObjectState, Prior, Values};
-use crate::sandbox::{RunIdentity, Sandbox};
-use crate::wait::ensure_active;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::{Failure, FailureClass};
+use anneal_provider_core::guard::CommandExit;
+use anneal_provider_core::host_lock::HostLock;
+use anneal_provider_core::read_values::{digest, to_private};
+use anneal_provider_core::request::{Applied, ObjectState, Prior, Values};
+use anneal_provider_core::sandbox::{RunIdentity, Sandbox};
+use anneal_provider_core::wait::ensure_active;
 
 /// Polling interval while a concurrent create holds the lock.
 const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -1,7 +1,7 @@
 //! The schema of `Anneal::Command`, and the effect of changing each property.
 
 use super::spec::DEFAULT_TIMEOUT;
-use crate::schema::{
+use anneal_provider_core::schema::{
     AttributeSchema, Capabilities, Kind, Nested, OnChange, PropertySchema, Scope, TypeSchema, When,
 };
 

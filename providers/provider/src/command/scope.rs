@@ -6,7 +6,7 @@
 use serde_json::json;
 
 use super::spec::CommandSpec;
-use crate::identity::{IdScope, IdScopeRequest};
+use anneal_provider_core::identity::{IdScope, IdScopeRequest};
 
 impl CommandSpec {
     pub(super) fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {

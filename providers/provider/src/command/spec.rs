@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::RECORDS;
-use crate::call::CallContext;
-use crate::compare::PropertyDigests;
-use crate::failure::Failure;
-use crate::read_values::{
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::PropertyDigests;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::read_values::{
     boolean, from_private, optional_seconds, optional_text, program, text_map, to_private,
 };
-use crate::request::{ObjectState, Prior, Values};
-use crate::sandbox::{RunIdentity, Sandbox};
+use anneal_provider_core::request::{ObjectState, Prior, Values};
+use anneal_provider_core::sandbox::{RunIdentity, Sandbox};
 
 /// The command timeout if `timeout_seconds` is not set.
 pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);

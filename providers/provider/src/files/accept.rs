@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 
 use super::fs_util::error_before_effect;
 use super::inspect::{PathEntry, inspect_path};
-use crate::failure::Failure;
-use crate::ignore::IgnoredPaths;
-use crate::request::{PropertyDifference, Values};
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::ignore::IgnoredPaths;
+use anneal_provider_core::request::{PropertyDifference, Values};
 
 /// Maximum size of a file whose content `ignore_changes` can preserve. The content becomes part of
 /// the stored properties.

@@ -8,13 +8,13 @@ use std::os::unix::fs::fchown;
 
 use serde::{Deserialize, Serialize};
 
-use crate::compare::Comparison;
-use crate::failure::Failure;
-use crate::path::PropertyPath;
-use crate::read_values::optional_text;
-use crate::request::{PropertyDifference, Values};
-use crate::sandbox::is_switched;
-use crate::schema::{Kind, OnChange, PropertySchema};
+use anneal_provider_core::compare::Comparison;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::read_values::optional_text;
+use anneal_provider_core::request::{PropertyDifference, Values};
+use anneal_provider_core::sandbox::is_switched;
+use anneal_provider_core::schema::{Kind, OnChange, PropertySchema};
 
 const PASSWD_FILE: &str = "/etc/passwd";
 const GROUP_FILE: &str = "/etc/group";

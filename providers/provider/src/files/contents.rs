@@ -12,9 +12,9 @@ use super::fs_util::{
 use super::install::recorded_path_of;
 use super::mount::is_mount_point;
 use super::tag::{OwnershipTags, TagOwner};
-use crate::call::CallContext;
-use crate::failure::{Failure, FailureClass};
-use crate::sandbox::PinnedPath;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::{Failure, FailureClass};
+use anneal_provider_core::sandbox::PinnedPath;
 
 /// Checks that the directory `root` can safely be deleted with all its contents.
 ///

@@ -22,13 +22,13 @@ use super::fs_util::{
 use super::inspect::OpenedObject;
 use super::mount::is_mounted;
 use super::object::{FsObject, Placement};
-use crate::call::CallContext;
-use crate::compare::Comparison;
-use crate::failure::{Failure, FailureClass};
-use crate::read_values::boolean;
-use crate::request::{ObjectState, PropertyDifference, Values};
-use crate::sandbox::PinnedPath;
-use crate::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema};
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::Comparison;
+use anneal_provider_core::failure::{Failure, FailureClass};
+use anneal_provider_core::read_values::boolean;
+use anneal_provider_core::request::{ObjectState, PropertyDifference, Values};
+use anneal_provider_core::sandbox::PinnedPath;
+use anneal_provider_core::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema};
 
 const OPEN_DIR: OFlags = OFlags::DIRECTORY
     .union(OFlags::NOFOLLOW)

@@ -17,14 +17,16 @@ use super::excerpt::TextWindow;
 use super::fs_util::{error_before_effect, is_not_found};
 use super::inspect::{ContentSummary, OpenedObject};
 use super::object::{FsObject, Placement};
-use crate::call::CallContext;
-use crate::compare::Comparison;
-use crate::failure::Failure;
-use crate::path::PropertyPath;
-use crate::read_values::{boolean, digest, given, optional_text, text};
-use crate::request::{ObjectState, PropertyDifference, Values};
-use crate::sandbox::PinnedPath;
-use crate::schema::{AttributeSchema, Kind, Nested, OnChange, PropertySchema, TypeSchema};
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::Comparison;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::read_values::{boolean, digest, given, optional_text, text};
+use anneal_provider_core::request::{ObjectState, PropertyDifference, Values};
+use anneal_provider_core::sandbox::PinnedPath;
+use anneal_provider_core::schema::{
+    AttributeSchema, Kind, Nested, OnChange, PropertySchema, TypeSchema,
+};
 
 /// The desired state of a file.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -9,12 +9,12 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 
 use super::tag::TagOwner;
-use crate::call::CallContext;
-use crate::failure::{Failure, FailureClass};
 use crate::instance_record::InstanceRecords;
-use crate::read_values::digest;
-use crate::request::Applied;
-use crate::sandbox::{PinnedPath, Sandbox};
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::{Failure, FailureClass};
+use anneal_provider_core::read_values::digest;
+use anneal_provider_core::request::Applied;
+use anneal_provider_core::sandbox::{PinnedPath, Sandbox};
 
 /// Runs the file system operation `work` on a blocking thread. Dropping the returned future does
 /// not stop `work`, so `work` must check `CallContext::may_act` before each side effect.

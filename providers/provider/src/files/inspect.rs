@@ -11,7 +11,7 @@ use rustix::fs::OFlags;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::sandbox::PinnedPath;
+use anneal_provider_core::sandbox::PinnedPath;
 
 /// Size of the read buffer.
 const READ_BYTES: usize = 64 * 1024;

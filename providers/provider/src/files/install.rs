@@ -15,10 +15,10 @@ use super::fs_util::{
 use super::inspect::InodeIdentity;
 use super::object::{FsObject, Placement};
 use super::tag::OwnershipTags;
-use crate::call::CallContext;
-use crate::failure::Failure;
 use crate::instance_record::InstanceRecords;
-use crate::sandbox::PinnedPath;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::sandbox::PinnedPath;
 
 const RECORDS: InstanceRecords = InstanceRecords { kind: "files" };
 
@@ -164,7 +164,7 @@ mod tests {
     use tokio_util::sync::CancellationToken;
 
     use super::*;
-    use crate::call::BootTime;
+    use anneal_provider_core::call::BootTime;
 
     #[test]
     fn next_attempt_removes_stale_staged_object() {

@@ -8,7 +8,7 @@ use std::path::Path;
 use rustix::fs::{AtFlags, StatxAttributes, StatxFlags, statx};
 use rustix::path::Arg;
 
-use crate::sandbox::PinnedPath;
+use anneal_provider_core::sandbox::PinnedPath;
 
 /// Returns `true` if `entry` in the directory `dir` is a mount point.
 pub(super) fn is_mounted(dir: impl AsFd, entry: impl Arg) -> bool {

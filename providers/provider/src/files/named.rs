@@ -24,20 +24,22 @@ use super::object::{FsObject, Placement};
 use super::occupant::occupant_at;
 use super::read;
 use super::tag::{OwnershipTags, TagOwner};
-use crate::call::CallContext;
-use crate::compare::Comparison;
-use crate::failure::{Failure, FailureEffect};
-use crate::identity::{Occupant, OccupantRequest};
-use crate::ignore::{AcceptRequest, Accepted};
-use crate::path::PropertyPath;
-use crate::provider::Provider;
-use crate::read_values::{from_private, mode, text, to_private};
-use crate::request::{
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::Comparison;
+use anneal_provider_core::failure::{Failure, FailureEffect};
+use anneal_provider_core::identity::{Occupant, OccupantRequest};
+use anneal_provider_core::ignore::{AcceptRequest, Accepted};
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::provider::Provider;
+use anneal_provider_core::read_values::{from_private, mode, text, to_private};
+use anneal_provider_core::request::{
     Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
     Prior, ReadRequest, Values,
 };
-use crate::sandbox::Sandbox;
-use crate::schema::{Capabilities, Kind, OnChange, PropertySchema, Scope, TypeSchema, When};
+use anneal_provider_core::sandbox::Sandbox;
+use anneal_provider_core::schema::{
+    Capabilities, Kind, OnChange, PropertySchema, Scope, TypeSchema, When,
+};
 
 /// The provider for files or directories, depending on `T`.
 pub struct NamedProvider<T> {

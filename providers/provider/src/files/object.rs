@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 
 use super::accounts::Accounts;
 use super::inspect::{InodeIdentity, OpenedObject};
-use crate::call::CallContext;
-use crate::compare::Comparison;
-use crate::failure::Failure;
-use crate::request::{ObjectState, PropertyDifference, Values};
-use crate::schema::TypeSchema;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::Comparison;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::request::{ObjectState, PropertyDifference, Values};
+use anneal_provider_core::schema::TypeSchema;
 
 /// The desired path, owner and permissions of an object.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -6,8 +6,8 @@ use super::install::recorded_path_of;
 use super::named::is_at;
 use super::object::Placement;
 use super::tag::{OwnershipTags, TagOwner};
-use crate::call::CallContext;
-use crate::identity::Occupant;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::identity::Occupant;
 
 /// Describes the file or directory that a create would overwrite or adopt, so that the engine can
 /// check whether another instance manages the path.

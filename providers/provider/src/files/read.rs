@@ -11,10 +11,10 @@ use super::mount::is_mount_point;
 use super::named::{owner_at, record_identity, to_object_state};
 use super::object::FsObject;
 use super::tag::TagOwner;
-use crate::call::CallContext;
-use crate::failure::{Failure, FailureClass};
-use crate::path::PropertyPath;
-use crate::request::{ObjectState, Observed, PropertyDifference};
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::{Failure, FailureClass};
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::request::{ObjectState, Observed, PropertyDifference};
 
 /// Reads the file or directory at `path` for the resource instance in `ctx`. An object with another
 /// owner counts as absent.

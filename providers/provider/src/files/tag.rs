@@ -16,10 +16,10 @@ use rustix::fs::{XattrFlags, fsetxattr, lgetxattr};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
-use crate::call::CallContext;
 use crate::host_record::HostRecord;
-use crate::read_values::digest;
-use crate::sandbox::{PinnedPath, is_switched};
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::read_values::digest;
+use anneal_provider_core::sandbox::{PinnedPath, is_switched};
 
 /// The extended attribute that holds the ownership tag.
 const TAG_ATTRIBUTE: &str = "user.anneal.instance";

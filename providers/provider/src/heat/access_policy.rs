@@ -8,14 +8,14 @@ use async_trait::async_trait;
 
 use super::internal::{InternalProvider, plan_by_digests};
 use super::{id_of, mark_internal};
-use crate::call::CallContext;
-use crate::compare::PropertyDigests;
-use crate::failure::Failure;
-use crate::read_values::{from_private, to_private};
-use crate::request::{
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::PropertyDigests;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::read_values::{from_private, to_private};
+use anneal_provider_core::request::{
     Applied, ApplyRequest, ImportRequest, ObjectState, Plan, PlanRequest, Prior, Values,
 };
-use crate::schema::{Kind, OnChange, PropertySchema, TypeSchema};
+use anneal_provider_core::schema::{Kind, OnChange, PropertySchema, TypeSchema};
 
 /// The provider of `OS::Heat::AccessPolicy`.
 pub(super) struct AccessPolicyProvider {

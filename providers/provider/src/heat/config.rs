@@ -9,16 +9,18 @@ use serde_json::{Value, json};
 
 use super::internal::InternalProvider;
 use super::{id_of, mark_internal, single_attribute};
-use crate::call::CallContext;
-use crate::compare::{Comparison, PropertyDigests};
-use crate::failure::Failure;
-use crate::mime::{Part, message, raw_parts};
-use crate::read_values::{from_private, given, optional_text, to_private};
-use crate::request::{Applied, ApplyRequest, ObjectState, Plan, PlanRequest, Prior, Values};
-use crate::schema::{
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::{Comparison, PropertyDigests};
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::mime::{Part, message, raw_parts};
+use anneal_provider_core::read_values::{from_private, given, optional_text, to_private};
+use anneal_provider_core::request::{
+    Applied, ApplyRequest, ObjectState, Plan, PlanRequest, Prior, Values,
+};
+use anneal_provider_core::schema::{
     AttributeSchema, Kind, Nested, OnChange, PropertySchema, Reference, TypeSchema,
 };
-use crate::value::as_text;
+use anneal_provider_core::value::as_text;
 
 const SOFTWARE: &str = "OS::Heat::SoftwareConfig";
 const CLOUD: &str = "OS::Heat::CloudConfig";

@@ -7,16 +7,16 @@ use serde_json::{Value, json};
 
 use super::internal::{InternalProvider, plan_by_digests};
 use super::{id_of, imported_id, mark_internal};
-use crate::call::CallContext;
-use crate::compare::PropertyDigests;
-use crate::failure::Failure;
-use crate::path::PropertyPath;
-use crate::read_values::{from_private, given, number, to_private};
-use crate::request::{
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::PropertyDigests;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::read_values::{from_private, given, number, to_private};
+use anneal_provider_core::request::{
     Applied, ApplyRequest, Diagnostic, ImportRequest, ObjectState, Plan, PlanRequest, Prior, Values,
 };
-use crate::schema::{Kind, Nested, OnChange, PropertySchema, TypeSchema};
-use crate::wait::wait_seconds;
+use anneal_provider_core::schema::{Kind, Nested, OnChange, PropertySchema, TypeSchema};
+use anneal_provider_core::wait::wait_seconds;
 
 const CREATE: &str = "CREATE";
 const DELETE: &str = "DELETE";

@@ -8,17 +8,19 @@ use serde_json::json;
 
 use super::internal::{InternalProvider, plan_by_digests};
 use super::mark_internal;
-use crate::agent;
-use crate::call::CallContext;
-use crate::compare::PropertyDigests;
-use crate::failure::Failure;
-use crate::name::physical_name;
-use crate::read_values::{digest, from_private, optional_text, to_private};
-use crate::request::{
+use anneal_provider_core::agent;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::PropertyDigests;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::name::physical_name;
+use anneal_provider_core::read_values::{digest, from_private, optional_text, to_private};
+use anneal_provider_core::request::{
     Applied, ApplyRequest, ImportRequest, ObjectState, Plan, PlanRequest, Prior, Values,
 };
-use crate::schema::{AttributeSchema, Kind, Nested, OnChange, PropertySchema, TypeSchema};
-use crate::signal_token::{signal_token, token_digest};
+use anneal_provider_core::schema::{
+    AttributeSchema, Kind, Nested, OnChange, PropertySchema, TypeSchema,
+};
+use anneal_provider_core::signal_token::{signal_token, token_digest};
 
 const TRANSPORTS: [&str; 4] = [
     "POLL_SERVER_CFN",

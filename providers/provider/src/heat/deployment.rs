@@ -22,16 +22,16 @@ use self::schema::{TYPES, is_group};
 use self::state::DeploymentState;
 use super::internal::InternalProvider;
 use super::{id_of, imported_id};
-use crate::call::CallContext;
-use crate::compare::Comparison;
-use crate::failure::Failure;
-use crate::path::PropertyPath;
-use crate::read_values::from_private;
-use crate::request::{
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::Comparison;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::read_values::from_private;
+use anneal_provider_core::request::{
     Applied, ApplyRequest, ContinueDeleteRequest, Diagnostic, ImportRequest, ObjectState, Plan,
     PlanRequest, Prior, Signal, Values,
 };
-use crate::schema::{OnChange, SUSPENDED, TypeSchema};
+use anneal_provider_core::schema::{OnChange, SUSPENDED, TypeSchema};
 
 const INPUT_VALUES: &str = "input_values";
 

@@ -5,52 +5,24 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use anneal_provider_core::flow_wait::{DEADLINE_FIELD, TYPE};
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::internal::{InternalProvider, plan_by_digests};
 use super::{id_of, mark_internal};
-use crate::call::CallContext;
-use crate::compare::PropertyDigests;
-use crate::failure::{Failure, FailureClass};
-use crate::path::PropertyPath;
-use crate::read_values::{
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::PropertyDigests;
+use anneal_provider_core::failure::{Failure, FailureClass};
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::read_values::{
     boolean, from_private, number, optional_seconds, optional_text, to_private,
 };
-use crate::request::{
-    Applied, ApplyRequest, Diagnostic, ObjectState, Plan, PlanRequest, ReceivedSignals, Signal,
-    Values,
+use anneal_provider_core::request::{
+    Applied, ApplyRequest, Diagnostic, ObjectState, Plan, PlanRequest, ReceivedSignals, Values,
 };
-use crate::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema};
-
-/// The name of the resource type.
-pub const TYPE: &str = "Anneal::Wait";
-/// When an `Anneal::Wait` reaches its deadline, the leader sends it a signal. This field of the
-/// signal holds the deadline, as returned by [`deadline_ms`].
-pub const DEADLINE_FIELD: &str = "deadline_ms";
-
-/// Returns the deadline in a wait's private data, in milliseconds since the Unix epoch.
-pub fn deadline_ms(private: &[u8]) -> Option<u64> {
-    from_private::<WaitState>(private)?.deadline_ms
-}
-
-/// Returns whether a resource is an `Anneal::Wait` that waits for a named signal sent to its stack.
-/// Returns `false` for a plain timer. `private` is the resource's stored state.
-pub fn reads_inbox(type_name: &str, private: &[u8]) -> bool {
-    type_name == TYPE
-        && from_private::<WaitState>(private).is_some_and(|state| state.signal.is_some())
-}
-
-/// Drops the signals that an `Anneal::Wait` resource has already consumed or skipped. `private` is
-/// that resource's stored state.
-pub fn remove_consumed(signals: &mut Vec<Signal>, private: &[u8]) {
-    if let Some(state) = from_private::<WaitState>(private)
-        && let Some(name) = &state.signal
-    {
-        signals.retain(|signal| signal.number > state.cursor || signal.said["signal"] != *name);
-    }
-}
+use anneal_provider_core::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema};
 
 pub(super) struct WaitProvider {
     schema: TypeSchema,
@@ -127,6 +99,7 @@ enum Phase {
     TimedOut,
 }
 
+/// The engine reads some of these fields: see [`anneal_provider_core::flow_wait`].
 #[derive(Serialize, Deserialize)]
 struct WaitState {
     digests: PropertyDigests,

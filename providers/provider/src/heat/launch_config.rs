@@ -8,12 +8,12 @@ use async_trait::async_trait;
 
 use super::internal::{InternalProvider, plan_by_digests};
 use super::{id_of, mark_internal};
-use crate::call::CallContext;
-use crate::compare::PropertyDigests;
-use crate::failure::Failure;
-use crate::read_values::{from_private, to_private};
-use crate::request::{Applied, ApplyRequest, ObjectState, Plan, PlanRequest};
-use crate::schema::{Kind, OnChange, PropertySchema, TypeSchema};
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::PropertyDigests;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::read_values::{from_private, to_private};
+use anneal_provider_core::request::{Applied, ApplyRequest, ObjectState, Plan, PlanRequest};
+use anneal_provider_core::schema::{Kind, OnChange, PropertySchema, TypeSchema};
 
 /// The provider of `AWS::AutoScaling::LaunchConfiguration`.
 pub struct LaunchConfigProvider {

@@ -6,26 +6,25 @@
 
 use std::time::Duration;
 
+use anneal_provider_core::groups::NESTED;
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::internal::{InternalProvider, plan_by_digests};
 use super::{id_of, mark_internal};
-use crate::call::CallContext;
-use crate::compare::PropertyDigests;
-use crate::failure::Failure;
-use crate::read_values::{from_private, optional_seconds, optional_text, to_private};
-use crate::request::{
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::PropertyDigests;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::read_values::{
+    from_private, optional_seconds, optional_text, to_private,
+};
+use anneal_provider_core::request::{
     Applied, ApplyRequest, ImportRequest, ObjectState, Plan, PlanRequest, Prior, ReceivedSignals,
     Values,
 };
-use crate::schema::{Kind, OnChange, PropertySchema, TypeSchema};
-use crate::wait::wait_seconds;
-
-/// The internal resource type that represents a nested template or group, so that other resources
-/// can refer to it.
-pub(crate) const NESTED: &str = "Anneal::Nested";
+use anneal_provider_core::schema::{Kind, OnChange, PropertySchema, TypeSchema};
+use anneal_provider_core::wait::wait_seconds;
 
 /// The provider of `Anneal::Nested`.
 pub struct NestedProvider {

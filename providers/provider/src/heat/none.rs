@@ -5,14 +5,14 @@ use async_trait::async_trait;
 
 use super::internal::InternalProvider;
 use super::{imported_id, mark_internal};
-use crate::call::CallContext;
-use crate::failure::Failure;
-use crate::path::PropertyPath;
-use crate::request::{
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::request::{
     Applied, ApplyRequest, Diagnostic, ImportRequest, ObjectState, Plan, PlanRequest,
     PlannedAction, Values,
 };
-use crate::schema::TypeSchema;
+use anneal_provider_core::schema::TypeSchema;
 
 /// The provider of `OS::Heat::None`.
 pub struct NoneProvider {

@@ -8,19 +8,21 @@ use serde_json::{Value, json};
 
 use super::internal::{InternalProvider, plan_by_digests};
 use super::{id_of, imported_id, mark_internal, single_attribute};
-use crate::call::CallContext;
-use crate::compare::PropertyDigests;
-use crate::failure::Failure;
-use crate::path::PropertyPath;
-use crate::read_values::{from_private, given, number, optional_text, text, to_private};
-use crate::request::{
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::PropertyDigests;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::read_values::{
+    from_private, given, number, optional_text, text, to_private,
+};
+use anneal_provider_core::request::{
     Applied, ApplyRequest, Diagnostic, ImportRequest, ObjectState, Plan, PlanRequest,
     PlannedAction, Prior, Values,
 };
-use crate::schema::{
+use anneal_provider_core::schema::{
     AttributeSchema, Constraint, Kind, Nested, OnChange, PropertySchema, Reference, TypeSchema,
 };
-use crate::value::as_integer;
+use anneal_provider_core::value::as_integer;
 
 /// Heat's upper bound for `length` and `min`.
 const LENGTH_MAX: f64 = 512.0;

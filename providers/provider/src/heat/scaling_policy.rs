@@ -7,13 +7,17 @@ use serde_json::json;
 
 use super::internal::{InternalProvider, plan_by_digests};
 use super::{id_of, mark_internal};
-use crate::call::CallContext;
-use crate::compare::PropertyDigests;
-use crate::failure::Failure;
-use crate::read_values::{from_private, to_private};
-use crate::request::{Applied, ApplyRequest, ObjectState, Plan, PlanRequest, Values};
-use crate::schema::{AttributeSchema, Constraint, Kind, OnChange, PropertySchema, TypeSchema};
-use crate::signal_token::{SIGNAL_PATH, signal_token};
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::PropertyDigests;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::read_values::{from_private, to_private};
+use anneal_provider_core::request::{
+    Applied, ApplyRequest, ObjectState, Plan, PlanRequest, Values,
+};
+use anneal_provider_core::schema::{
+    AttributeSchema, Constraint, Kind, OnChange, PropertySchema, TypeSchema,
+};
+use anneal_provider_core::signal_token::{SIGNAL_PATH, signal_token};
 
 /// The provider of `OS::Heat::ScalingPolicy` and `AWS::AutoScaling::ScalingPolicy`.
 pub struct ScalingPolicyProvider {

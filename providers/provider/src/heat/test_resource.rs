@@ -6,16 +6,20 @@ use serde_json::Value;
 
 use super::internal::InternalProvider;
 use super::{id_of, imported_id, mark_internal, single_attribute};
-use crate::call::CallContext;
-use crate::compare::Comparison;
-use crate::failure::{Failure, FailureClass};
-use crate::path::PropertyPath;
-use crate::read_values::{boolean, from_private, given, number, optional_text, to_private};
-use crate::request::{
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::Comparison;
+use anneal_provider_core::failure::{Failure, FailureClass};
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::read_values::{
+    boolean, from_private, given, number, optional_text, to_private,
+};
+use anneal_provider_core::request::{
     Applied, ApplyRequest, ImportRequest, ObjectState, Plan, PlanRequest, Prior, Values,
 };
-use crate::schema::{AttributeSchema, Kind, Nested, OnChange, PropertySchema, TypeSchema};
-use crate::wait::wait_seconds;
+use anneal_provider_core::schema::{
+    AttributeSchema, Kind, Nested, OnChange, PropertySchema, TypeSchema,
+};
+use anneal_provider_core::wait::wait_seconds;
 
 const DEFAULT_VALUE: &str = "test_string";
 

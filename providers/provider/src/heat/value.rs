@@ -7,14 +7,16 @@ use serde_json::{Map, Number, Value};
 
 use super::internal::{InternalProvider, plan_by_digests};
 use super::{id_of, mark_internal, single_attribute};
-use crate::call::CallContext;
-use crate::compare::PropertyDigests;
-use crate::failure::Failure;
-use crate::path::PropertyPath;
-use crate::read_values::{optional_text, to_private};
-use crate::request::{Applied, ApplyRequest, Diagnostic, ObjectState, Plan, PlanRequest, Values};
-use crate::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema};
-use crate::value::as_number;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::PropertyDigests;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::read_values::{optional_text, to_private};
+use anneal_provider_core::request::{
+    Applied, ApplyRequest, Diagnostic, ObjectState, Plan, PlanRequest, Values,
+};
+use anneal_provider_core::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema};
+use anneal_provider_core::value::as_number;
 
 const TYPES: [&str; 5] = [
     "string",

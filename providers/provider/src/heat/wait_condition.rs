@@ -10,15 +10,17 @@ use serde_json::Value;
 
 use super::internal::InternalProvider;
 use super::{id_of, imported_id, mark_internal, single_attribute};
-use crate::call::CallContext;
-use crate::compare::{Comparison, PropertyDigests};
-use crate::failure::Failure;
-use crate::read_values::{from_private, number, optional_seconds, to_private};
-use crate::request::{
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::{Comparison, PropertyDigests};
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::read_values::{from_private, number, optional_seconds, to_private};
+use anneal_provider_core::request::{
     Applied, ApplyRequest, ImportRequest, ObjectState, Plan, PlanRequest, ReceivedSignals, Signal,
     Values,
 };
-use crate::schema::{AttributeSchema, Constraint, Kind, OnChange, PropertySchema, TypeSchema};
+use anneal_provider_core::schema::{
+    AttributeSchema, Constraint, Kind, OnChange, PropertySchema, TypeSchema,
+};
 
 // FROZEN: never change these prefixes. Failure messages are stored with them, and the state machine
 // matches them to derive the codes `wait_condition_failed` and `wait_condition_timed_out`.

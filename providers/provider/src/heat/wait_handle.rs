@@ -7,16 +7,18 @@ use serde_json::{Value, json};
 
 use super::internal::{InternalProvider, plan_by_digests};
 use super::{id_of, mark_internal};
-use crate::call::CallContext;
-use crate::compare::PropertyDigests;
-use crate::failure::Failure;
-use crate::path::PropertyPath;
-use crate::read_values::{from_private, optional_text, to_private};
-use crate::request::{
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::PropertyDigests;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::read_values::{from_private, optional_text, to_private};
+use anneal_provider_core::request::{
     Applied, ApplyRequest, Diagnostic, ObjectState, Plan, PlanRequest, PlannedAction, Prior, Values,
 };
-use crate::schema::{AttributeSchema, Kind, OnChange, PropertySchema, Reference, TypeSchema};
-use crate::signal_token::{SIGNAL_PATH, signal_token};
+use anneal_provider_core::schema::{
+    AttributeSchema, Kind, OnChange, PropertySchema, Reference, TypeSchema,
+};
+use anneal_provider_core::signal_token::{SIGNAL_PATH, signal_token};
 
 const HANDLE: &str = "OS::Heat::WaitConditionHandle";
 const UPDATE_HANDLE: &str = "OS::Heat::UpdateWaitConditionHandle";

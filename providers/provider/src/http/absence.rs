@@ -6,9 +6,9 @@
 use super::exchange::ApiResponse;
 use super::spec::{HttpSpec, RequestSpec};
 use super::{HttpProvider, without_effect};
-use crate::call::CallContext;
-use crate::failure::{Failure, FailureClass};
-use crate::request::Applied;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::{Failure, FailureClass};
+use anneal_provider_core::request::Applied;
 
 /// What the `find` request shows about an object for which another request returned 404 or 410.
 enum Absence {

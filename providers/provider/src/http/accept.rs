@@ -6,10 +6,10 @@ use serde_json::Value;
 
 use super::spec::HttpSpec;
 use super::{HttpProvider, fields};
-use crate::call::CallContext;
-use crate::failure::Failure;
-use crate::ignore::{AcceptRequest, Accepted};
-use crate::read_values::to_private;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::ignore::{AcceptRequest, Accepted};
+use anneal_provider_core::read_values::to_private;
 
 impl HttpProvider {
     pub(super) async fn accept(

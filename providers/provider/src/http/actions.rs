@@ -1,16 +1,16 @@
 //! Creates, updates and deletes objects over HTTP.
 
-use super::clients::HttpClients;
 use super::exchange::{ApiResponse, exchange};
 use super::ownership::{clear_pending_create, with_original_token};
 use super::precondition::PRECONDITION_FAILED;
 use super::spec::{HttpSpec, Placeholders, RequestSpec};
 use super::{HttpProvider, drifted_fields, without_effect};
-use crate::call::CallContext;
-use crate::failure::{Failure, FailureClass};
-use crate::path::PropertyPath;
-use crate::request::{Applied, Prior};
-use crate::schema::OnChange;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::{Failure, FailureClass};
+use anneal_provider_core::http_client::HttpClients;
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::request::{Applied, Prior};
+use anneal_provider_core::schema::OnChange;
 
 /// Returns the effect of changing property `name`, or `None` if the remote object is unaffected.
 fn on_change(name: &str, spec: &HttpSpec) -> Option<OnChange> {

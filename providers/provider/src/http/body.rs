@@ -13,7 +13,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
 
-use crate::call::CallContext;
+use anneal_provider_core::call::CallContext;
 
 pub(super) struct ExpiringBody {
     unsent: Option<Bytes>,

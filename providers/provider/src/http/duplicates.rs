@@ -2,11 +2,11 @@
 
 use super::HttpProvider;
 use super::spec::{HttpSpec, RequestSpec};
-use crate::call::CallContext;
-use crate::failure::Failure;
-use crate::identity::Duplicate;
-use crate::read_values::from_private;
-use crate::request::Prior;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::identity::Duplicate;
+use anneal_provider_core::read_values::from_private;
+use anneal_provider_core::request::Prior;
 
 /// Returns whether `placeholder` occurs in the path, the headers or the body of `request`.
 fn mentions(request: &RequestSpec, placeholder: &str) -> bool {

@@ -7,12 +7,12 @@ use reqwest::{Client, Method, StatusCode};
 use serde_json::Value;
 
 use super::body::ExpiringBody;
-use super::clients::untrusted_certificate_hint;
 use super::spec::{HttpSpec, Placeholders, RequestSpec};
-use crate::failure::{Failure, FailureClass};
-use crate::sandbox::Sandbox;
-use crate::truncate;
-use crate::wait::ensure_active;
+use anneal_provider_core::failure::{Failure, FailureClass};
+use anneal_provider_core::http_client::untrusted_certificate_hint;
+use anneal_provider_core::sandbox::Sandbox;
+use anneal_provider_core::truncate;
+use anneal_provider_core::wait::ensure_active;
 
 /// Maximum size of a response body. A larger response fails the request.
 const RESPONSE_MAX_BYTES: usize = 4 * 1024 * 1024;

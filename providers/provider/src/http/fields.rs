@@ -4,8 +4,8 @@
 
 use serde_json::Value;
 
-use crate::path::PropertyPath;
-use crate::request::PropertyDifference;
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::request::PropertyDifference;
 
 /// Returns the JSON pointers of the declared fields that are present in `found`.
 pub(super) fn present_fields(desired: &Value, found: &Value) -> Vec<String> {

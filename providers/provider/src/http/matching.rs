@@ -6,8 +6,8 @@ use serde_json::Value;
 use super::fields::has_changed_as_declared;
 use super::spec::{HttpSpec, RequestSpec};
 use super::{HttpProvider, without_effect};
-use crate::call::CallContext;
-use crate::failure::{Failure, FailureClass};
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::{Failure, FailureClass};
 
 impl HttpSpec {
     /// Returns the old and new request bodies, from `previous` and `self`. The caller uses them to

@@ -8,9 +8,9 @@ use super::HttpProvider;
 use super::exchange::ApiResponse;
 use super::ownership::{Candidate, Finder, contains_tag_placeholder};
 use super::spec::HttpSpec;
-use crate::call::CallContext;
-use crate::failure::Failure;
-use crate::request::{ObjectState, Values};
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::request::{ObjectState, Values};
 
 impl HttpSpec {
     /// Returns an HTTP request that finds the resource's object without relying on an ownership

@@ -10,10 +10,10 @@ use serde_json::Value;
 use super::HttpProvider;
 use super::fields::{check_tags, differences, present_fields};
 use super::spec::{HttpSpec, Placeholders, RequestSpec};
-use crate::call::CallContext;
-use crate::failure::{Failure, FailureClass, FailureEffect};
 use crate::instance_record::InstanceRecords;
-use crate::request::{Applied, Values};
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::{Failure, FailureClass, FailureEffect};
+use anneal_provider_core::request::{Applied, Values};
 
 /// Stores a `PendingCreate` per instance on the host until the outcome of the create is known.
 const RECORDS: InstanceRecords = InstanceRecords { kind: "http" };

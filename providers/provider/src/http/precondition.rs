@@ -7,9 +7,9 @@ use super::fields::differences;
 use super::ownership::conflict;
 use super::spec::{HttpSpec, RequestSpec};
 use super::{HttpProvider, without_effect};
-use crate::call::CallContext;
-use crate::failure::{Failure, FailureClass};
-use crate::request::Applied;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::{Failure, FailureClass};
+use anneal_provider_core::request::Applied;
 
 /// The status with which a server rejects `If-None-Match: *` for an existing object.
 pub(super) const PRECONDITION_FAILED: u16 = 412;

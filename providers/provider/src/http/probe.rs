@@ -11,9 +11,9 @@ use super::exchange::ApiResponse;
 use super::ownership::{Candidate, Finder, filter_owned, with_original_token};
 use super::spec::{HttpSpec, RequestSpec};
 use super::{HttpProvider, without_effect};
-use crate::call::CallContext;
-use crate::failure::Failure;
-use crate::request::{ActionKind, Found, ObjectState};
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::request::{ActionKind, Found, ObjectState};
 
 /// The result of checking whether an interrupted create request produced an object.
 pub(super) enum LostCreateOutcome {
@@ -187,7 +187,7 @@ impl HttpProvider {
         let Some(id) = id.or_else(|| (!spec.needs_id()).then(|| spec.url_id())) else {
             let message = format!("the create response has no id at {}", spec.id);
             return Err(Failure::unknown_outcome(
-                crate::failure::FailureClass::Permanent,
+                anneal_provider_core::failure::FailureClass::Permanent,
                 message,
             ));
         };

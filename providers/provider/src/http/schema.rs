@@ -1,7 +1,7 @@
 //! The schema and capabilities of `Anneal::Http`.
 
 use super::spec::{DEFAULT_ID, DEFAULT_TIMEOUT};
-use crate::schema::{
+use anneal_provider_core::schema::{
     AttributeSchema, Capabilities, Kind, Nested, OnChange, PropertySchema, ReadOnly, TypeSchema,
     When,
 };

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::ownership::contains_tag_placeholder;
 use super::spec::{HttpSpec, RequestSpec};
-use crate::identity::IdScope;
+use anneal_provider_core::identity::IdScope;
 
 /// Request headers that are ignored when deciding whether two resources use the same API account.
 /// These headers only affect the transport, and never identify the caller.

@@ -6,12 +6,14 @@ use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::call::CallContext;
-use crate::compare::PropertyDigests;
-use crate::failure::Failure;
-use crate::read_values::{boolean, given, optional_seconds, optional_text, text, text_map};
-use crate::request::Values;
-use crate::value::as_integer;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::PropertyDigests;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::read_values::{
+    boolean, given, optional_seconds, optional_text, text, text_map,
+};
+use anneal_provider_core::request::Values;
+use anneal_provider_core::value::as_integer;
 
 /// The request timeout if `timeout_seconds` is not set.
 pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);

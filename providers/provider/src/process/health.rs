@@ -10,16 +10,17 @@ use tokio::net::TcpStream;
 
 use super::ProcessSpec;
 use super::record::ProcessRecord;
-use crate::call::CallContext;
-use crate::companion::Companion;
-use crate::failure::Failure;
-use crate::guard::{self, GuardedCommand, Termination};
-use crate::http::{HEALTH_CHECK_CLIENT, error_chain};
-use crate::path::PropertyPath;
-use crate::read_values::{given, optional_seconds, optional_text, program};
-use crate::request::{Diagnostic, Values};
-use crate::sandbox::Sandbox;
-use crate::schema::{Kind, Nested, PropertySchema};
+use crate::http::error_chain;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::companion::Companion;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::guard::{self, GuardedCommand, Termination};
+use anneal_provider_core::http_client::HEALTH_CHECK_CLIENT;
+use anneal_provider_core::path::PropertyPath;
+use anneal_provider_core::read_values::{given, optional_seconds, optional_text, program};
+use anneal_provider_core::request::{Diagnostic, Values};
+use anneal_provider_core::sandbox::Sandbox;
+use anneal_provider_core::schema::{Kind, Nested, PropertySchema};
 
 /// How long a process has to become healthy if `timeout_seconds` is not set.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);

@@ -25,8 +25,8 @@ use serde::{Deserialize, Serialize};
 use super::ProcessSpec;
 use super::health::{HealthCheck, HealthCheckFailure, HealthProbe};
 use super::listener::{ListeningSocket, PortOwner};
-use crate::call::CallContext;
-use crate::companion::Companion;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::companion::Companion;
 
 /// Timeout for the health check that runs before the process starts, to detect whether another
 /// process already responds.

@@ -7,7 +7,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use serde::{Deserialize, Serialize};
 
 use super::record::ProcessRecord;
-use crate::process_id::{INSTANCE_VARIABLE, ProcessId, RECORD_VARIABLE, record_name};
+use anneal_provider_core::process_id::{
+    INSTANCE_VARIABLE, ProcessId, RECORD_VARIABLE, record_name,
+};
 
 /// The code of the `LISTEN` state in `/proc/net/tcp`.
 const TCP_LISTEN: &str = "0A";

@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::sandbox::{RunIdentity, Sandbox};
+use anneal_provider_core::sandbox::{RunIdentity, Sandbox};
 
 /// The namespace and the user for which a supervisor was started. Contains no secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,10 +5,10 @@ use std::fs;
 
 use super::output::ResourceKey;
 use super::record::{ProcessRecord, SupervisionSettings};
-use crate::call::CallContext;
-use crate::failure::Failure;
-use crate::name::physical_name;
-use crate::process_id::tagged_processes;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::name::physical_name;
+use anneal_provider_core::process_id::tagged_processes;
 
 /// A process that is still running on this host, but was started by another cluster whose state is
 /// lost. The current cluster can adopt such a process.

@@ -5,11 +5,11 @@ use std::fs;
 use std::io;
 
 use super::record::ProcessRecord;
-use crate::call::CallContext;
-use crate::log_file::{LogChunk, LogCursor, Logs, LogsRequest};
-use crate::process_id::ProcessId;
-use crate::read_values::digest;
-use crate::sandbox::Sandbox;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::log_file::{LogChunk, LogCursor, Logs, LogsRequest};
+use anneal_provider_core::process_id::ProcessId;
+use anneal_provider_core::read_values::digest;
+use anneal_provider_core::sandbox::Sandbox;
 
 /// Length of the status digest in a log cursor. The digest identifies the last status line that the
 /// client received, so that the line is not sent again.

@@ -26,13 +26,13 @@ use serde::{Deserialize, Serialize};
 
 use super::health_history::HealthHistory;
 use super::origin::ProcessOrigin;
-use crate::call::CallContext;
-use crate::host_lock::HostLock;
 use crate::host_record::HostRecord;
-use crate::log_file::LogFile;
-use crate::process_id::ProcessId;
-use crate::read_values::digest;
-use crate::sandbox::ProcessSandbox;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::host_lock::HostLock;
+use anneal_provider_core::log_file::LogFile;
+use anneal_provider_core::process_id::ProcessId;
+use anneal_provider_core::read_values::digest;
+use anneal_provider_core::sandbox::ProcessSandbox;
 
 const CONFIG_FILE: &str = "order.json";
 const SETTINGS_FILE: &str = "terms.json";

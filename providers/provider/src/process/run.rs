@@ -14,13 +14,13 @@ use super::listener::{PortOwner, find_port_owner};
 use super::origin::ProcessOrigin;
 use super::record::{ProcessConfig, ProcessRecord, SupervisorInput, SupervisorState};
 use super::{LAUNCH_SUBCOMMAND, PROCESS_LOG_TAIL_BYTES, ProcessSpec};
-use crate::call::CallContext;
-use crate::companion::{Companion, without_credentials};
-use crate::failure::{Failure, FailureClass};
-use crate::process_id::{ProcessId, tagged_processes};
-use crate::sandbox::{ProcessSandbox, Sandbox};
-use crate::script::process_label;
-use crate::wait::ensure_active;
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::companion::{Companion, without_credentials};
+use anneal_provider_core::failure::{Failure, FailureClass};
+use anneal_provider_core::process_id::{ProcessId, tagged_processes};
+use anneal_provider_core::sandbox::{ProcessSandbox, Sandbox};
+use anneal_provider_core::script::process_label;
+use anneal_provider_core::wait::ensure_active;
 
 /// Interval between reads of the process record.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

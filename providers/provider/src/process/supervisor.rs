@@ -20,15 +20,15 @@ use tokio::sync::oneshot;
 use super::record::{
     ProcessConfig, ProcessRecord, RestartPolicy, SupervisorInput, SupervisorState,
 };
-use crate::call::BootTime;
-use crate::guard::start_arguments;
-use crate::host_lock::HostLock;
-use crate::log_file::{LogWriter, for_each_chunk};
-use crate::process_id::{
+use anneal_provider_core::call::BootTime;
+use anneal_provider_core::guard::start_arguments;
+use anneal_provider_core::host_lock::HostLock;
+use anneal_provider_core::log_file::{LogWriter, for_each_chunk};
+use anneal_provider_core::process_id::{
     INSTANCE_VARIABLE, ProcessId, RECORD_VARIABLE, record_name, runs_in_group,
 };
-use crate::sandbox::{ProcessSandbox, SecretMask};
-use crate::script::hide_script;
+use anneal_provider_core::sandbox::{ProcessSandbox, SecretMask};
+use anneal_provider_core::script::hide_script;
 
 /// The hidden subcommand that spawns a detached supervisor and exits.
 pub(crate) const LAUNCH_SUBCOMMAND: &str = "launch";

@@ -20,8 +20,8 @@ use tokio::time::Instant;
 
 use super::output::ResourceKey;
 use super::record::{PROCESSES_DIR, ProcessRecord};
-use crate::call::ChangeListener;
-use crate::process_id::ProcessId;
+use anneal_provider_core::call::ChangeListener;
+use anneal_provider_core::process_id::ProcessId;
 
 /// How long to wait after an inotify event before checking whether the process has exited. A killed
 /// process closes its files, which triggers the event, slightly before it is gone.

@@ -142,6 +142,10 @@ fn serve_with_private_ca() -> (u16, String) {
     let certificate = params.signed_by(&key, &issuer).unwrap().pem();
     let certificate = CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap();
     let key = PrivateKeyDer::from_pem_slice(key.serialize_pem().as_bytes()).unwrap();
+    #[expect(
+        deprecated,
+        reason = "the replacement, aws-lc-rs, takes minutes to compile"
+    )]
     let tls =
         ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
             .with_safe_default_protocol_versions()

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anneal_provider::Sandbox;
+use anneal_provider_core::Sandbox;
 use russh::keys::{PublicKey, decode_secret_key};
 use serde::Deserialize;
 use tokio::time::{sleep, timeout};

@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use anneal_provider::{
+use anneal_provider_core::{
     CallContext, Failure, ObjectState, PlanRequest, PlannedAction, PropertyPath, Values, hosted_id,
 };
 

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use anneal_provider::{
+use anneal_provider_core::{
     AcceptRequest, Accepted, Applied, CallContext, Failure, Found, ImportRequest, ObjectState,
     Observed, PlanRequest, PlannedAction, Prior, PropertyPath, Values, hosted_id, shown_id,
 };

@@ -46,7 +46,7 @@ impl Error {
                 message,
                 format!(
                     "set {} to a writable directory",
-                    anneal_provider::HOST_DIR_VARIABLE
+                    anneal_provider_core::HOST_DIR_VARIABLE
                 ),
             ),
             _ => Self::transient(message, ""),

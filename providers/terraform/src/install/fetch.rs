@@ -177,7 +177,7 @@ async fn try_download(url: &Url, token: Option<&Token>, to: &Path) -> Result<Str
 async fn send_get(url: &Url, token: Option<&Token>) -> Result<Option<Response>, AttemptError> {
     let mut at = url.clone();
     for _ in 0..REDIRECTS_MAX {
-        let mut request = anneal_provider::client_for(at.as_str()).get(at.clone());
+        let mut request = anneal_provider_core::client_for(at.as_str()).get(at.clone());
         // Send the token only to the original origin, so that a redirect cannot leak the secret.
         if let Some(token) = token.filter(|_| at.origin() == url.origin()) {
             request = request.header(AUTHORIZATION, format!("Bearer {}", token.0));

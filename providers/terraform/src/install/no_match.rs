@@ -1,6 +1,6 @@
 //! Builds errors that list the available providers or versions when a request has no match.
 
-use anneal_provider::nearest;
+use anneal_provider_core::nearest;
 use semver::Version;
 
 use super::address::Address;

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use anneal_provider::{DownloadOutcome, PluginDownload, PluginPeers};
+use anneal_provider_core::{DownloadOutcome, PluginDownload, PluginPeers};
 
 use super::error::Error;
 use super::obtain::{InstallRequest, Installed, commit_staged};

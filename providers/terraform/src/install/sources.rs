@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anneal_provider::PluginPeers;
+use anneal_provider_core::PluginPeers;
 
 use super::address::Address;
 use super::config_files::implied_folders;
@@ -42,7 +42,7 @@ impl ProviderSources {
     /// Returns this host's sources: Anneal's plugin directory, followed by the sources in
     /// Terraform's CLI configuration.
     ///
-    /// `host_dir` is [`anneal_provider::default_host_dir`] or the host directory of a call's
+    /// `host_dir` is [`anneal_provider_core::default_host_dir`] or the host directory of a call's
     /// context.
     ///
     /// # Errors

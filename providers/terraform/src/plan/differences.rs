@@ -1,6 +1,6 @@
 //! Computes the differences between two values, reporting each at the most specific path possible.
 
-use anneal_provider::PropertyPath;
+use anneal_provider_core::PropertyPath;
 
 use crate::schema::Block;
 use crate::value::{Type, Value, ValueExt as _, null, stored_order};

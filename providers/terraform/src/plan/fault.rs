@@ -1,6 +1,6 @@
 //! Collects a provider's protocol violations as messages, with secrets redacted.
 
-use anneal_provider::PropertyPath;
+use anneal_provider_core::PropertyPath;
 
 use crate::schema::{Block, is_secret};
 use crate::value::{Value, ValueExt as _};

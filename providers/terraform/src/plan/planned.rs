@@ -1,7 +1,7 @@
 //! Checks that a provider's plan is valid: the plan must match the configuration, and may choose
 //! only the values that the configuration leaves unset.
 
-use anneal_provider::PropertyPath;
+use anneal_provider_core::PropertyPath;
 
 use super::fault::Violations;
 use crate::schema::{Attribute, AttributeKind, Block, Members, NestedBlock, Nesting};

@@ -1,6 +1,6 @@
 //! Filters a provider's `requires_replace` list down to the attributes that actually change.
 
-use anneal_provider::{PropertyPath, Step};
+use anneal_provider_core::{PropertyPath, Step};
 
 use crate::schema::{Block, Members};
 use crate::value::{Value, ValueExt as _, null, stored_order};

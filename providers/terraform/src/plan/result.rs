@@ -1,6 +1,6 @@
 //! Checks that a result matches its plan: only values that were unknown in the plan may change.
 
-use anneal_provider::PropertyPath;
+use anneal_provider_core::PropertyPath;
 
 use super::fault::Violations;
 use crate::schema::Block;

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anneal_provider::{Companion, Hosts, PluginPeers, Provider, Values, default_host_dir};
+use anneal_provider_core::{Companion, Hosts, PluginPeers, Provider, Values, default_host_dir};
 use async_trait::async_trait;
 use serde_json::Value as Json;
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anneal_provider::{
+use anneal_provider_core::{
     AcceptRequest, Accepted, Applied, ApplyRequest, CallContext, Diagnostic, Failure,
     LookUpRequest, Observed, Plan, PlanRequest, PropertyPath, Provider, ReadRequest, Sandbox,
     TypeSchema, Values,

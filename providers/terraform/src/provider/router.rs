@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anneal_provider::{
+use anneal_provider_core::{
     AcceptRequest, Accepted, ActionKind, Aim, Applied, ApplyRequest, CallContext, CommandLog,
     Diagnostic, Failure, ImportRequest, Logs, LogsRequest, LookUpRequest, ObjectState, Observed,
     Plan, PlanRequest, PropertyPath, Provider, ReadRequest, TypeSchema, Values,

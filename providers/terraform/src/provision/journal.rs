@@ -10,7 +10,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
-use anneal_provider::{CallContext, Failure, FailureClass};
+use anneal_provider_core::{CallContext, Failure, FailureClass};
 use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
 use tokio::task::spawn_blocking;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{AcceptRequest, Accepted, Failure, Values};
+use anneal_provider_core::{AcceptRequest, Accepted, Failure, Values};
 use bytes::Bytes;
 use serde_json::Value as Json;
 

@@ -3,7 +3,7 @@
 //! Many AWS objects are identified by name. In a different account, the provider could find an
 //! unrelated object with the same name and update or delete it.
 
-use anneal_provider::{Failure, FailureClass};
+use anneal_provider_core::{Failure, FailureClass};
 
 use super::{ExistingObject, Resource};
 

@@ -1,6 +1,6 @@
 //! Finds an existing object, given its id, its resource identity or its imported Terraform state.
 
-use anneal_provider::{Failure, FailureClass};
+use anneal_provider_core::{Failure, FailureClass};
 use serde_json::Value as Json;
 
 use super::{CLIENT_CAPABILITIES, ExistingObject, Resource};

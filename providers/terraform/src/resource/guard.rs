@@ -5,7 +5,7 @@
 //! recreate the object. If a failed update leaves a wrong value in the state, the retry could
 //! become a replacement that the user never previewed.
 
-use anneal_provider::Failure;
+use anneal_provider_core::Failure;
 
 use super::{ExistingObject, Resource};
 use crate::digest::digest;

@@ -1,6 +1,6 @@
 //! Converts an object's resource identity between its stored form and the wire encoding.
 
-use anneal_provider::Failure;
+use anneal_provider_core::Failure;
 
 use super::Resource;
 use crate::diagnostics::error_summary;

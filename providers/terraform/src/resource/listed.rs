@@ -1,7 +1,7 @@
 //! Finds an object by listing all objects of its type. Used when the cloud assigns the ids and the
 //! provider supports listing.
 
-use anneal_provider::{Failure, Values};
+use anneal_provider_core::{Failure, Values};
 
 use super::{ExistingObject, Resource};
 use crate::diagnostics::error_summary;

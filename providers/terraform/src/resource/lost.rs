@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use anneal_provider::{CallContext, Failure, FailureClass, Values};
+use anneal_provider_core::{CallContext, Failure, FailureClass, Values};
 
 use super::result::NO_STATE_RETURNED;
 use super::{ExistingObject, Resource};

@@ -1,6 +1,6 @@
 //! Reports an object's state and drift to the engine.
 
-use anneal_provider::{
+use anneal_provider_core::{
     Failure, Found, ObjectState, Observed, PropertyDifference, Values, hosted_id,
 };
 use prost::Message as _;

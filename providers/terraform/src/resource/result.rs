@@ -1,6 +1,6 @@
 //! Interprets a provider's response to `ApplyResourceChange`, following OpenTofu's rules.
 
-use anneal_provider::{
+use anneal_provider_core::{
     Applied, Failure, FailureClass, FailureEffect, ObjectState, Sandbox, truncate,
 };
 

@@ -3,7 +3,7 @@
 //! The update may or may not have taken effect, so the object can have two candidate states. See
 //! `plan/unconfirmed.rs`.
 
-use anneal_provider::{Failure, Values};
+use anneal_provider_core::{Failure, Values};
 
 use super::guard::UPDATE_FAILED;
 use super::{ExistingObject, Resource, ResourcePlan};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anneal_provider::{PropertyPath, Step};
+use anneal_provider_core::{PropertyPath, Step};
 
 use super::{Attribute, AttributeKind, Block, NestedBlock, Nesting};
 use crate::value::Type;

@@ -1,6 +1,6 @@
 //! Determines which values must be redacted.
 
-use anneal_provider::{PropertyPath, Step};
+use anneal_provider_core::{PropertyPath, Step};
 
 use super::members::into_item;
 use super::{Attribute, AttributeKind, Block};

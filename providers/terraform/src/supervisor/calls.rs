@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use anneal_provider::{HostLock, Seals, WriteKey};
+use anneal_provider_core::{HostLock, Seals, WriteKey};
 use bytes::Bytes;
 use prost::Message as _;
 use tokio::sync::watch;

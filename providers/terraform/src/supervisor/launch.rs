@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
-use anneal_provider::HostLock;
+use anneal_provider_core::HostLock;
 use rustix::process::setsid;
 
 use super::layout::{SupervisorDir, connect_supervisor};

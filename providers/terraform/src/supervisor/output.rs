@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use anneal_provider::truncate;
+use anneal_provider_core::truncate;
 use serde_json::Value;
 
 /// Capacity of the buffer, large enough to hold the start of a Go panic with many goroutines.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use anneal_provider::ProcessSandbox;
+use anneal_provider_core::ProcessSandbox;
 use bytes::Bytes;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
@@ -394,7 +394,7 @@ fn parse_handshake<'a>(spec: &PluginSpec, line: &'a str) -> Result<(u32, &'a str
     let name = &spec.name;
     let fields: Vec<&str> = line.split('|').collect();
     let ["1", version, network, address, rest @ ..] = &fields[..] else {
-        let excerpt = anneal_provider::truncate::head(line, HANDSHAKE_EXCERPT_BYTES);
+        let excerpt = anneal_provider_core::truncate::head(line, HANDSHAKE_EXCERPT_BYTES);
         let message = format!(
             "provider {name}: {} is not a provider plugin: expected a handshake, found \
              `{excerpt}`",

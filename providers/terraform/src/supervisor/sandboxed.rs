@@ -10,7 +10,7 @@ use std::os::unix::fs::lchown;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use anneal_provider::ProcessSandbox;
+use anneal_provider_core::ProcessSandbox;
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{Gid, Uid};
 use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};

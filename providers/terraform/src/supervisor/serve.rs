@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use anneal_provider::ProcessSandbox;
+use anneal_provider_core::ProcessSandbox;
 use bytes::Bytes;
 use prost::Message;
 use rustix::process::{Pid, test_kill_process};

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use anneal_provider::HostLock;
+use anneal_provider_core::HostLock;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 

@@ -1,7 +1,7 @@
 //! Converts template values to a Terraform type, coercing between strings, numbers and booleans as
 //! needed.
 
-use anneal_provider::{PropertyPath, value::as_boolean};
+use anneal_provider_core::{PropertyPath, value::as_boolean};
 use serde_json::Value as Json;
 
 use super::ConfigBuilder;

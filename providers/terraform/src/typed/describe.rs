@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anneal_hcl_value::Name;
-use anneal_provider::{
+use anneal_provider_core::{
     AttributeSchema, Kind, Nested, OnChange, PropertySchema, ReadOnly, Reference, TypeSchema, When,
 };
 

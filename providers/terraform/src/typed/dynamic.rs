@@ -2,7 +2,7 @@
 //! ambiguous: for example, an array could be a list, a set or a tuple.
 
 use anneal_hcl_value::json::decode_type;
-use anneal_provider::{PropertyPath, Step};
+use anneal_provider_core::{PropertyPath, Step};
 use serde_json::Value as Json;
 
 use super::ConfigBuilder;

@@ -1,6 +1,6 @@
 //! Tests for converting template properties into provider configurations.
 
-use anneal_provider::{Kind, Nested};
+use anneal_provider_core::{Kind, Nested};
 use serde_json::json;
 
 use super::*;

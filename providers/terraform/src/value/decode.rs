@@ -2,7 +2,7 @@
 //! of the invalid value.
 
 use anneal_hcl_value::{Name, Number};
-use anneal_provider::Step;
+use anneal_provider_core::Step;
 use rmp::Marker;
 use rmp::decode;
 

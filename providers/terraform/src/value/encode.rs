@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anneal_hcl_value::{Name, Number, Refinement};
-use anneal_provider::Step;
+use anneal_provider_core::Step;
 use rmp::encode;
 
 use super::{Data, Entries, Malformed, Type, TypeExt as _, Value};

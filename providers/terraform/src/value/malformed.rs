@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use anneal_provider::{PropertyPath, Step};
+use anneal_provider_core::{PropertyPath, Step};
 
 /// A type, schema or value that cannot be decoded or encoded.
 #[derive(Clone, Debug, PartialEq, Eq)]

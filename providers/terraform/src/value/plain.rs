@@ -1,6 +1,6 @@
 //! Converts between values and the untyped JSON that users and templates see.
 
-use anneal_provider::Step;
+use anneal_provider_core::Step;
 use serde_json::{Number, Value as Json};
 
 use super::{Data, Malformed, Value, ValueExt as _, null, number, number_text, stored_order};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use anneal_hcl_value::Name;
-use anneal_provider::Step;
+use anneal_provider_core::Step;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 

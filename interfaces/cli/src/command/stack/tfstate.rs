@@ -52,7 +52,9 @@ impl TfstateImport<'_> {
     pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
         let state = self.state()?;
         self.check_size(&state)?;
-        let mut conversion = Conversion::new(&state, &self.options(ctx)).await?;
+        let mut conversion = Conversion::new(&state, &self.options(ctx))
+            .await
+            .map_err(conversion_failure)?;
         if conversion.is_empty() {
             return Err(Failure::new(format!(
                 "{} contains no importable resources",
@@ -71,7 +73,9 @@ impl TfstateImport<'_> {
             if self.preview {
                 return self.write(self.template, &generated).map(drop);
             }
-            conversion.check_changes(&previewed.resources, self.accept_changes)?;
+            conversion
+                .check_changes(&previewed.resources, self.accept_changes)
+                .map_err(conversion_failure)?;
             let default_path = PathBuf::from(format!("{}.yaml", self.stack));
             let files = self.write(Some(self.template.unwrap_or(&default_path)), &generated)?;
             let (submission, more) = self.submission(ctx, &conversion, &generated)?;
@@ -191,7 +195,7 @@ impl TfstateImport<'_> {
     ) -> Outcome<(GeneratedTemplate, ImportPreview)> {
         let (mut round, mut last) = (0, None);
         loop {
-            let generated = conversion.template()?;
+            let generated = conversion.template().map_err(conversion_failure)?;
             let (submission, more) = self.submission(ctx, conversion, &generated)?;
             round += 1;
             let may_retry = round < MAX_PREVIEW_ROUNDS;
@@ -281,7 +285,10 @@ impl TfstateImport<'_> {
 
     fn write(&self, to: Option<&Path>, generated: &GeneratedTemplate) -> Outcome<Vec<PathBuf>> {
         let written = to.map(|to| generated.write(to, self.stack, &self.inputs.environments));
-        Ok(written.transpose()?.unwrap_or_default())
+        Ok(written
+            .transpose()
+            .map_err(conversion_failure)?
+            .unwrap_or_default())
     }
 }
 
@@ -320,4 +327,8 @@ async fn preview(
         summary: preview.summary,
         resources,
     })
+}
+
+pub(super) fn conversion_failure(error: anneal_tfstate::Error) -> Failure {
+    Failure::with_hint(error.message, error.hint)
 }

@@ -11,6 +11,7 @@ use anneal_tfstate::export::{
 };
 use serde_json::Value as Json;
 
+use super::tfstate::conversion_failure;
 use crate::exit::{Failure, Outcome};
 use crate::output::{self, Out};
 
@@ -25,10 +26,14 @@ pub(super) fn export(exported: &[u8], outputs: Vec<v1::Output>, to: &Path) -> Ou
     }
     let exported: Json = serde_json::from_slice(exported)
         .map_err(|error| Failure::new(format!("cannot parse the member's response: {error}")))?;
-    let stack = ExportedStack::read(&exported)?;
+    let stack = ExportedStack::read(&exported).map_err(conversion_failure)?;
     let previous = read_previous(to, |previous| overwrite_conflict(&stack, previous))?;
     let has_previous = previous.is_some();
-    write(&state(&stack, outputs, previous)?, to, has_previous)?;
+    write(
+        &state(&stack, outputs, previous).map_err(conversion_failure)?,
+        to,
+        has_previous,
+    )?;
     if !stack.skipped.is_empty() {
         output::note(&format!(
             "note: skipped resources that do not belong to a Terraform provider: {}",
@@ -53,7 +58,7 @@ pub(super) fn require_template(exported: &[u8], name: &str) -> Outcome {
 
 /// Like [`export`], for a stack that was applied from a Terraform configuration.
 fn export_configuration(exported: &[u8], to: &Path) -> Outcome {
-    let mut stack = ExportedConfiguration::read(exported)?;
+    let mut stack = ExportedConfiguration::read(exported).map_err(conversion_failure)?;
     let previous = read_previous(to, |previous| stack.overwrite_conflict(previous))?;
     let has_previous = previous.is_some();
     let unknown = std::mem::take(&mut stack.unknown_outputs);

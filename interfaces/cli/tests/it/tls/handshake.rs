@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::thread;
 
-use rustls::crypto::ring::default_provider;
+use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
@@ -48,8 +48,16 @@ fn connect(config: Arc<ClientConfig>, name: &str, mut socket: TcpStream) -> Resu
     Ok(())
 }
 
+#[expect(
+    deprecated,
+    reason = "the replacement, aws-lc-rs, takes minutes to compile"
+)]
+fn crypto_provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
+}
+
 fn server_config(tls: &Path, name: &str) -> Arc<ServerConfig> {
-    let provider = Arc::new(default_provider());
+    let provider = crypto_provider();
     let verifier = WebPkiClientVerifier::builder_with_provider(roots(tls), provider.clone());
     let (certificates, key) = identity(tls, name);
     let config = ServerConfig::builder_with_provider(provider)
@@ -62,7 +70,7 @@ fn server_config(tls: &Path, name: &str) -> Arc<ServerConfig> {
 
 fn client_config(tls: &Path, name: &str) -> Arc<ClientConfig> {
     let (certificates, key) = identity(tls, name);
-    let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+    let config = ClientConfig::builder_with_provider(crypto_provider())
         .with_safe_default_protocol_versions()
         .expect("versions")
         .with_root_certificates(roots(tls))

@@ -5,7 +5,7 @@
 
 use std::io;
 
-use anneal_provider::Registry;
+use anneal_provider_core::Registry;
 use anneal_statemachine::id::InstanceId;
 use anneal_store::replica::Rows;
 use serde_json::{Map, Value};

@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_provider::{TypeSchema, is_hosted};
+use anneal_provider_core::{TypeSchema, is_hosted};
 use anneal_template::is_composite_type;
 use serde_json::{Map, Value};
 

@@ -30,7 +30,7 @@ use anneal_definition::{nested::is_internal_parameter, provider::RESERVED_KEYS};
 use anneal_planner::submit::{
     SubmitError, read_fragment, read_head, read_parameters, values::is_secret_by_type,
 };
-use anneal_provider::Registry;
+use anneal_provider_core::Registry;
 use anneal_resource::credentials;
 use anneal_statemachine::{
     StateMachine,

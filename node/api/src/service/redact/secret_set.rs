@@ -5,7 +5,7 @@ use std::{
     ops::Range,
 };
 
-use anneal_provider::mime::decoded_parts;
+use anneal_provider_core::mime::decoded_parts;
 use anneal_resource::secrets::texts_of;
 use serde_json::Value;
 

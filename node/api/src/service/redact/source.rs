@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use anneal_provider::{Nested, PropertySchema, Registry, is_hosted};
+use anneal_provider_core::{Nested, PropertySchema, Registry, is_hosted};
 use anneal_template::{Limits, document, folder_of, functions, is_composite_type, resolve_path};
 use serde_json::{Map, Value};
 

@@ -1,6 +1,6 @@
 //! Looks up the instances, definitions, schemas and provider configurations that planning needs.
 
-use anneal_provider::{ObjectState, TypeSchema, Values};
+use anneal_provider_core::{ObjectState, TypeSchema, Values};
 use anneal_resource::config;
 use anneal_resource::config::ResolvedConfig;
 use anneal_statemachine::command::{Definition, Policy};

@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use anneal_provider::{
+use anneal_provider_core::{
     Applied, ApplyRequest, CallContext, Failure, Kind, LookUpRequest, Observed, Plan, PlanRequest,
     ReadRequest,
 };

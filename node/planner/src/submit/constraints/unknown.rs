@@ -39,7 +39,7 @@ pub(super) fn error(checkers: &ConstraintCheckers, check: &CustomCheck) -> v1::P
     let checked = checkers.0.keys().copied();
     let known: BTreeSet<&str> = checked.chain(text_constraints()).collect();
     let known: Vec<&str> = known.into_iter().collect();
-    let nearest = anneal_provider::nearest(&check.constraint, known.iter().copied());
+    let nearest = anneal_provider_core::nearest(&check.constraint, known.iter().copied());
     v1::Problem {
         message: format!(
             "unknown custom constraint {:?}; expected one of: {}",

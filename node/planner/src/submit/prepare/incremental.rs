@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anneal_definition::{CompileIndex, MapCatalog};
 use anneal_proto::v1;
-use anneal_provider::Registry;
+use anneal_provider_core::Registry;
 use anneal_statemachine::command::{Difference, StackOptions};
 
 use super::Compiler;

@@ -10,7 +10,7 @@ use anneal_definition::{
     problem::Collector,
     value::{Callee, Entries, Value as Expression},
 };
-use anneal_provider::Companion;
+use anneal_provider_core::Companion;
 
 use super::*;
 use crate::submit::{Claim, fake::FakeStore};
@@ -214,7 +214,7 @@ fn plan(shelf: &FakeStore, source: &str) -> Result<Difference, SubmitError> {
         is_export: false,
         exported: Exported::default(),
     };
-    let registry = Registry::built_in(&Companion::this_program());
+    let registry: Registry = anneal_provider::Registry::built_in(&Companion::this_program()).into();
     let compiler = Compiler::new(Arc::new(Assignments), Arc::new(registry));
     let prepared = tokio::task::block_in_place(|| compiler.prepare(&received, shelf))?;
     Ok(prepared.difference)

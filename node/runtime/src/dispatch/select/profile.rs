@@ -1,6 +1,6 @@
 //! The scheduling properties of a resource type.
 
-use anneal_provider::TypeSchema;
+use anneal_provider_core::TypeSchema;
 use anneal_statemachine::id::Text;
 
 use super::DEFAULT_CALL_TIMEOUT_MS;

@@ -2,7 +2,7 @@
 //! sources. See [`anneal_resource::computed`].
 
 use anneal_definition::provider::{DATA_SOURCE_PREFIX, ProviderConfig};
-use anneal_provider::{CallContext, Failure, FailureClass};
+use anneal_provider_core::{CallContext, Failure, FailureClass};
 use anneal_resource::computed::{AppliedLocation, ConfigError, ConfigSources, PreparedConfig};
 use anneal_resource::config::ResolvedConfig;
 use anneal_resource::parameters::stored_parameters;

@@ -3,7 +3,7 @@
 use std::panic::AssertUnwindSafe;
 
 use anneal_definition::provider::ProviderConfig;
-use anneal_provider::{
+use anneal_provider_core::{
     AcceptRequest, CallContext, Failure, FailureClass, FailureEffect, IgnoredPaths, Values,
 };
 use anneal_resource::secrets::texts_at;

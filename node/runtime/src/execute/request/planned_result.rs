@@ -1,6 +1,6 @@
 //! Completes the update of a read-only resource with the result that the applied plan read.
 
-use anneal_provider::{Applied, Failure};
+use anneal_provider_core::{Applied, Failure};
 use anneal_resource::planned_result;
 use anneal_statemachine::row::Action;
 

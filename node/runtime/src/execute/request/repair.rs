@@ -6,7 +6,7 @@
 use std::panic::AssertUnwindSafe;
 
 use anneal_definition::body;
-use anneal_provider::{
+use anneal_provider_core::{
     Applied, CallContext, PlanRequest, PlannedAction, PropertyPath, Step, Values,
 };
 use anneal_store::replica::Replica;

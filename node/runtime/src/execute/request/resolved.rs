@@ -3,7 +3,7 @@
 //! No provider call has reported such an object, so only its physical id is stored. The provider
 //! gets the declared properties of the lost create instead.
 
-use anneal_provider::is_hosted;
+use anneal_provider_core::is_hosted;
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::ActionResult;
 use anneal_statemachine::row::Action;

@@ -8,7 +8,8 @@ use std::{collections::BTreeMap, io, path::Path};
 use anneal_seal::Seals;
 use bytes::Bytes;
 use rocksdb::{
-    ColumnFamilyDescriptor, DB, DBCompressionType, DBRecoveryMode, IteratorMode, Options,
+    BlockBasedOptions, ColumnFamilyDescriptor, DB, DBRecoveryMode, DEFAULT_COLUMN_FAMILY_NAME,
+    IteratorMode, Options,
 };
 
 use super::{
@@ -17,7 +18,7 @@ use super::{
 };
 use crate::{
     codec,
-    storage::{io_error, minimize_info_log},
+    storage::{io_error, options},
     types::{Entry, LogId},
 };
 
@@ -44,25 +45,19 @@ fn database_with_memtable(
     memtable_bytes: usize,
     tune: impl FnOnce(&mut Options),
 ) -> io::Result<DB> {
-    let mut options = Options::default();
+    let mut options = options::database();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     options.set_max_total_wal_size(WAL_MEMTABLES * memtable_bytes as u64);
-    minimize_info_log(&mut options);
     tune(&mut options);
-    let mut entries = Options::default();
-    // Disable RocksDB's block cache. `EntryCache` already holds the recent entries, and older
-    // entries are rarely read twice.
-    let mut blocks = rocksdb::BlockBasedOptions::default();
-    blocks.disable_cache();
-    entries.set_block_based_table_factory(&blocks);
+    let mut entries = uncached_family();
     entries.set_write_buffer_size(memtable_bytes);
     entries.set_max_write_buffer_number(MAX_MEMTABLES);
-    entries.set_compression_type(DBCompressionType::None);
     let families = [
+        ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, uncached_family()),
         ColumnFamilyDescriptor::new(ENTRIES, entries),
-        ColumnFamilyDescriptor::new(META, Options::default()),
+        ColumnFamilyDescriptor::new(META, uncached_family()),
     ];
     DB::open_cf_descriptors(&options, directory, families).map_err(|error| {
         let error = io_error(error);
@@ -77,6 +72,14 @@ fn database_with_memtable(
         };
         io::Error::new(error.kind(), text)
     })
+}
+
+/// Returns the options of a column family without a block cache. Recent entries and the metadata are
+/// already in memory, and older entries are rarely read twice.
+fn uncached_family() -> Options {
+    let mut blocks = BlockBasedOptions::default();
+    blocks.disable_cache();
+    options::family(blocks)
 }
 
 /// Loads the log's in-memory state, validating the most recent entries in the process.

@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-use anneal_provider::Sandbox;
+use anneal_provider_core::Sandbox;
 use serde_json::{Value, json};
 
 use super::settings::Settings;

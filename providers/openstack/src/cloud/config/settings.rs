@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use anneal_provider::Sandbox;
+use anneal_provider_core::Sandbox;
 use serde_json::Value;
 
 use crate::cloud::service::Service;

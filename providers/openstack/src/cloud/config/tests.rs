@@ -43,7 +43,7 @@ fn engine(variables: &[(&str, &str)]) -> (TempDir, Environment) {
     let environment = Environment {
         variables: variables.iter().map(variable).collect(),
         directories: vec![directory.path().to_owned()],
-        sandbox: anneal_provider::Sandbox::default(),
+        sandbox: anneal_provider_core::Sandbox::default(),
     };
     (directory, environment)
 }

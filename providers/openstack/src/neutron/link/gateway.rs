@@ -1,6 +1,6 @@
 //! The resource type that links a router to its external network.
 
-use anneal_provider::{Failure, TypeSchema, Values};
+use anneal_provider_core::{Failure, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 

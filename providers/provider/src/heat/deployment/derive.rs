@@ -6,14 +6,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::schema::{NO_SIGNAL, TRANSPORT, is_structured};
-use crate::call::CallContext;
-use crate::failure::Failure;
-use crate::name::physical_name;
-use crate::read_values::{digest, given, optional_text};
-use crate::request::Values;
-use crate::schema::SUSPENDED;
-use crate::signal_token::SIGNAL_PATH;
-use crate::value::{as_boolean, as_text};
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::name::physical_name;
+use anneal_provider_core::read_values::{digest, given, optional_text};
+use anneal_provider_core::request::Values;
+use anneal_provider_core::schema::SUSPENDED;
+use anneal_provider_core::signal_token::SIGNAL_PATH;
+use anneal_provider_core::value::{as_boolean, as_text};
 
 /// Length of a config id. Agents use the id to skip configs that they have already run.
 const ID_CHARACTERS: usize = 32;

@@ -7,11 +7,11 @@ use super::derive::{DeployAction, DeploymentSpec};
 use super::outcome::evaluate_signals;
 use super::schema::is_group;
 use super::state::{DeploymentState, LifecycleRun, Run};
-use crate::call::CallContext;
-use crate::failure::Failure;
 use crate::heat::id_of;
-use crate::read_values::from_private;
-use crate::request::{Applied, ContinueDeleteRequest, Prior, Signal, Values};
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::read_values::from_private;
+use anneal_provider_core::request::{Applied, ContinueDeleteRequest, Prior, Signal, Values};
 
 /// While a deployment's delete waits for a signal from a server, Anneal checks at this interval
 /// that the server still exists. Each check costs two Raft log entries and a read of the server.

@@ -4,9 +4,9 @@
 use serde_json::{Map, Value};
 
 use super::state::Run;
-use crate::failure::Failure;
-use crate::request::{Signal, Values};
-use crate::value::as_text;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::request::{Signal, Values};
+use anneal_provider_core::value::as_text;
 
 const STATUS: &str = "deploy_status_code";
 const STANDARD_OUTPUTS: [&str; 3] = ["deploy_stdout", "deploy_stderr", STATUS];

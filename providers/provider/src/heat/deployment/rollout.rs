@@ -4,9 +4,9 @@
 use super::derive::{DeployAction, DeploymentSpec, action_of};
 use super::outcome::{evaluate_signals, has_failed};
 use super::state::DeploymentState;
-use crate::call::CallContext;
-use crate::failure::Failure;
-use crate::request::{Signal, Values};
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::request::{Signal, Values};
 
 /// The state of a deployment before an update.
 pub(super) struct PreviousDeployment<'a> {

@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use crate::agent::DEPLOYMENTS;
 use crate::heat::mark_internal;
-use crate::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema};
+use anneal_provider_core::agent::DEPLOYMENTS;
+use anneal_provider_core::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema};
 
 pub(super) const TYPES: [&str; 4] = [
     "OS::Heat::SoftwareDeployment",

@@ -7,14 +7,14 @@ use serde_json::{Map, Value};
 
 use super::derive::{DeployAction, DeploymentSpec, SERVER_ID, config_text, declared};
 use super::schema::is_group;
-use crate::agent::{DEPLOYMENTS, RUNS_ON_SUSPEND};
-use crate::call::CallContext;
-use crate::compare::PropertyDigests;
-use crate::failure::Failure;
 use crate::heat::single_attribute;
-use crate::read_values::{given, to_private};
-use crate::request::{ObjectState, Values};
-use crate::signal_token::signal_token;
+use anneal_provider_core::agent::{DEPLOYMENTS, RUNS_ON_SUSPEND};
+use anneal_provider_core::call::CallContext;
+use anneal_provider_core::compare::PropertyDigests;
+use anneal_provider_core::failure::Failure;
+use anneal_provider_core::read_values::{given, to_private};
+use anneal_provider_core::request::{ObjectState, Values};
+use anneal_provider_core::signal_token::signal_token;
 
 const SIGNAL_TOKEN: &str = "signal_token";
 

@@ -2,7 +2,7 @@
 //! without the cache.
 
 use anneal_definition::{ComesAfter, Files, Limits, SourceText, nested::Scale};
-use anneal_provider::Companion;
+use anneal_provider_core::Companion;
 use anneal_template::Hot;
 use proptest::{collection::vec, prelude::*, sample::select};
 use serde_json::json;
@@ -30,7 +30,8 @@ type Prepared = Result<Difference, SubmitError>;
 
 impl Stack {
     fn new() -> Self {
-        let registry = Registry::built_in(&Companion::this_program());
+        let registry: Registry =
+            anneal_provider::Registry::built_in(&Companion::this_program()).into();
         let mut compiler = Compiler::new(Arc::new(Hot), Arc::new(registry));
         let types = &mut Arc::make_mut(&mut compiler.catalog).types;
         types.get_mut(FOLLOWER).unwrap().comes_after = vec![ComesAfter {

@@ -5,7 +5,7 @@ mod template;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anneal_definition::{Allowance, ComesAfter};
-use anneal_provider::{Companion, Registry};
+use anneal_provider_core::{Companion, Registry};
 use anneal_template::Hot;
 use proptest::{collection::vec, prelude::*, sample::select, test_runner::TestRunner};
 use serde_json::json;
@@ -26,7 +26,7 @@ struct Prepared {
 }
 
 fn compiler() -> Compiler {
-    let registry = Registry::built_in(&Companion::this_program());
+    let registry: Registry = anneal_provider::Registry::built_in(&Companion::this_program()).into();
     Compiler::new(Arc::new(Hot), Arc::new(registry))
 }
 

@@ -1,0 +1,42 @@
+//! Entry points for the command guard and the process supervisor.
+//!
+//! Both must keep running when the engine is frozen or killed, so they run as separate processes.
+//! The engine starts them by re-executing its own binary with a hidden subcommand.
+
+use std::path::PathBuf;
+
+/// The executable that providers run to start helper processes: a guard for each command, and a
+/// supervisor for each long-running process.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Companion {
+    /// Path of a program that calls `companion_main` at the start of `main`.
+    pub program: PathBuf,
+}
+
+impl Companion {
+    /// Returns the running executable. The path stays valid even if an upgrade replaces the binary
+    /// on disk.
+    pub fn this_program() -> Self {
+        Self {
+            program: PathBuf::from("/proc/self/exe"),
+        }
+    }
+}
+
+/// Environment variables that hold the engine's own credentials. Commands that run for a stack must
+/// not inherit them.
+const CREDENTIAL_VARIABLES: [&str; 5] = [
+    "ANNEAL_TOKEN",
+    "ANNEAL_TOKEN_COMMAND",
+    "ANNEAL_TOKEN_FILE",
+    "ANNEAL_TLS_CERT",
+    "ANNEAL_TLS_KEY",
+];
+
+/// Removes the engine's credentials from the environment of `command` and its descendants.
+pub fn without_credentials(command: &mut tokio::process::Command) -> &mut tokio::process::Command {
+    for name in CREDENTIAL_VARIABLES {
+        command.env_remove(name);
+    }
+    command
+}

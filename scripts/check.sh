@@ -1,0 +1,42 @@
+#!/usr/bin/env bash
+# Checks what has changed since a commit: formatting and architecture rules, and Clippy and the fast
+# tests of each changed crate. Crates that only depend on a changed crate are not checked.
+#
+# Usage: check.sh [BASE]. BASE defaults to HEAD, or to its parent if nothing is uncommitted.
+set -euo pipefail
+cargo=${CARGO:-cargo}
+base=${1:-$([ -n "$(git status --porcelain)" ] && echo HEAD || echo HEAD~)}
+if ! git rev-parse --quiet --verify "$base^{commit}" >/dev/null; then
+  echo "error: '$base' is not a commit. Name the commit to compare with: make check BASE=main" >&2
+  exit 2
+fi
+
+declare -A packages changed=()
+members=$("$cargo" tree --locked --workspace --depth 0 --prefix none)
+while read -r package _ path; do
+  path=${path#"($(pwd -P)/"}
+  [ -z "$package" ] || packages[${path%)}]=$package
+done <<<"$members"
+
+# Crates are nested, so a file belongs to the closest one.
+while IFS= read -rd '' path; do
+  while [[ $path == */* ]]; do
+    path=${path%/*}
+    [ -z "${packages[$path]:-}" ] || { changed[$path]=${packages[$path]}; break; }
+  done
+done < <(git diff -z --name-only --no-renames "$base" -- && git ls-files -z --others --exclude-standard)
+unset 'changed[tests/features]'
+echo "Crates changed since $base: ${!changed[*]}"
+
+"$cargo" fmt --all --check
+if [ ${#changed[@]} -gt 0 ]; then
+  # `--all-targets` would include anneal-test-features, and with it the whole workspace.
+  arguments=(-p anneal-test-features --bins --tests --examples) library=()
+  for crate in "${!changed[@]}"; do
+    arguments+=(-p "${changed[$crate]}")
+    [ ! -f "$crate/src/lib.rs" ] || library=(--lib)
+  done
+  "$cargo" clippy --locked --all-features "${arguments[@]}" "${library[@]}" -- -D warnings
+fi
+changed[tests/architecture]=
+FAST=yes "$(dirname "$0")/test.sh" "${!changed[*]}"

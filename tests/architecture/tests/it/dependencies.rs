@@ -1,0 +1,402 @@
+//! Restricts the dependencies between the workspace's crates.
+
+use super::assert_no_violations;
+use super::workspace::{self, Crate};
+
+/// The name of a crate, and the workspace crates that it may depend on.
+type Rule = (&'static str, &'static [&'static str]);
+
+/// The allowed dependencies of each crate. Every crate must be listed. Dev and build dependencies
+/// are not restricted.
+const RULES: &[Rule] = &[
+    ("anneal-proto", &[]),
+    ("anneal-oidc", &[]),
+    ("anneal-seal", &[]),
+    ("anneal-collections", &[]),
+    ("anneal-memory", &[]),
+    ("anneal-plan", &["anneal-proto"]),
+    ("anneal-message", &[]),
+    (
+        "anneal-statemachine",
+        &["anneal-collections", "anneal-message"],
+    ),
+    ("anneal-budget", &[]),
+    ("anneal-definition", &["anneal-budget"]),
+    ("anneal-yaql", &["anneal-definition"]),
+    ("anneal-document", &["anneal-definition"]),
+    (
+        "anneal-template",
+        &["anneal-definition", "anneal-document", "anneal-yaql"],
+    ),
+    ("anneal-hcl-value", &["anneal-budget"]),
+    ("anneal-hcl-syntax", &[]),
+    (
+        "anneal-hcl-functions",
+        &["anneal-budget", "anneal-hcl-value"],
+    ),
+    (
+        "anneal-hcl-eval",
+        &[
+            "anneal-budget",
+            "anneal-hcl-functions",
+            "anneal-hcl-syntax",
+            "anneal-hcl-value",
+        ],
+    ),
+    (
+        "anneal-hcl-config",
+        &[
+            "anneal-budget",
+            "anneal-hcl-eval",
+            "anneal-hcl-functions",
+            "anneal-hcl-syntax",
+            "anneal-hcl-value",
+        ],
+    ),
+    (
+        "anneal-hcl-compile",
+        &[
+            "anneal-definition",
+            "anneal-hcl-config",
+            "anneal-hcl-eval",
+            "anneal-hcl-functions",
+            "anneal-hcl-plan",
+            "anneal-hcl-syntax",
+            "anneal-hcl-value",
+        ],
+    ),
+    (
+        "anneal-hcl-plan",
+        &[
+            "anneal-budget",
+            "anneal-hcl-config",
+            "anneal-hcl-eval",
+            "anneal-hcl-functions",
+            "anneal-hcl-syntax",
+            "anneal-hcl-value",
+        ],
+    ),
+    (
+        "anneal-tfconfig",
+        &[
+            "anneal-budget",
+            "anneal-hcl-config",
+            "anneal-hcl-eval",
+            "anneal-hcl-functions",
+            "anneal-hcl-host",
+            "anneal-hcl-plan",
+            "anneal-hcl-syntax",
+            "anneal-hcl-value",
+            "anneal-proto",
+            "anneal-terraform",
+            "anneal-tfplan",
+        ],
+    ),
+    ("anneal-provider-core", &["anneal-seal"]),
+    // Only the two top crates may depend on the built-in providers, so that editing one is cheap.
+    ("anneal-provider", &["anneal-provider-core", "anneal-seal"]),
+    ("anneal-openstack", &["anneal-provider-core"]),
+    (
+        "anneal-terraform",
+        &["anneal-hcl-value", "anneal-provider-core"],
+    ),
+    (
+        "anneal-configuration",
+        &[
+            "anneal-definition",
+            "anneal-hcl-compile",
+            "anneal-hcl-config",
+            "anneal-hcl-eval",
+            "anneal-hcl-functions",
+            "anneal-hcl-host",
+            "anneal-hcl-plan",
+            "anneal-hcl-syntax",
+            "anneal-hcl-value",
+            "anneal-plan",
+            "anneal-planner",
+            "anneal-policy",
+            "anneal-proto",
+            "anneal-provider-core",
+            "anneal-terraform",
+            "anneal-tfplan",
+        ],
+    ),
+    (
+        "anneal-hcl-host",
+        &[
+            "anneal-hcl-config",
+            "anneal-hcl-functions",
+            "anneal-hcl-plan",
+            "anneal-hcl-syntax",
+            "anneal-hcl-value",
+            "anneal-provider-core",
+            "anneal-terraform",
+        ],
+    ),
+    (
+        "anneal-tfplan",
+        &[
+            "anneal-hcl-config",
+            "anneal-hcl-eval",
+            "anneal-hcl-plan",
+            "anneal-hcl-syntax",
+            "anneal-hcl-value",
+        ],
+    ),
+    (
+        "anneal-provisioner",
+        &[
+            "anneal-definition",
+            "anneal-hcl-compile",
+            "anneal-provider-core",
+            "anneal-terraform",
+        ],
+    ),
+    ("anneal-client", &["anneal-proto"]),
+    (
+        "anneal-heat",
+        &["anneal-client", "anneal-proto", "anneal-template"],
+    ),
+    ("anneal-migration", &["anneal-client", "anneal-heat"]),
+    ("anneal-ui", &["anneal-proto"]),
+    ("anneal-failpoint", &[]),
+    (
+        "anneal-notify",
+        &[
+            "anneal-proto",
+            "anneal-provider-core",
+            "anneal-statemachine",
+            "anneal-store",
+            "anneal-telemetry",
+        ],
+    ),
+    ("anneal-policy", &["anneal-proto", "anneal-statemachine"]),
+    ("anneal-telemetry", &["anneal-proto", "anneal-statemachine"]),
+    (
+        "anneal-store",
+        &[
+            "anneal-failpoint",
+            "anneal-proto",
+            "anneal-seal",
+            "anneal-statemachine",
+            "anneal-telemetry",
+        ],
+    ),
+    (
+        "anneal-resource",
+        &[
+            "anneal-definition",
+            "anneal-policy",
+            "anneal-proto",
+            "anneal-provider-core",
+            "anneal-statemachine",
+            "anneal-store",
+        ],
+    ),
+    (
+        "anneal-worker",
+        &[
+            "anneal-proto",
+            "anneal-provider-core",
+            "anneal-statemachine",
+            "anneal-telemetry",
+        ],
+    ),
+    (
+        "anneal-planner",
+        &[
+            "anneal-definition",
+            "anneal-memory",
+            "anneal-plan",
+            "anneal-policy",
+            "anneal-proto",
+            "anneal-provider-core",
+            "anneal-resource",
+            "anneal-statemachine",
+            "anneal-store",
+            "anneal-telemetry",
+            "anneal-template",
+            "anneal-worker",
+        ],
+    ),
+    (
+        "anneal-runtime",
+        &[
+            "anneal-definition",
+            "anneal-failpoint",
+            "anneal-heat",
+            "anneal-policy",
+            "anneal-proto",
+            "anneal-provider-core",
+            "anneal-resource",
+            "anneal-statemachine",
+            "anneal-store",
+            "anneal-telemetry",
+            "anneal-worker",
+        ],
+    ),
+    (
+        "anneal-api",
+        &[
+            "anneal-definition",
+            "anneal-heat",
+            "anneal-notify",
+            "anneal-oidc",
+            "anneal-planner",
+            "anneal-policy",
+            "anneal-proto",
+            "anneal-provider-core",
+            "anneal-resource",
+            "anneal-runtime",
+            "anneal-statemachine",
+            "anneal-store",
+            "anneal-telemetry",
+            "anneal-template",
+            "anneal-worker",
+        ],
+    ),
+    (
+        "anneal-node",
+        &[
+            "anneal-api",
+            "anneal-configuration",
+            "anneal-definition",
+            "anneal-failpoint",
+            "anneal-hcl-compile",
+            "anneal-heat",
+            "anneal-notify",
+            "anneal-oidc",
+            "anneal-planner",
+            "anneal-proto",
+            "anneal-provider",
+            "anneal-provider-core",
+            "anneal-runtime",
+            "anneal-seal",
+            "anneal-statemachine",
+            "anneal-store",
+            "anneal-telemetry",
+            "anneal-template",
+            "anneal-ui",
+        ],
+    ),
+    (
+        "anneal-output",
+        &["anneal-client", "anneal-definition", "anneal-hcl-config"],
+    ),
+    (
+        "anneal",
+        &[
+            "anneal-client",
+            "anneal-hcl-config",
+            "anneal-migration",
+            "anneal-node",
+            "anneal-oidc",
+            "anneal-openstack",
+            "anneal-output",
+            "anneal-provider",
+            "anneal-provisioner",
+            "anneal-template",
+            "anneal-terraform",
+            "anneal-tfconfig",
+            "anneal-tfstate",
+        ],
+    ),
+    (
+        "anneal-tfstate",
+        &[
+            "anneal-client",
+            "anneal-definition",
+            "anneal-hcl-compile",
+            "anneal-hcl-config",
+            "anneal-hcl-syntax",
+            "anneal-hcl-value",
+            "anneal-provider-core",
+            "anneal-template",
+            "anneal-terraform",
+            "anneal-tfconfig",
+        ],
+    ),
+    (
+        "anneal-tests",
+        &[
+            "anneal",
+            "anneal-client",
+            "anneal-node",
+            "anneal-openstack-fake",
+            "anneal-statemachine",
+            "anneal-test-support",
+        ],
+    ),
+    ("anneal-bench", &["anneal-openstack-fake", "anneal-tests"]),
+    ("anneal-openstack-fake", &[]),
+    ("anneal-simulation", &["anneal-statemachine"]),
+    (
+        "anneal-test-features",
+        &[
+            "anneal-node",
+            "anneal-openstack",
+            "anneal-provisioner",
+            "anneal-simulation",
+            "anneal-terraform",
+            "anneal-tests",
+        ],
+    ),
+    (
+        "anneal-test-provider",
+        &["anneal-hcl-value", "anneal-terraform"],
+    ),
+    ("anneal-test-configurations", &["anneal-test-support"]),
+    ("anneal-test-architecture", &[]),
+    ("anneal-test-support", &[]),
+    ("anneal-test-teams", &[]),
+];
+
+fn violations(crates: &[Crate], rules: &[Rule]) -> Vec<String> {
+    let mut violations = Vec::new();
+    for Crate {
+        name, dependencies, ..
+    } in crates
+    {
+        let Some((_, allowed)) = rules.iter().find(|(subject, _)| subject == name) else {
+            violations.push(format!("{name} has no rule: add the crate to `RULES`"));
+            continue;
+        };
+        for dependency in dependencies {
+            if !allowed.contains(&dependency.as_str()) {
+                violations.push(format!("{name} must not depend on {dependency}"));
+            }
+        }
+    }
+    for (subject, _) in rules {
+        if !crates.iter().any(|member| member.name == *subject) {
+            violations.push(format!(
+                "{subject} is not in the workspace: remove its rule"
+            ));
+        }
+    }
+    violations
+}
+
+#[test]
+fn crates_depend_only_on_allowed_crates() {
+    assert_no_violations(&violations(&workspace::crates(), RULES));
+}
+
+#[test]
+fn forbidden_dependencies_and_missing_or_stale_rules_are_reported() {
+    let member = |name: &str, dependency: &str| Crate {
+        name: name.to_owned(),
+        directory: name.into(),
+        roots: Vec::new(),
+        dependencies: vec![dependency.to_owned()],
+    };
+    let crates = [member("a", "b"), member("b", "c"), member("c", "a")];
+    assert_eq!(
+        violations(&crates, &[("a", &["b"]), ("b", &[]), ("d", &[])]),
+        [
+            "b must not depend on c",
+            "c has no rule: add the crate to `RULES`",
+            "d is not in the workspace: remove its rule",
+        ]
+    );
+}
