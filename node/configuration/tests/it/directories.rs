@@ -1,0 +1,156 @@
+//! Where a configuration is planned, and what happens to its files.
+
+use std::fs::{self, File};
+use std::time::SystemTime;
+
+use anneal_configuration::WorkingDirectories;
+use anneal_planner::submit::SubmitError;
+use anneal_policy::Policy;
+use anneal_proto::v1;
+
+use crate::project::{CLUSTER, HOST, Project, actions, assert_invalid, assert_stale, text};
+
+const SOURCE: &str = r#"resource "terraform_data" "a" {}"#;
+
+/// A provisioner makes the stack keep its files on the host.
+const PINNED: &str = r#"resource "terraform_data" "a" {
+  provisioner "local-exec" { command = "true" }
+}"#;
+
+/// Returns a project whose upload of `script` and `obsolete` is installed in `apply/`.
+fn installed() -> Project {
+    let mut project = Project::new(PINNED);
+    project.write("script", "old");
+    project.write("obsolete", "");
+    project.converge();
+    // The next plan installs the upload of the committed revision.
+    project.preview().unwrap();
+    project
+}
+
+fn read(project: &Project, path: &str) -> Option<String> {
+    fs::read_to_string(project.storage(path)).ok()
+}
+
+fn needs_cleanup(project: &Project) -> bool {
+    let directories = WorkingDirectories::new(project.host_directory.path(), CLUSTER);
+    !directories.scan().unwrap().is_empty()
+}
+
+#[test]
+fn path_that_leaves_the_upload_is_refused_before_anything_is_written() {
+    let edits: [fn(&mut Project); 7] = [
+        |project| project.write("../escaped", ""),
+        |project| project.write("a/../../escaped", ""),
+        |project| {
+            let absolute = project.host_directory.path().join("escaped");
+            project.write(absolute.to_str().unwrap(), "");
+        },
+        |project| project.write("main.tf/inner", ""),
+        |project| project.configuration.root = "../other".to_owned(),
+        |project| project.configuration.cwd = "./../other".to_owned(),
+        |project| {
+            project
+                .configuration
+                .inventory
+                .get_or_insert_default()
+                .parents = "..".to_owned()
+        },
+    ];
+    for (case, edit) in edits.into_iter().enumerate() {
+        let mut project = Project::new(SOURCE);
+        edit(&mut project);
+        let outcome = project.preview();
+        assert!(
+            matches!(outcome, Err(SubmitError::Argument(_))),
+            "{case}: {outcome:?}"
+        );
+        assert_eq!(
+            fs::read_dir(&project.host_directory).unwrap().count(),
+            0,
+            "{case}"
+        );
+    }
+}
+
+#[test]
+fn file_outside_the_upload_is_not_reported_as_absent() {
+    let project = Project::new(r#"output "a" { value = try(fileexists("../other"), false) }"#);
+    assert_invalid(project.preview(), "was not uploaded");
+}
+
+#[test]
+fn local_directory_needs_the_consent_of_the_member_and_the_policy() {
+    let local = tempfile::tempdir().unwrap();
+    fs::write(local.path().join("main.tf"), SOURCE).unwrap();
+    let mut project = Project::new("");
+    project.configuration.local_directory = local.path().display().to_string();
+    assert!(matches!(project.preview(), Err(SubmitError::Argument(_))));
+
+    project.allows_local_directory = true;
+    assert_eq!(actions(&project.preview().unwrap()), ["create a"]);
+
+    let rules = v1::NamespacePolicy {
+        deny_host_access: true,
+        ..Default::default()
+    };
+    project.policy = Policy::new("default", rules);
+    assert!(matches!(project.preview(), Err(SubmitError::Policy(_))));
+}
+
+#[test]
+fn only_a_committed_apply_changes_the_files_of_actions() {
+    let mut project = installed();
+    fs::write(project.storage("apply/generated"), "kept").unwrap();
+    project.write("script", "new");
+    project.files.remove("obsolete");
+    project.apply(&project.preview().unwrap()).unwrap();
+    project.preview().unwrap();
+    assert_eq!(read(&project, "apply/script").unwrap(), "old");
+
+    project.converge();
+    project.preview().unwrap();
+    assert_eq!(read(&project, "apply/script").unwrap(), "new");
+    assert_eq!(read(&project, "apply/generated").unwrap(), "kept");
+    assert_eq!(read(&project, "apply/obsolete"), None);
+}
+
+#[test]
+fn lost_working_directory_must_be_reviewed() {
+    let project = installed();
+    let reviewed = project.preview().unwrap();
+    assert!(!reviewed.summary.has_changes);
+    fs::remove_dir_all(project.storage("apply")).unwrap();
+    assert_stale(project.apply(&reviewed), "working directory was lost");
+
+    let plan = project.preview().unwrap();
+    assert!(plan.summary.has_changes && text(&plan).contains("working directory is missing"));
+    assert_eq!(plan.new_host.as_deref(), Some(HOST));
+}
+
+#[test]
+fn cleanup_considers_a_live_stack_only_after_its_destroy_is_applied() {
+    let mut project = installed();
+    let lock = File::open(project.storage("lock")).unwrap();
+    project.configuration.destroy = true;
+    let reviewed = project.preview().unwrap();
+    lock.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+    assert!(!needs_cleanup(&project));
+    project.apply(&reviewed).unwrap();
+    assert!(needs_cleanup(&project));
+}
+
+#[test]
+fn cleanup_considers_expired_previews_and_staged_uploads() {
+    let project = Project::new(PINNED);
+    let reviewed = project.preview().unwrap();
+    assert!(!needs_cleanup(&project));
+    let lock = File::open(project.storage("lock")).unwrap();
+    lock.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+    assert!(needs_cleanup(&project));
+
+    project.preview().unwrap();
+    assert!(!needs_cleanup(&project));
+    project.apply(&reviewed).unwrap();
+    assert!(needs_cleanup(&project));
+}

@@ -1,0 +1,8 @@
+//! Plans configurations of `terraform_data` resources against an in-memory stack. The tests need no
+//! member and no plugin.
+
+mod directories;
+mod plans;
+mod project;
+mod review;
+mod secrets;
