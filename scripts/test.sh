@@ -123,7 +123,7 @@ fi
 built=$("$CARGO" test --locked --all-features "${selection[@]}" --tests --no-run \
   --message-format json-render-diagnostics) || exit
 pattern='s|.*"manifest_path":"\([^"]*\)/Cargo.toml".*"kind":\["\([^"]*\)".*"executable":"\([^"]*/deps/[^"]*\)".*|\1\t\2\t\3|p'
-chaos=() long=() short=()
+chaos=() cpu_bound=() long=() short=()
 while IFS=$'\t' read -r crate kind program; do
   crate=${crate#"$(pwd -P)/"} arguments=(${filter:+"$filter"}) slow=
   [ "$kind" != test ] || kind=integration slow=$(slow_tests "$crate")
@@ -132,13 +132,15 @@ while IFS=$'\t' read -r crate kind program; do
     for module in $slow; do arguments+=(--skip "$module"); done
   elif [ "$crate:$kind" = tests:integration ] && [ -z "$filter" ]; then
     chaos+=("$(job "$crate" chaos "$program" chaos_runs::)")
-    arguments+=(--skip chaos_runs::)
+    # These few tests take minutes each, so they must start first.
+    long=("$(job "$crate" longest "$program" released:: steps::)" "${long[@]}")
+    arguments+=(--skip chaos_runs:: --skip released:: --skip steps::)
   fi
   entry=$(job "$crate" "$kind" "$program" "${arguments[@]}")
   case $crate:$slow in
     tests:all) long=("$entry" "${long[@]}") ;;
     *:all) long+=("$entry") ;;
-    statemachine:?*) chaos+=("$(job "$crate" "$kind" nice -n 5 "$program" "${arguments[@]}")") ;;
+    statemachine:* | languages/*) cpu_bound+=("$(job "$crate" "$kind" nice -n 5 "$program" "${arguments[@]}")") ;;
     *) short+=("$entry") ;;
   esac
 done < <(sed -n "$pattern" <<<"$built" | sort)
@@ -151,8 +153,8 @@ done
 
 echo "Running the tests. Each program is reported when it finishes; see $logs for progress."
 # The chaos clusters use CPU for as long as they run, so slowing them down only adds work. They
-# share the machine with nothing but the simulation, which gets a slightly lower priority.
-run_jobs "${chaos[@]}"
+# share the machine with nothing but CPU-bound tests, which get a slightly lower priority.
+run_jobs "${chaos[@]}" "${cpu_bound[@]}"
 run_jobs "${long[@]}" "${short[@]}"
 
 shopt -s nullglob

@@ -1,7 +1,7 @@
 //! Builds a tree from YAML parser events. No other module depends on the YAML parser.
 
 use anneal_definition::{Limits, Position};
-use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Span, Tag};
+use saphyr_parser::{Event, Marker, ParseOptions, Parser, ScalarStyle, ScanError, Span, Tag};
 
 use super::builder::TreeBuilder;
 use super::layout::{AdjustedSource, find_unclosed_bracket};
@@ -100,6 +100,12 @@ const TOO_MANY_BRACKETS: &str = "recursion limit exceeded";
 /// Maximum nesting depth of flow collections that the parser supports.
 const MAX_BRACKET_DEPTH: usize = 255;
 
+/// Returns the number of leading spaces of the first line that has other characters.
+fn first_indentation(text: &str) -> Option<usize> {
+    text.split(['\n', '\r'])
+        .find_map(|line| line.find(|character| character != ' '))
+}
+
 pub(super) fn read(text: &str, limits: &Limits) -> Result<Tree, SyntaxError> {
     let text = text.trim_start_matches('\u{feff}');
     let failure = match YamlReader::new(text, None, limits)?.parse() {
@@ -196,7 +202,9 @@ impl<'a> YamlReader<'a> {
     }
 
     fn parse(mut self) -> Result<Tree, YamlError> {
-        let mut parser = Parser::new_from_str(self.text);
+        // The builder enforces the nesting limit.
+        let options = ParseOptions::default().max_block_depth(usize::MAX);
+        let mut parser = Parser::new_from_str_with_options(self.text, options);
         while let Some(next) = parser.next_event() {
             let (event, span) = next.map_err(|error| self.convert_error(&error))?;
             let position = self.position_of(&span.start);
@@ -301,13 +309,30 @@ impl<'a> YamlReader<'a> {
     fn strip_added_newline<'t>(&self, text: &'t str, style: ScalarStyle, span: &Span) -> &'t str {
         let is_block = matches!(style, ScalarStyle::Literal | ScalarStyle::Folded);
         let is_last = self.unterminated_len == Some(span.end.index());
-        // If the document's last line is shorter than the scalar's indentation, the scalar ended on
-        // an earlier line. Its final newline is then real and must be kept.
-        if is_block && is_last && span.end.col() >= span.start.col().max(1) {
+        if is_block && is_last && self.last_line_adds_newline(text, span) {
             text.strip_suffix('\n').unwrap_or(text)
         } else {
             text
         }
+    }
+
+    /// Returns whether the parser has appended a newline to `value` for the document's unterminated
+    /// last line. A line of spaces counts only if it reaches the block scalar's indentation.
+    fn last_line_adds_newline(&self, value: &str, span: &Span) -> bool {
+        let start = self.text.char_indices().nth(span.start.index());
+        let source = start.map_or("", |(offset, _)| &self.text[offset..]);
+        let Some((header, body)) = source.split_once(['\n', '\r']) else {
+            return false;
+        };
+        let last_line = body.rsplit(['\n', '\r']).next().unwrap_or_default();
+        if first_indentation(last_line).is_some() {
+            return true;
+        }
+        let Some((written, kept)) = first_indentation(body).zip(first_indentation(value)) else {
+            return !value.is_empty() && body == last_line;
+        };
+        let keeps_empty_lines = header.bytes().take(3).any(|byte| byte == b'+');
+        last_line.len() + usize::from(keeps_empty_lines) > written.saturating_sub(kept)
     }
 
     /// Reports likely mistakes in an unquoted scalar: accidental anchors and lookalike characters.

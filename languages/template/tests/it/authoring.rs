@@ -293,6 +293,17 @@ fn block_scalar_at_end_of_file_gains_no_newline() {
         ("|-\n      a", "a"),
         ("|+\n      a\n\n", "a\n\n"),
         (">\n      a\n      b", "a b"),
+        // The last line has only spaces. The expected values are those of PyYAML.
+        ("|\n      a\n    ", "a\n"),
+        ("|\n      a\n      ", "a\n"),
+        ("|\n      a\n        ", "a\n  "),
+        ("|+\n      a\n    ", "a\n"),
+        ("|+\n      a\n      ", "a\n"),
+        ("|+\n      a\n        ", "a\n  "),
+        ("|+\n      a\n\n      ", "a\n\n"),
+        (">\n      a\n        ", "a\n  "),
+        ("|2\n       a\n      ", " a\n"),
+        ("|2+\n       a\n      ", " a\n"),
     ] {
         let template = format!("resources: {{}}\noutputs:\n  o:\n    value: {text}");
         assert_eq!(output(&template), expected, "{text:?}");

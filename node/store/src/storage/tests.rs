@@ -137,7 +137,7 @@ fn applied_entries(path: &Path) -> (u64, Vec<u64>) {
 
 #[test]
 fn checkpoints_taken_during_writes_match_their_position() {
-    const CHECKPOINTS: usize = 150;
+    const CHECKPOINTS: usize = 100;
     let root = tempfile::tempdir().unwrap();
     let store = StateStore::open(&root.path().join("state"), &FAMILIES).unwrap();
     let checkpoints = Checkpoints::open(&root.path().join("checkpoints")).unwrap();

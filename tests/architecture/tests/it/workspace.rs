@@ -21,7 +21,11 @@ pub(super) struct Crate {
 impl Crate {
     /// Returns the Rust files under the crate's `src/`.
     pub(super) fn sources(&self) -> Vec<PathBuf> {
-        files(&self.directory.join("src"), &["rs"])
+        let directory = self.directory.join("src");
+        if self.roots.is_empty() && !root().join(&directory).exists() {
+            return Vec::new();
+        }
+        files(&directory, &["rs"])
     }
 }
 

@@ -54,7 +54,8 @@ fn no_command_plans_or_applies_with_an_earlier_commands_plugin() {
                 wait_for_exit(&earlier);
             }
         };
-        run(&["apply", "--yes"]);
+        // A background drift check would call the plugin of the last apply.
+        run(&["apply", "--yes", "--observe-interval", "0"]);
         project.edit("one", "two");
         run(&["plan"]);
         run(&["apply", "--yes"]);
