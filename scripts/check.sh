@@ -26,7 +26,10 @@ while IFS= read -rd '' path; do
   done
 done < <(git diff -z --name-only --no-renames "$base" -- && git ls-files -z --others --exclude-standard)
 unset 'changed[tests/features]'
-echo "Crates changed since $base: ${!changed[*]}"
+crates=${!changed[*]}
+echo "Crates changed since $base: ${crates:-none}"
+git diff --quiet "$base" -- Cargo.toml Cargo.lock ||
+  echo "Cargo.toml or Cargo.lock has changed, which can affect every crate. Also run: .ci/run"
 
 "$cargo" fmt --all --check
 if [ ${#changed[@]} -gt 0 ]; then

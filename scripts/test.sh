@@ -35,7 +35,7 @@ slow_tests() {
 # Usage: run_job CRATE NAME PROGRAM [ARGUMENT...]. Runs a test program in the crate's directory, and
 # frames its output with lines that `summarize` reads.
 run_job() {
-  local crate=$1 label="$1 ($2)" log=$logs/${1//\//-}-$2.log status=0 started=$SECONDS
+  local crate=$1 label="$1 ($2)" log=$logs/${1//\//-}-$2-$started_jobs.log status=0 started=$SECONDS
   {
     echo "== testing $crate"
     (cd "$crate" && exec "${@:3}") </dev/null 2>&1 || status=$?
@@ -44,8 +44,10 @@ run_job() {
   } >"$log" 2>&1
   local result
   result=$(summarize "$log" | tail -n 1)
-  [ "$result" = "0 passed, 0 failed" ] || printf '%-36s %s in %d s\n' "$label" "$result" $((SECONDS - started))
+  [ "$result" = "0 passed, 0 failed" ] || printf '%-38s %s in %d s\n' "$label" "$result" $((SECONDS - started))
 }
+
+started_jobs=0
 
 # Runs jobs in order, two at a time. Each argument holds the tab-separated arguments of `run_job`.
 run_jobs() {
@@ -53,6 +55,7 @@ run_jobs() {
   for job in "$@"; do
     if ((running == 2)); then wait -n; else running=$((running + 1)); fi
     IFS=$'\t' read -ra fields <<<"$job"
+    started_jobs=$((started_jobs + 1))
     # A background job of a script ignores SIGINT and SIGQUIT, and so would every tested process.
     (trap - INT QUIT; run_job "${fields[@]}") &
   done
@@ -68,18 +71,18 @@ job() {
 summarize() {
   awk '
     function rerun(rest) { list = list "  make test CRATE=" crate rest "\n"; explained = 1 }
-    /^== testing / { crate = $3; explained = 0; unfinished++ }
+    /^== testing / { crate = $3; explained = reported = 0; unfinished++ }
     /^failures:$/ { count = 0; listing = 1; next }
     listing && /^    [^ ]/ { names[++count] = substr($0, 5); next }
     listing && !/^$/ { listing = 0; if (!/^test result: /) count = 0 }
     /^test result: (ok|FAILED)\. [0-9]+ passed; [0-9]+ failed/ {
-      passed += $4; failed += $6
+      passed += $4; failed += $6; reported = 1
       for (n = 1; n <= count; n++) rerun(names[n] ~ / / ? "  # doctest " names[n] : " ONLY=" names[n])
       count = 0
     }
     /^== exit status / {
       unfinished--
-      if ($4 != 0 && !explained) { failed++; rerun("  # a test program exited before its tests finished") }
+      if (($4 != 0 && !explained) || !reported) { failed++; rerun("  # a test program exited before its tests finished") }
     }
     END {
       failed += unfinished
@@ -140,7 +143,9 @@ while IFS=$'\t' read -r crate kind program; do
   case $crate:$slow in
     tests:all) long=("$entry" "${long[@]}") ;;
     *:all) long+=("$entry") ;;
-    statemachine:* | languages/*) cpu_bound+=("$(job "$crate" "$kind" nice -n 5 "$program" "${arguments[@]}")") ;;
+    statemachine:* | languages/*)
+      cpu_bound=("$(job "$crate" "$kind" nice -n 5 "$program" "${arguments[@]}")" "${cpu_bound[@]}")
+      ;;
     *) short+=("$entry") ;;
   esac
 done < <(sed -n "$pattern" <<<"$built" | sort)
@@ -163,7 +168,7 @@ for log in "$logs"/*.log; do
 done
 cat /dev/null "$logs"/*.log >"$target/test.log"
 summary=$(summarize "$target/test.log")
-if [ "$summary" = "0 passed, 0 failed" ] && [ -z "${FAST:-}" ]; then
+if [ "$summary" = "0 passed, 0 failed" ] && [[ -n $filter || -z ${FAST:-} ]]; then
   echo "error: no test name contains '$filter'" >&2
   exit 2
 fi

@@ -45,7 +45,7 @@ fn main() -> io::Result<()> {
     }
     let package = PathBuf::from(cargo_variable("DEP_ROCKSDB_CARGO_MANIFEST_DIR"));
     let build = configure(&package);
-    let (directory, _lock) = lock_directory(&cache_key(&build)?)?;
+    let (directory, _lock) = lock_directory(&cache_key(&build, &package)?)?;
     let library = directory.join(LIBRARY);
     if !library.exists() {
         compile(build, &package, &directory)?;
@@ -79,11 +79,13 @@ fn configure(package: &Path) -> cc::Build {
     build
 }
 
-/// Identifies the compiler and its arguments. The include paths contain RocksDB's version.
-fn cache_key(build: &cc::Build) -> io::Result<String> {
+/// Identifies the sources, the compiler and its arguments.
+fn cache_key(build: &cc::Build, package: &Path) -> io::Result<String> {
+    let release = fs::read(package.join("rocksdb/include/rocksdb/version.h"))?;
     let compiler = build.get_compiler();
     let version = compiler.to_command().arg("--version").output()?;
     let mut hasher = DefaultHasher::new();
+    (release, SNAPPY_SOURCES).hash(&mut hasher);
     (cargo_variable("TARGET"), compiler.args(), version.stdout).hash(&mut hasher);
     Ok(format!("{:016x}", hasher.finish()))
 }

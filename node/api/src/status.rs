@@ -176,7 +176,9 @@ pub(crate) fn membership_error_status(error: MembershipError) -> Status {
         MembershipError::NoSuchMember(_) => (Code::NotFound, "no_such_member"),
         MembershipError::LosesQuorum { .. } => (Code::FailedPrecondition, "loses_quorum"),
         MembershipError::NotVoter(_) => (Code::FailedPrecondition, "not_voter"),
-        MembershipError::NoSuccessor => (Code::FailedPrecondition, "no_successor"),
+        MembershipError::NoSuccessor | MembershipError::TransferFailed(_) => {
+            (Code::FailedPrecondition, "no_successor")
+        }
     };
     status(code, reason, &message)
 }

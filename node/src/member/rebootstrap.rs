@@ -152,6 +152,8 @@ pub async fn restore_keeping(
     let unpacked = tokio::task::spawn_blocking(move || {
         let (head, rest) = BackupReader::open(&from)?;
         rest.unpack(Some(&rows))?;
+        // Earlier releases copied damaged tables into backups without noticing.
+        anneal_store::storage::state::verify_rows(&rows)?;
         files::flush_directory(&rows)?;
         Ok(head)
     });

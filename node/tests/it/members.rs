@@ -15,6 +15,27 @@ use anneal_statemachine::outcome::Outcome;
 use anneal_test_support::{TEST_TIMEOUT, eventually_async};
 
 #[tokio::test(flavor = "multi_thread")]
+async fn transfer_to_a_stopped_voter_does_not_report_a_lost_quorum() {
+    let directories = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let first = start(config(directories[0].path(), &[])).await;
+    let second = start(config(directories[1].path(), &[first.address()])).await;
+    let third = start(config(directories[2].path(), &[first.address()])).await;
+    until_voters(first.replica(), 3).await;
+    let stopped = third.replica().member_id();
+    third.shutdown().await.unwrap();
+    // Either of the remaining members may win the election that follows.
+    match first.replica().transfer_leader(Some(stopped)).await {
+        Ok(leader) => assert_eq!(leader.member_id, second.replica().member_id()),
+        Err(error) => assert!(
+            matches!(error, MembershipError::TransferFailed(_)),
+            "{error}"
+        ),
+    }
+    second.shutdown().await.unwrap();
+    first.shutdown().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn fresh_directory_bootstraps_cluster_that_survives_restart() {
     let directory = tempfile::tempdir().unwrap();
     let member = start(config(directory.path(), &[])).await;

@@ -5,8 +5,8 @@
 //! to the engine closes, or when the last reported lease expires. This works even if the engine is
 //! frozen. The guard knows nothing about resources.
 //!
-//! The engine writes a [`GuardRequest`] to the guard's stdin as a line of JSON, followed by a
-//! [`LeaseRenewal`] for each lease extension. The guard writes a single [`GuardReport`] to stdout
+//! The engine writes a `GuardRequest` to the guard's stdin as a line of JSON, followed by a
+//! `LeaseRenewal` for each lease extension. The guard writes a single `GuardReport` to stdout
 //! and exits.
 
 mod engine_side;

@@ -150,6 +150,18 @@ fn killed_runner_fails_the_run() {
 }
 
 #[test]
+fn every_program_of_a_crate_must_finish_and_pass() {
+    let workspace = Workspace::new();
+    workspace.write("template/tests/a.rs", "#[test] fn fails() { panic!() }");
+    workspace.write(
+        "template/tests/b.rs",
+        "#[test] fn exits() { std::process::exit(0) }",
+    );
+    workspace.write("template/tests/c.rs", "#[test] fn holds() {}");
+    workspace.assert_run(&["template"], 101, "\n2 passed, 2 failed\n");
+}
+
+#[test]
 fn check_covers_only_the_changed_crates() {
     let workspace = Workspace::new();
     workspace.write(".gitignore", "target\n");

@@ -102,7 +102,7 @@ const MAX_BRACKET_DEPTH: usize = 255;
 
 /// Returns the number of leading spaces of the first line that has other characters.
 fn first_indentation(text: &str) -> Option<usize> {
-    text.split(['\n', '\r'])
+    text.split('\n')
         .find_map(|line| line.find(|character| character != ' '))
 }
 
@@ -321,17 +321,23 @@ impl<'a> YamlReader<'a> {
     fn last_line_adds_newline(&self, value: &str, span: &Span) -> bool {
         let start = self.text.char_indices().nth(span.start.index());
         let source = start.map_or("", |(offset, _)| &self.text[offset..]);
-        let Some((header, body)) = source.split_once(['\n', '\r']) else {
+        let source = source.replace("\r\n", "\n").replace('\r', "\n");
+        // The span includes a tag or an anchor before the indicator.
+        let scalar = source.split_once(['|', '>']).map_or("", |(_, rest)| rest);
+        let Some((header, body)) = scalar.split_once('\n') else {
             return false;
         };
-        let last_line = body.rsplit(['\n', '\r']).next().unwrap_or_default();
+        let last_line = body.rsplit('\n').next().unwrap_or_default();
         if first_indentation(last_line).is_some() {
             return true;
         }
-        let Some((written, kept)) = first_indentation(body).zip(first_indentation(value)) else {
-            return !value.is_empty() && body == last_line;
+        let longest = |text: &str| text.split('\n').map(str::len).max().unwrap_or(0);
+        let (written, kept) = match first_indentation(body).zip(first_indentation(value)) {
+            Some(indentations) => indentations,
+            None if value.contains(' ') => (longest(body), longest(value)),
+            None => return body == last_line,
         };
-        let keeps_empty_lines = header.bytes().take(3).any(|byte| byte == b'+');
+        let keeps_empty_lines = header.bytes().take(2).any(|byte| byte == b'+');
         last_line.len() + usize::from(keeps_empty_lines) > written.saturating_sub(kept)
     }
 

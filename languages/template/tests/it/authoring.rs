@@ -294,6 +294,10 @@ fn block_scalar_at_end_of_file_gains_no_newline() {
         ("|+\n      a\n\n", "a\n\n"),
         (">\n      a\n      b", "a b"),
         // The last line has only spaces. The expected values are those of PyYAML.
+        (">1+\n\n      ", "\n "),
+        ("|2+\r\n         ", "   "),
+        ("|+\r\n      ", ""),
+        ("!!str |+\n      a\n      ", "a\n"),
         ("|\n      a\n    ", "a\n"),
         ("|\n      a\n      ", "a\n"),
         ("|\n      a\n        ", "a\n  "),

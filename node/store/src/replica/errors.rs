@@ -105,6 +105,11 @@ pub enum MembershipError {
     /// No other reachable voter can become the leader.
     #[error("no other voter is reachable")]
     NoSuccessor,
+    /// The chosen voter did not become the leader, and this member was elected again.
+    #[error(
+        "member {0} did not take over, so the leader has not changed; check that the member is running"
+    )]
+    TransferFailed(u64),
     /// No leader with a quorum is available.
     #[error("no quorum: {0}")]
     Unavailable(String),
@@ -135,9 +140,10 @@ impl MembershipError {
         let text = self.to_string();
         match self {
             Self::NoSuchMember(_) => Status::not_found(text),
-            Self::LosesQuorum { .. } | Self::NotVoter(_) | Self::NoSuccessor => {
-                Status::failed_precondition(text)
-            }
+            Self::LosesQuorum { .. }
+            | Self::NotVoter(_)
+            | Self::NoSuccessor
+            | Self::TransferFailed(_) => Status::failed_precondition(text),
             Self::NotLeader(_) | Self::Unavailable(_) | Self::Stopped(_) => {
                 Status::unavailable(text)
             }

@@ -341,12 +341,16 @@ impl Replica {
         let triggered = self.raft().trigger().transfer_leader(to).await;
         triggered.map_err(|fatal| MembershipError::Stopped(fatal.to_string()))?;
         let mut view = self.leadership();
-        let moved = view.wait_for(|view| view.leader().is_some());
+        // If `to` does not take over, Raft starts an election that this member may win.
+        let is_reelected =
+            |leadership: &super::Leadership| leadership.id != *metrics.vote.leader_id();
+        let moved = view
+            .wait_for(|view| view.leader().is_some() || view.leading().is_some_and(is_reelected));
         match tokio::time::timeout(CHANGE_TIMEOUT, moved).await {
-            Ok(Ok(view)) => Ok(view
+            Ok(Ok(view)) => view
                 .leader()
                 .cloned()
-                .expect("`wait_for` ensured that a leader is known")),
+                .ok_or(MembershipError::TransferFailed(to)),
             Ok(Err(_)) => Err(MembershipError::Stopped("Raft has stopped".into())),
             Err(_) => {
                 let reason = format!("timed out transferring leadership to member {to}");

@@ -18,7 +18,7 @@ use anneal_seal::Seals;
 
 use super::{
     files, reseal,
-    state::{AppliedPosition, StateStore, read_metadata},
+    state::{AppliedPosition, StateStore, read_metadata, verify_rows},
 };
 
 /// Name prefix of checkpoint directories that are being built or removed.
@@ -255,10 +255,11 @@ impl Checkpoints {
     }
 
     /// Copies the current rows of `state` to a temporary directory, which is removed when the
-    /// returned value is dropped.
+    /// returned value is dropped. Fails if any row is damaged.
     pub fn export(&self, state: &StateStore) -> io::Result<Staging> {
         let staging = self.stage()?;
         state.checkpoint_to(staging.path())?;
+        verify_rows(staging.path())?;
         Ok(staging)
     }
 
@@ -352,7 +353,8 @@ fn rocksdb_major(checkpoint: &Path) -> io::Result<Option<u32>> {
     for entry in fs::read_dir(checkpoint)? {
         let entry = entry?;
         if entry.file_name().to_string_lossy().starts_with("OPTIONS-") {
-            let options = fs::read_to_string(entry.path())?;
+            let options = fs::read(entry.path())?;
+            let options = String::from_utf8_lossy(&options);
             let version = options.split_once("rocksdb_version=");
             return Ok(version.and_then(|(_, rest)| rest.split('.').next()?.parse().ok()));
         }

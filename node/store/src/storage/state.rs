@@ -369,6 +369,27 @@ pub(super) fn read_metadata(path: &Path) -> io::Result<(AppliedPosition, u32)> {
     Ok((AppliedPosition::read(&db)?, cipher::initial_key_id(&db)?))
 }
 
+/// Reads every row of a closed checkpoint or state database, so that RocksDB verifies its checksums.
+pub fn verify_rows(path: &Path) -> io::Result<()> {
+    let options = options::database();
+    let families = DB::list_cf(&options, path).map_err(io_error)?;
+    let db = DB::open_cf_for_read_only(&options, path, &families, false).map_err(io_error)?;
+    for name in &families {
+        let family = db
+            .cf_handle(name)
+            .expect("the database was opened with all column families");
+        let mut read_options = ReadOptions::default();
+        read_options.fill_cache(false);
+        let mut rows = db.raw_iterator_cf_opt(family, read_options);
+        rows.seek_to_first();
+        while rows.valid() {
+            rows.next();
+        }
+        rows.status().map_err(io_error)?;
+    }
+    Ok(())
+}
+
 fn cached_blocks(cache: &Cache) -> BlockBasedOptions {
     let mut blocks = BlockBasedOptions::default();
     blocks.set_block_cache(cache);

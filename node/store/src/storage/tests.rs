@@ -63,6 +63,19 @@ fn reencryption_rejects_a_damaged_table() {
 }
 
 #[test]
+fn damaged_table_is_not_exported_for_a_backup() {
+    let root = tempfile::tempdir().unwrap();
+    let table = &write_tables(root.path())[1];
+    let mut bytes = fs::read(table).unwrap();
+    bytes[6_000] ^= 0xff;
+    fs::write(table, bytes).unwrap();
+    let store = StateStore::open(root.path(), &[FAMILY]).unwrap();
+    let checkpoints = Checkpoints::open(&root.path().join("checkpoints")).unwrap();
+    let error = checkpoints.export(&store).unwrap_err();
+    assert_eq!(error.kind(), io::ErrorKind::InvalidData);
+}
+
+#[test]
 fn damaged_table_is_reported_instead_of_dropping_rows() {
     let root = tempfile::tempdir().unwrap();
     let tables = write_tables(root.path());
@@ -145,7 +158,8 @@ fn checkpoints_taken_during_writes_match_their_position() {
         let checker = scope.spawn(|| {
             let (mut checked, mut previous) = (0, 0);
             while checked < CHECKPOINTS {
-                let copy = checkpoints.export(&store).unwrap();
+                let copy = checkpoints.stage().unwrap();
+                store.checkpoint_to(copy.path()).unwrap();
                 let (position, entries) = applied_entries(copy.path());
                 let missing = (1..=position).find(|index| entries.binary_search(index).is_err());
                 assert_eq!(missing, None, "the checkpoint at {position} lacks a row");
@@ -177,7 +191,7 @@ fn checkpoint_of_old_rocksdb_is_discarded_unless_the_state_needs_it() {
 
     let is_options = |file: &PathBuf| file.to_str().unwrap().contains("OPTIONS-");
     let options = files_under(&path).into_iter().find(is_options).unwrap();
-    fs::write(options, "[Version]\n  rocksdb_version=7.8.3\n").unwrap();
+    fs::write(options, b"# \xff\n[Version]\n  rocksdb_version=7.8.3\n").unwrap();
     checkpoints.discard_if_unreliable(&empty).unwrap();
     assert!(checkpoints.current().is_some());
     checkpoints.discard_if_unreliable(&state).unwrap();
