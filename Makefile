@@ -38,9 +38,9 @@ BUILD = EXTRA_CFLAGS=-g0 MALLOC_CONF=thp:always,metadata_thp:always $(CARGO) bui
 
 # Prints the cost of a cold build if nothing was built with this profile yet. Usage: PROFILE
 first-build = @[ -d "$(CARGO_TARGET_DIR)/$(1)/deps" ] || echo "This is the first build. $(COST_$(1))"
-COST_debug = make verify and make test together take about an hour on two cores.
-COST_demo = The demo takes about 5 minutes on two cores.
-COST_release = A release build takes about 15 minutes on two cores.
+COST_debug = make verify and make test together take about 50 minutes on two cores.
+COST_demo = The demo takes about 7 minutes on two cores.
+COST_release = A release build takes about 20 minutes on two cores.
 
 # To start quickly, the demo uses an unoptimized build without optional features, unless a release
 # binary already exists.
@@ -187,13 +187,13 @@ fix: setup ## Apply rustfmt and clippy fixes
 
 demo: ## Run the demo: create a stack, update it, repair drift, recover from a crash, and delete it
 	$(call first-build,$(DEMO))
-	@$(MAKE) --no-print-directory setup
+	@scripts/setup.sh curl
 	@$(BUILD) --profile $(DEMO) --locked -p anneal --bin anneal $(DEMO_FEATURES)
 	@scripts/demo.sh "$(CARGO_TARGET_DIR)/$(DEMO)"
 
 demo-aws: ## Run the demo with the Terraform AWS provider against a local AWS mock
 	$(call first-build,$(DEMO))
-	@$(MAKE) --no-print-directory setup
+	@scripts/setup.sh curl
 	@$(BUILD) --profile $(DEMO) --locked -p anneal --bin anneal $(DEMO_FEATURES) --features openpgp
 	@scripts/demo-aws.sh "$(CARGO_TARGET_DIR)/$(DEMO)" "$(CARGO_TARGET_DIR)/demo-aws"
 
