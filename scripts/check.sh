@@ -25,6 +25,8 @@ while IFS= read -rd '' path; do
     [ -z "${packages[$path]:-}" ] || { changed[$path]=${packages[$path]}; break; }
   done
 done < <(git diff -z --name-only --no-renames "$base" -- && git ls-files -z --others --exclude-standard)
+# A failed listing must not pass for an unchanged tree.
+wait $!
 unset 'changed[tests/features]'
 crates=${!changed[*]}
 echo "Crates changed since $base: ${crates:-none}"
