@@ -5,6 +5,7 @@
 //! the semantics of stacks, engines or clients.
 
 mod apply;
+mod backlog;
 mod compaction;
 mod compare;
 mod errors;

@@ -19,7 +19,10 @@ use crate::{
         Addressee, MAX_MESSAGE_BYTES, address::advertise_level, advertised_level,
         receive_checkpoint,
     },
-    replica::Replica,
+    replica::{
+        Replica,
+        backlog::{MAX_BACKLOG_BYTES, wait_for_room},
+    },
     storage::checkpoint::CheckpointData,
     types::{CheckpointMeta, TypeConfig},
 };
@@ -101,6 +104,16 @@ impl Peer for PeerService {
             })
             .take_while(|request: &Result<_, Status>| ready(request.is_ok()))
             .filter_map(|request| ready(request.ok()));
+        let replica = self.replica.clone();
+        let requests = requests.then(move |request| {
+            let replica = replica.clone();
+            async move {
+                if !request.entries.is_empty() {
+                    wait_for_room(replica.log(), replica.applied(), MAX_BACKLOG_BYTES).await;
+                }
+                request
+            }
+        });
         let results = self.replica.raft().stream_append(requests);
         let responses = results.map(|result| match result {
             Ok(result) => Ok(codec::peer::append_response(&result)),

@@ -20,6 +20,12 @@ impl LogStore {
         }
     }
 
+    /// Returns whether the entry `index` is known to be committed.
+    pub(crate) fn is_committed(&self, index: u64) -> bool {
+        let committed = self.shared.lock().committed;
+        committed.is_some_and(|committed| committed.index >= index)
+    }
+
     /// Returns an error if truncating from `index` would remove committed entries.
     pub(super) fn check_uncommitted(&self, index: u64) -> io::Result<()> {
         match self.shared.lock().committed {
