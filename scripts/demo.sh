@@ -44,7 +44,7 @@ start_member() {
   member=$!
   until_true "the member to start" "$bin/anneal" cluster status
 }
-read_page() { python3 -c 'import sys, urllib.request; sys.stdout.write(urllib.request.urlopen(sys.argv[1]).read().decode())' "$1" 2>/dev/null || curl -fsS "$1"; }
+read_page() { curl -fsS "$1"; }
 page_says() { grep -q "$1" "$work/world/site/index.html"; }
 announcing() { "$bin/anneal" resource show web announcement -o json | grep -q '"phase": *"in_flight"'; }
 

@@ -75,7 +75,7 @@ pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
     ("no_logs", "The resource has no logs."),
     ("no_memory", "The member does not have enough memory for the request."),
     ("no_quorum", "A majority of the voters does not respond."),
-    ("no_successor", "No other member can become the leader."),
+    ("no_successor", "No other member took over as the leader."),
     ("no_such_member", "The member does not exist."),
     ("not_allowed", "The caller's role does not permit the call."),
     ("not_at_hook", "The hook cannot be cleared, because the resource is not paused at that hook."),

@@ -1,8 +1,25 @@
-//! Converts the error of a member that failed to start into a failure with a hint.
+//! Converts the error of a member that failed into a failure with a hint.
 
 use anneal_node::{member::MemberError, replica::StartError};
 
 use crate::exit::Failure;
+
+const CORRUPTION_HINT: &str = "if the other members are healthy, start a new member with an empty \
+    data directory and --join HOST:PORT, then run `anneal cluster replace` for the old member; if \
+    this is the only member, restore a backup with `anneal cluster restore`";
+
+/// Converts the reason for which a running member stopped into a CLI failure.
+pub(crate) fn fatal(reason: &str) -> Failure {
+    let hint = if mentions_corruption(reason) {
+        CORRUPTION_HINT
+    } else {
+        ""
+    };
+    Failure::with_hint(
+        format!("the member stopped after a fatal error: {reason}"),
+        hint,
+    )
+}
 
 /// Converts a member's startup error into a CLI failure with a hint.
 pub(crate) fn failure(error: MemberError) -> Failure {
@@ -23,12 +40,7 @@ pub(crate) fn failure(error: MemberError) -> Failure {
              using the port"
         }
         MemberError::OtherCluster { .. } => "join with an empty data directory, or omit --join",
-        _ if is_corruption(&error) => {
-            "if the other members are healthy, start a new member with an empty data \
-             directory and --join HOST:PORT, then run `anneal cluster replace` for the old \
-             member; if this is the only member, restore a backup with `anneal cluster \
-             restore`"
-        }
+        _ if is_corruption(&error) => CORRUPTION_HINT,
         _ => "",
     };
     Failure::with_hint(error.to_string(), hint)
@@ -41,12 +53,16 @@ fn is_corruption(error: &MemberError) -> bool {
     else {
         return false;
     };
-    // RocksDB reports some kinds of damage only in its error text.
+    // RocksDB reports a missing manifest only in its error text.
     let message = error.to_string();
     error.kind() == std::io::ErrorKind::InvalidData
-        || ["Corruption", "MANIFEST"]
-            .iter()
-            .any(|word| message.contains(word))
+        || mentions_corruption(&message)
+        || message.contains("MANIFEST")
+}
+
+/// Returns whether `message` quotes RocksDB's report of damage. Raft keeps only the text of an error.
+fn mentions_corruption(message: &str) -> bool {
+    message.contains("Corruption")
 }
 
 #[cfg(test)]

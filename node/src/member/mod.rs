@@ -45,7 +45,9 @@ use anneal_seal::Seals;
 use anneal_store::{
     backup,
     network::{Addressee, Channels, TlsError},
-    replica::{LeadershipView, Replica, ReplicaStorage, RolledBack, Roster, StartError},
+    replica::{
+        LeadershipView, MembershipError, Replica, ReplicaStorage, RolledBack, Roster, StartError,
+    },
     storage::{
         directory::{DataDirectory, DirectoryError, MIN_ENCRYPTION_LEVEL},
         log::LogStore,
@@ -422,7 +424,9 @@ impl Member {
         let transfer = self.context.replica.transfer_leader(None);
         match tokio::time::timeout(LEADERSHIP_TRANSFER_TIMEOUT, transfer).await {
             Ok(Ok(leader)) => tracing::info!(member = leader.member_id, "transferred leadership"),
-            Ok(Err(error)) => tracing::debug!(%error, "failed to transfer leadership"),
+            // A member that is alone, or the last to stop, has no successor.
+            Ok(Err(MembershipError::NoSuccessor)) => {}
+            Ok(Err(error)) => tracing::warn!(%error, "failed to transfer leadership"),
             Err(_) => tracing::warn!("timed out transferring leadership"),
         }
     }

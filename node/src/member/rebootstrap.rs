@@ -151,9 +151,7 @@ pub async fn restore_keeping(
     let (from, rows) = (backup.to_owned(), staging.create_rows_dir()?);
     let unpacked = tokio::task::spawn_blocking(move || {
         let (head, rest) = BackupReader::open(&from)?;
-        rest.unpack(Some(&rows))?;
-        // Earlier releases copied damaged tables into backups without noticing.
-        anneal_store::storage::state::verify_rows(&rows)?;
+        rest.extract_verified(&rows)?;
         files::flush_directory(&rows)?;
         Ok(head)
     });

@@ -26,7 +26,7 @@ use crate::duration;
 use crate::exit::{FAILURE, Failure, Outcome};
 use crate::interrupt::{HangUps, Interrupts};
 use crate::limits::{MemberLimits, TemplateLimits};
-use crate::member_error::failure;
+use crate::member_error::{failure, fatal};
 #[cfg(feature = "openstack")]
 use crate::tenants::KeystoneIdentities;
 use crate::{encryption_key, log, output, providers, traces};
@@ -258,7 +258,7 @@ impl Serve {
             never = hang_ups.on_each(|| member.reload()) => match never {},
             reason = member.failed() => return Err(match member.is_left_out() {
                 true => Failure::Excluded(reason),
-                false => Failure::new(format!("the member stopped after a fatal error: {reason}")),
+                false => fatal(&reason),
             }),
         }
         output::note(

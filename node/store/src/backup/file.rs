@@ -13,6 +13,8 @@ use anneal_proto::backup::v1::{self as proto, Head, part::Part};
 use bytes::Bytes;
 use prost::Message;
 
+use crate::storage::state::verify_rows;
+
 /// Magic bytes at the start of a backup file. The number is the format version.
 const MAGIC: &[u8] = b"anneal backup 1\n";
 /// Prefix of the magic bytes that is common to all format versions.
@@ -82,6 +84,13 @@ impl BackupReader {
             Part::Head(head) => Ok((head, reading)),
             _ => Err(invalid_backup("the backup header is missing")),
         }
+    }
+
+    /// Extracts the files into the directory `to`, and reads every row. Earlier releases copied
+    /// damaged tables into backups without noticing.
+    pub fn extract_verified(self, to: &Path) -> io::Result<()> {
+        self.unpack(Some(to))?;
+        verify_rows(to)
     }
 
     /// Reads the remaining records and verifies their checksums. If `to` is given, extracts the

@@ -8,7 +8,9 @@ mod names;
 mod schedule;
 
 use std::{
+    fs::Permissions,
     io::{self, Write},
+    os::unix::fs::PermissionsExt,
     path::Path,
 };
 
@@ -51,18 +53,54 @@ pub fn write(replica: &Replica, data_dir: &Path, out: &mut impl Write) -> io::Re
         sealed_names: sealed_names.into(),
         keys: keys.into(),
         key_id: key_id.filter(|_| is_sealed).unwrap_or_default(),
+        rows_verified: true,
     };
     file::write(out, head.clone(), rows.path())?;
     Ok(head)
 }
 
-/// Reads the whole backup, verifies every checksum and returns the header.
+/// Reads the whole backup, verifies every checksum and returns the header. A backup whose writer did
+/// not verify its rows is extracted to a temporary directory to do so.
 ///
 /// # Errors
 ///
 /// Returns an error if the file is not a backup, or is truncated or corrupt.
 pub fn inspect(path: &Path) -> io::Result<Head> {
     let (head, rest) = BackupReader::open(path)?;
-    rest.unpack(None)?;
+    if head.rows_verified {
+        rest.unpack(None)?;
+        return Ok(head);
+    }
+    let mut builder = tempfile::Builder::new();
+    let rows = builder.permissions(Permissions::from_mode(0o700)).tempdir();
+    let rows = rows.map_err(|error| {
+        let text = format!("cannot extract the backup: {error}; set TMPDIR to another directory");
+        io::Error::new(error.kind(), text)
+    })?;
+    rest.extract_verified(rows.path())?;
     Ok(head)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::{checkpoint::Checkpoints, state::StateStore, tests::damaged_state};
+
+    #[test]
+    fn earlier_backup_is_rejected_only_if_a_table_is_damaged() {
+        let root = tempfile::tempdir().unwrap();
+        let inspect_backup_of = |state: &StateStore, name| {
+            let checkpoints = Checkpoints::open(&root.path().join(name)).unwrap();
+            let rows = checkpoints.create(state).unwrap();
+            let backup = root.path().join("backup");
+            let mut out = std::fs::File::create(&backup).unwrap();
+            file::write(&mut out, Head::default(), rows.path()).unwrap();
+            inspect(&backup).map(drop).map_err(|error| error.kind())
+        };
+        let intact = StateStore::open(&root.path().join("intact"), &["rows"]).unwrap();
+        assert_eq!(inspect_backup_of(&intact, "first"), Ok(()));
+        let damaged = damaged_state(&root.path().join("damaged"));
+        let result = inspect_backup_of(&damaged, "second");
+        assert_eq!(result, Err(io::ErrorKind::InvalidData));
+    }
 }

@@ -9,6 +9,7 @@ use std::{future::Future, time::Duration};
 use anneal_proto::peer::v1::{
     AppendRequest, AppendResponse, ProgressRequest, peer_client::PeerClient,
 };
+use anneal_telemetry::alarms::Alarms;
 use futures_util::{FutureExt, Stream, StreamExt, stream};
 use openraft::{
     OptionalSend, RaftNetworkFactory,
@@ -24,11 +25,11 @@ use openraft::{
     },
 };
 use tokio::sync::oneshot;
-use tonic::{Request, Status, Streaming, transport::Channel};
+use tonic::{Code, Request, Status, Streaming, transport::Channel};
 
 use super::{
     Addressee, Channels, ClusterLevel, MAX_MESSAGE_BYTES, Purpose, UnsupportedLevel,
-    advertised_level, send_checkpoint,
+    advertised_level, send_checkpoint, unanswered::SentRequests,
 };
 use crate::{
     codec::{self, DecodeError},
@@ -39,6 +40,12 @@ use crate::{
 /// How long a peer may take to accept an append stream, and then to answer a heartbeat, unless
 /// Raft's own timeout is longer. Long enough to tolerate a peer that is starved of CPU.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a peer may take to answer a request with entries. Far longer than any flush, because a
+/// peer that never met the limit would never receive entries.
+const APPEND_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long to wait before a rejected checkpoint is sent again. Each attempt reads all of its files.
+const REJECTED_CHECKPOINT_DELAY: Duration = Duration::from_secs(10);
+const CHECKPOINT_ALARM: &str = "checkpoint_rejected";
 /// How long to sleep before telling Raft that a replication stream could not be opened. The delay
 /// doubles with each consecutive failure.
 ///
@@ -55,6 +62,7 @@ pub struct PeerNetwork {
     cluster_id: String,
     level: ClusterLevel,
     channels: Channels,
+    alarms: Alarms,
 }
 
 impl PeerNetwork {
@@ -64,7 +72,13 @@ impl PeerNetwork {
             cluster_id,
             level,
             channels,
+            alarms: Alarms::default(),
         }
+    }
+
+    /// Reports rejected checkpoints to `alarms`.
+    pub(crate) fn with_alarms(self, alarms: Alarms) -> Self {
+        Self { alarms, ..self }
     }
 
     fn connection(&self, target: u64, node: &MemberNode, purpose: Purpose) -> PeerConnection {
@@ -82,6 +96,8 @@ impl PeerNetwork {
             channel,
             purpose,
             failures: 0,
+            alarms: self.alarms.clone(),
+            has_raised_alarm: false,
         }
     }
 }
@@ -111,6 +127,17 @@ pub struct PeerConnection {
     /// Number of consecutive failed attempts to open a stream to the peer. Also incremented when a
     /// checkpoint is not sent because the peer cannot read encrypted checkpoints.
     failures: u32,
+    alarms: Alarms,
+    has_raised_alarm: bool,
+}
+
+/// Raft drops the connection once the peer has a checkpoint or no longer needs one from this member.
+impl Drop for PeerConnection {
+    fn drop(&mut self) {
+        if self.has_raised_alarm {
+            self.alarms.clear(CHECKPOINT_ALARM);
+        }
+    }
 }
 
 impl PeerConnection {
@@ -193,6 +220,17 @@ impl PeerConnection {
         self.failures += 1;
     }
 
+    fn raise_checkpoint_alarm(&mut self, rejection: &Status) {
+        let (member, reason) = (self.addressee.member_id, rejection.message());
+        let text = format!(
+            "member {member} cannot catch up: {reason}. The leader's files are probably damaged. \
+             Run `anneal cluster transfer-leader`, then replace the data directory of the \
+             previous leader. If there is no other voter, restore a backup"
+        );
+        self.alarms.raise(CHECKPOINT_ALARM, text);
+        self.has_raised_alarm = true;
+    }
+
     fn request<T>(&self, message: T, option: &RPCOption) -> Request<T> {
         let mut request = self.addressee.address(message);
         request.set_timeout(option.soft_ttl());
@@ -230,7 +268,12 @@ impl NetStreamAppend<TypeConfig> for PeerConnection {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let requests = input.map(|request| codec::peer::append_request(&request));
+            let sent = SentRequests::default();
+            let counter = sent.clone();
+            let requests = input.map(move |request| {
+                counter.record();
+                codec::peer::append_request(&request)
+            });
             let timeout = option.soft_ttl().max(RESPONSE_TIMEOUT);
             let replies = match self.open(requests, timeout).await {
                 Ok(replies) => replies,
@@ -245,7 +288,7 @@ impl NetStreamAppend<TypeConfig> for PeerConnection {
                     "member is reachable again"
                 );
             }
-            let replies = replies.map(|reply| {
+            let replies = sent.require_replies(replies, APPEND_TIMEOUT).map(|reply| {
                 let reply = reply.map_err(|status| unreachable(&status))?;
                 let result = codec::peer::read_append_response(reply);
                 Ok(result.map_err(|error| malformed(&error))?)
@@ -333,13 +376,23 @@ impl NetSnapshot<TypeConfig> for PeerConnection {
         let parts = send_checkpoint::parts(&vote, checkpoint);
         let request = self.addressee.address(parts);
         let mut client = self.client()?;
+        let transfer = async {
+            let reply = client.install_snapshot(request).await;
+            if let Err(status) = &reply
+                && status.code() == Code::InvalidArgument
+            {
+                self.raise_checkpoint_alarm(status);
+                tokio::time::sleep(REJECTED_CHECKPOINT_DELAY).await;
+            }
+            reply
+        };
         tokio::select! {
             closed = cancel => Err(closed.into()),
             () = tokio::time::sleep(option.hard_ttl()) => {
                 let reason = format!("the checkpoint transfer did not finish within {:?}", option.hard_ttl());
                 Err(Unreachable::from_string(reason).into())
             }
-            reply = client.install_snapshot(request) => {
+            reply = transfer => {
                 let reply = reply.map_err(|status| unreachable(&status))?.into_inner();
                 let vote = codec::required(reply.vote, "the `vote` field of a Raft snapshot \
                      response is missing");

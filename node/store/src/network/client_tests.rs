@@ -11,9 +11,10 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::Response;
 
 use super::*;
+use crate::storage::{checkpoint::Checkpoints, state::StateStore};
 
 /// Fake peer that behaves like the first release, which reports no feature level. It accepts append
-/// streams, but never answers a request.
+/// streams, but never answers a request. It rejects every checkpoint.
 struct FirstRelease;
 
 type RpcResult<T> = Result<Response<T>, Status>;
@@ -49,7 +50,7 @@ impl Peer for FirstRelease {
         &self,
         _: Request<Streaming<proto::SnapshotPart>>,
     ) -> RpcResult<proto::SnapshotResponse> {
-        unimplemented_rpc()
+        Err(Status::invalid_argument("the checkpoint is not usable"))
     }
 
     async fn read_index(
@@ -118,4 +119,30 @@ async fn encrypted_checkpoint_is_not_sent_to_old_release() {
         .unwrap_err();
     let expected = "member 2 runs a release that cannot read encrypted checkpoints";
     assert!(error.to_string().contains(expected), "{error}");
+}
+
+#[tokio::test]
+async fn rejected_checkpoint_raises_an_alarm_until_raft_gives_up() {
+    let root = tempfile::tempdir().unwrap();
+    let state = StateStore::open(&root.path().join("state"), &["rows"]).unwrap();
+    let checkpoints = Checkpoints::open(&root.path().join("checkpoints")).unwrap();
+    let snapshot = openraft::Snapshot {
+        meta: Default::default(),
+        snapshot: CheckpointData::Local(checkpoints.create(&state).unwrap()),
+    };
+    let mut connection = connect(Purpose::Checkpoint).await;
+    let alarms = connection.alarms.clone();
+    let watched = alarms.clone();
+    let cancel = async move {
+        while watched.all().is_empty() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        ReplicationClosed::new("test")
+    };
+    let option = RPCOption::new(Duration::from_secs(60));
+    let sent = connection.full_snapshot(Vote::new(1, 1), snapshot, cancel, option);
+    assert!(matches!(sent.await, Err(StreamingError::Closed(_))));
+    assert!(alarms.all()[0].text.starts_with("member 2 cannot catch up"));
+    drop(connection);
+    assert_eq!(alarms.all(), []);
 }

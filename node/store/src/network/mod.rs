@@ -13,6 +13,7 @@ pub(crate) mod receive_checkpoint;
 pub mod roles;
 mod send_checkpoint;
 mod tls;
+mod unanswered;
 
 pub use address::{Addressed, Addressee, advertised_level};
 pub use channels::{Channels, Purpose};

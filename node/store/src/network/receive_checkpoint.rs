@@ -17,7 +17,7 @@ use crate::{
     codec,
     storage::{
         checkpoint::{Checkpoints, Staging},
-        state::AppliedPosition,
+        state::{AppliedPosition, verify_rows},
     },
 };
 
@@ -110,14 +110,13 @@ fn write(
     if position.last != head.last.map(codec::raft::read_log_id) {
         return Err(invalid_checkpoint("received files do not match the header"));
     }
+    // The checksums of the stream cover only the transfer, and not damage on the sender's disk.
+    verify_rows(staging.path()).map_err(unusable_or_storage_error)?;
     let keys = std::mem::take(&mut head.keys).into_iter();
     let keys: Vec<_> = keys.map(|given| (given.id, given.key.into())).collect();
     let staging = checkpoints
         .reencrypt_received(staging, &keys)
-        .map_err(|error| match error.kind() {
-            io::ErrorKind::InvalidData => invalid_checkpoint(&error.to_string()),
-            _ => storage_error(&error),
-        })?;
+        .map_err(unusable_or_storage_error)?;
     failpoint::pass(Failpoint::CheckpointReceived);
     Ok(ReceivedCheckpoint {
         head,
@@ -171,6 +170,13 @@ impl FileWriter {
         }
         self.finished += 1;
         Ok(true)
+    }
+}
+
+fn unusable_or_storage_error(error: io::Error) -> Status {
+    match error.kind() {
+        io::ErrorKind::InvalidData => invalid_checkpoint(&error.to_string()),
+        _ => storage_error(&error),
     }
 }
 
@@ -253,6 +259,21 @@ mod tests {
             1,
             "only the finished checkpoint remains"
         );
+    }
+
+    #[tokio::test]
+    async fn checkpoint_with_a_damaged_table_is_rejected() {
+        let directory = tempfile::tempdir().unwrap();
+        let state = directory.path().join("state");
+        let store = crate::storage::tests::damaged_state(&state);
+        let source = Checkpoints::open(&directory.path().join("made")).unwrap();
+        let parts = send_checkpoint::parts(&Vote::new(1, 1), source.create(&store).unwrap());
+        let root = directory.path().join("received");
+        let received = receive(Checkpoints::open(&root).unwrap(), parts.map(Ok)).await;
+        let rejection = received.err().unwrap();
+        assert_eq!(rejection.code(), tonic::Code::InvalidArgument);
+        assert!(rejection.message().contains("Corruption"), "{rejection}");
+        assert_eq!(directory_entries(&root), 0);
     }
 
     /// A way to corrupt a checkpoint stream. Checksums are recomputed afterwards, so that the test

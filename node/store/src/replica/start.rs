@@ -225,8 +225,10 @@ impl Replica {
     ) -> Result<Self, StartError> {
         let ReplicaStorage { shared, log } = files;
         let level = shared.level().clone();
+        let alarms = Alarms::default();
+        let network = PeerNetwork::new(addressee.cluster_id.clone(), level, channels.clone());
         let network = RoutedNetwork {
-            network: PeerNetwork::new(addressee.cluster_id.clone(), level, channels.clone()),
+            network: network.with_alarms(alarms.clone()),
             roster: roster.clone(),
         };
         let raft_config = raft_config(config, &addressee)?;
@@ -256,7 +258,7 @@ impl Replica {
                 last_leader_contact_ms: AtomicU64::new(0),
                 stopping: AtomicBool::new(false),
                 fatal: FatalErrorSlot::new(),
-                alarms: Alarms::default(),
+                alarms,
                 activity: Activity::new(anneal_telemetry::clock::now_ms()),
                 host_seals: OnceLock::new(),
                 anchor: (anchor.1, anchor.0),

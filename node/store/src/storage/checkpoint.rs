@@ -191,6 +191,10 @@ impl Checkpoints {
             && rocksdb_major(checkpoint.path())? < Some(FIRST_RELIABLE_ROCKSDB)
         {
             discard(checkpoint.path())?;
+            anneal_telemetry::info!(
+                path = %checkpoint.path().display(),
+                "removed a checkpoint of an earlier release, because it may be incomplete"
+            );
             *current = None;
         }
         Ok(())

@@ -13,7 +13,7 @@ pub(crate) mod pinned;
 mod reseal;
 pub mod state;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod write_behind;
 
 use std::{io, ops::Deref};

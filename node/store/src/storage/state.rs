@@ -370,7 +370,7 @@ pub(super) fn read_metadata(path: &Path) -> io::Result<(AppliedPosition, u32)> {
 }
 
 /// Reads every row of a closed checkpoint or state database, so that RocksDB verifies its checksums.
-pub fn verify_rows(path: &Path) -> io::Result<()> {
+pub(crate) fn verify_rows(path: &Path) -> io::Result<()> {
     let options = options::database();
     let families = DB::list_cf(&options, path).map_err(io_error)?;
     let db = DB::open_cf_for_read_only(&options, path, &families, false).map_err(io_error)?;

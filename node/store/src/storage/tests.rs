@@ -62,14 +62,20 @@ fn reencryption_rejects_a_damaged_table() {
     assert_eq!(error.kind(), io::ErrorKind::InvalidData);
 }
 
-#[test]
-fn damaged_table_is_not_exported_for_a_backup() {
-    let root = tempfile::tempdir().unwrap();
-    let table = &write_tables(root.path())[1];
+/// Returns a state with a damaged block that opening the state does not read.
+pub(crate) fn damaged_state(root: &Path) -> std::sync::Arc<StateStore> {
+    fs::create_dir_all(root).unwrap();
+    let table = &write_tables(root)[1];
     let mut bytes = fs::read(table).unwrap();
     bytes[6_000] ^= 0xff;
     fs::write(table, bytes).unwrap();
-    let store = StateStore::open(root.path(), &[FAMILY]).unwrap();
+    StateStore::open(root, &[FAMILY]).unwrap()
+}
+
+#[test]
+fn damaged_table_is_not_exported_for_a_backup() {
+    let root = tempfile::tempdir().unwrap();
+    let store = damaged_state(root.path());
     let checkpoints = Checkpoints::open(&root.path().join("checkpoints")).unwrap();
     let error = checkpoints.export(&store).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::InvalidData);
