@@ -8,12 +8,18 @@ ANNEAL_BINARY=$(realpath -e "$1")
 cd "$(dirname "$0")/.."
 python=$(scripts/venv.sh test)
 export ANNEAL_BINARY PYTHONPATH=$PWD/python/src PYTHONDONTWRITEBYTECODE=1
-# A hung test fails its file instead of blocking the whole run.
-limit_seconds=900
-failed=()
-for file in python/tests/test_*"${2:-}"*.py; do
-  echo "== $file"
-  timeout --foreground "$limit_seconds" "$python" -m pytest --quiet "$file" || failed+=("$(basename "${file#*/test_}" .py)")
-done
-for name in "${failed[@]}"; do echo "To rerun a failed file: make test-python ONLY=$name"; done
-[ ${#failed[@]} = 0 ]
+
+# Runs one file, and prints its output in one piece. A hung test fails its file after 15 minutes,
+# instead of blocking the whole run.
+run_file() {
+  local output status=0
+  output=$(timeout --foreground 900 "$python" -m pytest --quiet "$1" 2>&1) || status=1
+  [ $status = 0 ] || output+=$'\n'"To rerun this file: make test-python ONLY=$(basename "${1#*/test_}" .py)"
+  printf '== %s\n%s\n' "$1" "$output"
+  return $status
+}
+export -f run_file
+export python
+
+# The tests mostly wait for members, so two files run at a time.
+printf '%s\0' python/tests/test_*"${2:-}"*.py | xargs -0 -n 1 -P 2 bash -c 'run_file "$0"' || exit 1

@@ -49,11 +49,13 @@ run_job() {
 
 started_jobs=0
 
-# Runs jobs in order, two at a time. Each argument holds the tab-separated arguments of `run_job`.
+# Usage: run_jobs SLOTS [JOB...]. Runs the jobs in order, SLOTS at a time. Each job holds the
+# tab-separated arguments of `run_job`.
 run_jobs() {
-  local job fields running=0
-  for job in "$@"; do
-    if ((running == 2)); then wait -n; else running=$((running + 1)); fi
+  local job fields
+  for job in "${@:2}"; do
+    # `wait -n` can also return for a job that ended earlier.
+    while (($(jobs -pr | wc -l) >= $1)); do wait -n; done
     IFS=$'\t' read -ra fields <<<"$job"
     started_jobs=$((started_jobs + 1))
     # A background job of a script ignores SIGINT and SIGQUIT, and so would every tested process.
@@ -159,8 +161,8 @@ done
 echo "Running the tests. Each program is reported when it finishes; see $logs for progress."
 # The chaos clusters use CPU for as long as they run, so slowing them down only adds work. They
 # share the machine with nothing but CPU-bound tests, which get a slightly lower priority.
-run_jobs "${chaos[@]}" "${cpu_bound[@]}"
-run_jobs "${long[@]}" "${short[@]}"
+run_jobs 2 "${chaos[@]}" "${cpu_bound[@]}"
+run_jobs 3 "${long[@]}" "${short[@]}"
 
 shopt -s nullglob
 for log in "$logs"/*.log; do
