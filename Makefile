@@ -47,7 +47,7 @@ COST_release = A release build takes about 20 minutes on two cores.
 DEMO = $(if $(wildcard $(CARGO_TARGET_DIR)/release/anneal),release,demo)
 DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features)
 
-.PHONY: help setup build install test test-python test-sso test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-hcl test-hcl-edits test-providers test-hcl-round-trip test-hcl-openstack test-hcl-expressions bench-hcl bench-beside-heat debug-binary check verify fix demo demo-aws demo-openstack cluster bench bench-compare bench-groups bench-modules bench-drift bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-beside-graphs bench-openstack openstack-cloud audit chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball wheel container package-test clean
+.PHONY: help setup build install test test-python test-sso test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-hcl test-hcl-edits test-providers test-hcl-round-trip test-hcl-openstack test-hcl-expressions bench-hcl bench-beside-heat debug-binary check verify fix demo demo-aws demo-openstack cluster bench bench-compare bench-groups bench-modules bench-drift bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-beside-graphs bench-teams bench-plugins bench-openstack openstack-cloud audit chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball wheel container package-test clean
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -249,6 +249,12 @@ bench-calls bench-drift: bench-%: build
 
 bench-beside: build ## Compare a running member with tofu: create, change and destroy 200 AWS objects on moto
 	@python3 -B tests/hcl/beside.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS)
+
+bench-plugins: build ## Measure the plugin memory and drift checks of 500 small AWS stacks on moto
+	@python3 -B tests/hcl/stacks.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS)
+
+bench-teams: build ## Measure one team's small applies while another team works against the limits of its policy
+	@$(CARGO) run --release --locked -p anneal-bench -- teams
 
 bench-beside-graphs: build ## Compare templates with Terraform or OpenTofu, if installed, on the same dependency graphs
 	@$(CARGO) run --release --locked -p anneal-bench -- beside

@@ -213,6 +213,22 @@ impl Client {
         Ok(reply.engines)
     }
 
+    /// Lists the objects that [`Self::forget_host`] would give up.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the cluster is unavailable.
+    pub async fn preview_forget_host(&self, host_id: &str) -> Result<v1::ForgetHostPreview, Error> {
+        self.read(|channel| {
+            let request = v1::ForgetHostRequest {
+                host_id: host_id.to_owned(),
+                ..Default::default()
+            };
+            async move { cluster_stub(channel).preview_forget_host(request).await }
+        })
+        .await
+    }
+
     /// Declares a host permanently lost, so that its resources are recreated on other hosts.
     ///
     /// # Errors
@@ -294,8 +310,22 @@ impl Client {
     ///
     /// Returns [`Error::NotFound`] if the named type does not exist.
     pub async fn provider_types(&self, only: Option<&str>) -> Result<Vec<v1::ProviderType>, Error> {
+        self.provider_types_in("", only).await
+    }
+
+    /// Like [`Self::provider_types`], including the types of the workers of `namespace`.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::NotFound`] if the named type does not exist.
+    pub async fn provider_types_in(
+        &self,
+        namespace: &str,
+        only: Option<&str>,
+    ) -> Result<Vec<v1::ProviderType>, Error> {
         let request = v1::ProvidersRequest {
             r#type: only.unwrap_or_default().to_owned(),
+            namespace: namespace.to_owned(),
         };
         let reply = self
             .read(|channel| {

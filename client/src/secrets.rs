@@ -30,6 +30,31 @@ impl Client {
         .await
     }
 
+    /// Creates or rotates several secrets at once, so that no call sees only some of the new values.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Self::set_secret`], and then changes no secret.
+    pub async fn set_secrets(
+        &self,
+        request_id: &RequestId,
+        namespace: &str,
+        secrets: &[(String, String)],
+    ) -> Result<v1::ChangeReply, Error> {
+        self.change(request_id, |connection| {
+            let secrets = secrets.iter().cloned();
+            let secrets =
+                secrets.map(|(name, value)| v1::set_secrets_request::Secret { name, value });
+            let request = v1::SetSecretsRequest {
+                request_id: request_id.to_string(),
+                namespace: namespace.to_owned(),
+                secrets: secrets.collect(),
+            };
+            async move { SecretsClient::new(connection).set_many(request).await }
+        })
+        .await
+    }
+
     /// Deletes a secret of `namespace`. The reply's `changed` is false if the secret does not exist.
     ///
     /// # Errors

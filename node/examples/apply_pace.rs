@@ -277,6 +277,7 @@ fn main() {
         offers: vec!["thing".into()],
         labels: Vec::new(),
         previous_incarnation: None,
+        retry_policies: Vec::new(),
     }));
     run.took.clear();
     println!(

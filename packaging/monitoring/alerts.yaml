@@ -52,6 +52,14 @@ groups:
           summary: "{{ $value }} actions in {{ $labels.job }} are held for approval"
           description: "Anneal stopped before destroying or recreating objects. Run `anneal stack list` to find the stacks, and `anneal stack approve STACK` to review the actions."
 
+      - alert: AnnealDriftChecksFail
+        expr: max by (job) (anneal_stacks_unverified) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Drift checks are failing for {{ $value }} stacks of {{ $labels.job }}"
+          description: "Changes to their objects go unnoticed. Find the stacks with `anneal stack list`, and run `anneal stack check NAME` for the errors. An expired credential is a common cause."
+
       - alert: AnnealDrift
         expr: max by (job) (anneal_resources_drifted) > 0
         for: 15m

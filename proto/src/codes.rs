@@ -63,6 +63,7 @@ pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
     ("host_not_found", "The host is unknown."),
     ("host_unreachable", "The resource's host is unreachable: no cluster member on that host \
         responds."),
+    ("disk_full", "The leader's disk is nearly full, so only deletions are accepted."),
     ("internal", "The member failed because of a bug or a storage error."),
     ("invalid_argument", "A field of the request is invalid."),
     ("invalid_template", "The template, environment or parameters have problems, which the error lists."),
@@ -71,6 +72,7 @@ pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
     ("leadership_lost", "The leader changed while the request was being committed."),
     ("level_held_back", "A member is unreachable or does not support the next feature level."),
     ("loses_quorum", "The membership change would leave the cluster without a quorum."),
+    ("member_unreachable", "A member that the request concerns did not respond."),
     ("no_leader", "No leader is elected."),
     ("no_logs", "The resource has no logs."),
     ("no_memory", "The member does not have enough memory for the request."),

@@ -23,7 +23,7 @@ pub use change::{
 pub use consent::{
     Approval, Consent, ConsentScope, MAX_APPROVALS_PER_ENTRY, MAX_PLANNED_ACTIONS, PlannedActions,
 };
-pub use engine::{AssignItem, AssignWork, RegisterEngine};
+pub use engine::{AssignItem, AssignWork, RegisterEngine, RetryPolicy};
 pub use hook::{Hook, Hooks};
 pub use order::{PlannedStep, StepActions};
 pub use plan::{ConfigurationSteps, Directive, Plan, PlanItem};
@@ -257,12 +257,26 @@ pub enum CommandKind {
         /// Pairs of type name and schema. A schema of `None` removes the type.
         types: Vec<(Text, Option<Bytes>)>,
     },
+    /// Records whether drift scans could read the objects of their stacks.
+    RecordScans { scans: Vec<ScanResult> },
     /// Starts a new cluster from a backup or from the files of a single surviving member.
     ///
     /// The old cluster may have done more work after this state was saved. As a precaution, this
     /// command expires all engines and pauses the cluster. New ids start above the index of this
     /// log entry.
     Rebootstrap,
+}
+
+/// The result of reading every settled object of a stack.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScanResult {
+    pub stack: StackId,
+    /// Wall time, in milliseconds since the Unix epoch.
+    pub started_ms: u64,
+    /// The number of objects that could not be read.
+    pub unreadable: u64,
+    /// The first error, or empty.
+    pub reason: Text,
 }
 
 impl CommandKind {
@@ -327,6 +341,7 @@ impl CommandKind {
             Self::DrainMember { .. } => "drain_member",
             Self::AuditNote { .. } => "take_note",
             Self::WriteRecords { .. } => "write_records",
+            Self::RecordScans { .. } => "record_scans",
             Self::DeclareTypes { .. } => "declare_types",
             Self::Audited { kind, .. } => kind.name(),
         }

@@ -4,8 +4,8 @@
 //! expires them.
 
 use crate::command::StackAction;
-pub use crate::event_kind::EventKind;
 use crate::id::{InstanceId, ResourceId, Revision, StackId, Text};
+pub use crate::message::EventKind;
 use crate::message::{Message, stored};
 use crate::row::StackActionResult;
 

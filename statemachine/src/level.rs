@@ -168,6 +168,13 @@ pub enum Feature {
     /// instance whose state is unknown, `DriftObservation::NewAttributes`, and moving resources
     /// without a placement to a host.
     Permits,
+    /// Stacks record when their objects were last read, and whether drift checks are failing.
+    Verification,
+    /// Workers can serve a single namespace and set retry policies. Losing a worker during an
+    /// action counts as a failed attempt.
+    WorkerPolicies,
+    /// All members enforce the default policy, and limits on memory, CPUs, processes and storage.
+    HostLimits,
 }
 
 impl Feature {
@@ -223,7 +230,7 @@ impl Feature {
             | Self::Namespaces
             | Self::FlowWaits
             | Self::NamedGroupMembers => 2,
-            Self::Permits => 3,
+            Self::Permits | Self::HostLimits | Self::Verification | Self::WorkerPolicies => 3,
         }
     }
 }
@@ -247,6 +254,9 @@ impl CommandKind {
                     | Change::DeleteSnapshot { .. },
                 ..
             }) => Feature::StackOperations.since(),
+            Self::RegisterEngine(engine) if !engine.retry_policies.is_empty() => {
+                Feature::WorkerPolicies.since()
+            }
             Self::RegisterEngine(_)
             | Self::ExpireEngine(_)
             | Self::DrainEngine(_)
@@ -279,6 +289,7 @@ impl CommandKind {
             Self::PauseCluster { .. } | Self::Rebootstrap => Feature::ClusterPause.since(),
             Self::DrainMember { .. } | Self::Audited { .. } => Feature::AuditLog.since(),
             Self::WriteRecords { .. } => Feature::Namespaces.since(),
+            Self::RecordScans { .. } => Feature::Verification.since(),
             Self::DeclareTypes { .. } => Feature::WorkerTypes.since(),
             Self::Approve { .. } => Feature::ConsentRequired.since(),
             Self::AuditNote { .. } => Feature::MembershipAudit.since(),

@@ -35,12 +35,10 @@ pub mod command;
 mod context;
 pub mod digest;
 pub mod event;
-mod event_kind;
 pub mod id;
 mod implicit_settings;
 pub mod level;
 mod load;
-pub mod message;
 pub mod outcome;
 mod permit;
 pub mod record;
@@ -49,6 +47,8 @@ mod rules;
 mod state;
 pub mod view;
 mod wait;
+
+pub use anneal_message as message;
 
 pub use load::LoadError;
 

@@ -27,11 +27,13 @@ pub use consent::{
 };
 pub use desired::{DesiredExtras, DesiredRow};
 pub(crate) use engine::is_plugin_type;
-pub use engine::{EngineRow, HOSTED, ID_SUFFIX_SEPARATOR, LeaseState};
+pub use engine::{
+    EngineRow, HOSTED, ID_SUFFIX_SEPARATOR, LeaseState, scoped_type, split_scoped_type,
+};
 pub use permit::{Grant, GrantSource, StackPermits};
 pub use stack::{
     Deadline, DeletedStackRow, LastAction, PendingStep, SettleCursor, Snapshot, StackActionResult,
-    StackRow, StopReason, UnsettleCursor,
+    StackRow, StopReason, UnsettleCursor, Verification,
 };
 
 use crate::access;

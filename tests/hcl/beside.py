@@ -154,15 +154,15 @@ def prepared(program: str, args: argparse.Namespace) -> Iterator[Tool]:
         yield Tool(program, workspace.copy(CONFIGURATION, scratch), env, services)
 
 
-def start_member(anneal: Tool) -> None:
-    """Starts a member with default settings for the commands of `anneal`."""
+def start_member(anneal: Tool, *flags: str) -> None:
+    """Starts a member for the commands of `anneal`."""
     with socket.create_server(("127.0.0.1", 0)) as probe:
         address = f"127.0.0.1:{probe.getsockname()[1]}"
     scratch = anneal.directory.parent
     log = scratch / "member.log"
     with log.open("w") as output:
         member = subprocess.Popen(
-            [anneal.program, "serve", "--data-dir", scratch / "member", "--listen", address],
+            [anneal.program, "serve", "--data-dir", "member", "--listen", address, *flags],
             cwd=scratch,
             env=anneal.env,
             stdin=subprocess.DEVNULL,

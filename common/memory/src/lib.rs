@@ -1,17 +1,34 @@
-//! Determines the memory limit of this process and how much memory is still available.
+//! Determines the memory limit of this process and how much memory and disk space is available.
 //!
 //! Several limits apply at once: physical memory, the process's cgroup and each of its ancestors,
 //! and the process's own resource limits. The tightest limit wins. This crate does not depend on
 //! how the memory is used.
 
 mod control_group;
+mod disk;
 
 use std::{
     fs,
     path::{Path, PathBuf},
+    sync::OnceLock,
 };
 
 use rustix::process::{Resource, getrlimit};
+
+pub use disk::DiskSpace;
+
+static THREAD_METER: OnceLock<fn() -> u64> = OnceLock::new();
+
+/// Registers the allocator's function that returns the bytes that the calling thread has allocated
+/// minus those it has freed, modulo 2⁶⁴. Only the first call has an effect.
+pub fn set_thread_meter(meter: fn() -> u64) {
+    THREAD_METER.get_or_init(|| meter);
+}
+
+/// Returns the function that [`set_thread_meter`] registered.
+pub fn thread_meter() -> Option<fn() -> u64> {
+    THREAD_METER.get().copied()
+}
 
 /// A memory limit and the headroom below it, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

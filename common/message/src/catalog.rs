@@ -40,6 +40,8 @@ messages! {
         CheckStarted = "check_started" => ("checking all resources for drift");
         /// A drift check found no differences.
         CheckPassed = "check_passed" => ("no drift detected");
+        /// Drift checks work again after they had failed.
+        CheckRecovered = "check_recovered" => ("drift checks can read all objects again");
         /// The stack's current revision was saved as a snapshot.
         SnapshotTaken = "snapshot_taken" => ("the current revision was saved as a snapshot");
         /// A create or update succeeded; `remark` is a note from the provider.
@@ -217,6 +219,10 @@ messages! {
         External { text: Text } = "external" => ("{text}");
         /// The action succeeded, but the object is unhealthy.
         Unhealthy = "unhealthy" => ("the object exists, but is unhealthy");
+        /// A worker stopped, or lost its connection, while it ran the action.
+        WorkerLost = "worker_lost"
+            => ("the worker stopped during the step; if this repeats, the step may be killing \
+                 it, for example by running out of memory");
         /// The provider returned an id that belongs to another instance.
         IdConflict { physical_id: Text, instance: u64 } = "id_conflict"
             => ("physical id {physical_id} is held by instance {instance}");

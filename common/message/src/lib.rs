@@ -2,14 +2,17 @@
 //!
 //! A [`Message`] is a stable code with named arguments. Programs should match on the code, because
 //! the text rendered by `Display` may change in any release. Messages are persisted in a separate,
-//! frozen encoding, which the state machine defines. This crate must not depend on the state machine.
+//! frozen encoding, which [`stored`] defines. This crate must not depend on the state machine.
 
 mod catalog;
 mod differences;
+mod event_kind;
 mod render;
+pub mod stored;
 
 pub use catalog::Message;
 pub use differences::{PropertyDifference, decode_differences, encode_differences};
+pub use event_kind::EventKind;
 
 /// A shared, immutable string.
 type Text = std::sync::Arc<str>;

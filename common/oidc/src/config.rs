@@ -58,6 +58,12 @@ pub(crate) struct IssuerConfig {
 struct Problem(Option<Range<usize>>, String);
 
 impl Config {
+    /// Returns the roles that the rules of all issuers grant.
+    pub fn roles(&self) -> impl Iterator<Item = &str> {
+        let rules = self.issuers.iter().flat_map(|issuer| &issuer.rules);
+        rules.flat_map(|rule| &rule.roles).map(String::as_str)
+    }
+
     /// Reads and validates a file, without contacting any provider.
     ///
     /// # Errors

@@ -22,6 +22,7 @@ pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// The default polling interval of the device flow. The interval also grows by this amount when the
 /// provider responds with `slow_down`.
 const POLL_STEP: Duration = Duration::from_secs(5);
+const OPTIONAL_SCOPES: [&str; 3] = ["profile", "email", "offline_access"];
 const DEVICE_GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
 
 /// The OAuth client settings, such as the issuer URL and the client id, that are needed to sign in
@@ -84,6 +85,15 @@ impl LoginClient {
         })
     }
 
+    /// Returns the scopes to request. Some providers reject a standard scope that they do not list.
+    /// Other scopes are kept, because providers rarely list those of an application.
+    fn scope(&self) -> String {
+        let scopes = self.registration.scopes.iter().map(String::as_str);
+        let is_wanted =
+            |scope: &&str| !OPTIONAL_SCOPES.contains(scope) || self.metadata.supports_scope(scope);
+        Vec::from_iter(scopes.filter(is_wanted)).join(" ")
+    }
+
     /// Starts the authorization code flow.
     pub fn begin(&self, redirect_uri: String) -> Result<PendingLogin, Error> {
         let (state, nonce, code_verifier) = (random_secret(), random_secret(), random_secret());
@@ -92,7 +102,7 @@ impl LoginClient {
             ("response_type", "code"),
             ("client_id", &self.registration.client_id),
             ("redirect_uri", &redirect_uri),
-            ("scope", &self.registration.scopes.join(" ")),
+            ("scope", &self.scope()),
             ("state", &state),
             ("nonce", &nonce),
             ("code_challenge", &sha256(&code_verifier)),
@@ -150,7 +160,7 @@ impl LoginClient {
         let form = [
             ("code_challenge_method", "S256"),
             ("code_challenge", &sha256(&code_verifier)),
-            ("scope", &self.registration.scopes.join(" ")),
+            ("scope", &self.scope()),
         ];
         let response = self.post("device_authorization_endpoint", &form).await?;
         check_response(&response)?;

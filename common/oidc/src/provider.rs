@@ -150,6 +150,12 @@ impl Provider {
 }
 
 impl Metadata {
+    /// Returns `true` unless the provider lists its scopes and omits `scope`.
+    pub(crate) fn supports_scope(&self, scope: &str) -> bool {
+        let listed = self.0["scopes_supported"].as_array();
+        listed.is_none_or(|scopes| scopes.iter().any(|listed| listed == scope))
+    }
+
     pub(crate) fn endpoint(&self, name: &str) -> Result<Url, Error> {
         self.0[name].as_str().and_then(secure_url).ok_or_else(|| {
             Error::Unavailable(format!(

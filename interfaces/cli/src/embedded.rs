@@ -215,7 +215,10 @@ impl Embedded {
 
 async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, MemberError> {
     #[cfg(feature = "jemalloc")]
-    crate::memory::enable_background_purging();
+    {
+        crate::memory::enable_background_purging();
+        crate::memory::install_thread_meter();
+    }
     let mut config = Config::new(DIRECTORY);
     config.listen = Some("127.0.0.1:0".into());
     config.allows_local_directory = true;

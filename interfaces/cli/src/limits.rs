@@ -77,9 +77,21 @@ pub(crate) struct MemberLimits {
     /// machine's memory or the cgroup limit]
     #[arg(long, value_name = "BYTES", value_parser = size::parse)]
     max_memory: Option<usize>,
+
+    /// Memory for the provider plugins on this host. Idle plugins are stopped to make room
+    /// [default: a quarter of the machine's memory or the cgroup limit]
+    #[arg(long, value_name = "BYTES", value_parser = size::parse)]
+    max_plugin_memory: Option<usize>,
 }
 
 impl MemberLimits {
+    /// Sets the memory budget for plugins, which applies to the whole process.
+    pub(crate) fn limit_plugins(self) {
+        if let Some(bytes) = self.max_plugin_memory {
+            anneal_terraform::set_plugin_memory(bytes as u64);
+        }
+    }
+
     /// Returns the memory limit in bytes, or `None` to use all available memory.
     pub(crate) fn memory_bytes(self) -> Option<u64> {
         self.max_memory.map(|bytes| bytes as u64)

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use tikv_jemalloc_ctl::{epoch, raw, stats};
+use tikv_jemalloc_ctl::{epoch, raw, stats, thread};
 use tikv_jemallocator::Jemalloc;
 use tracing::Level;
 
@@ -37,6 +37,26 @@ pub(crate) fn enable_background_purging() {
     if let Err(error) = tikv_jemalloc_ctl::background_thread::write(true) {
         tracing::debug!(%error, "cannot enable jemalloc's background thread; allocating threads will release memory");
     }
+}
+
+/// Lets the limits on evaluations count what a thread really allocates.
+#[allow(
+    unsafe_code,
+    reason = "a counter is valid while its thread runs, and only that thread reads it"
+)]
+pub(crate) fn install_thread_meter() {
+    type Counter = thread::ThreadLocal<u64>;
+    thread_local! {
+        static COUNTERS: Option<(Counter, Counter)> =
+            thread::allocatedp::read().ok().zip(thread::deallocatedp::read().ok());
+    }
+    anneal_node::machine::set_thread_meter(|| {
+        COUNTERS.with(|counters| {
+            counters.map_or(0, |(allocated, freed)| unsafe {
+                allocated.get().wrapping_sub(freed.get())
+            })
+        })
+    });
 }
 
 /// Interval between memory usage log records.

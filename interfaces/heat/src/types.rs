@@ -67,6 +67,7 @@ pub(crate) async fn list(call: Call) -> ApiResult {
 async fn fetch_types(call: &Call, name: &str) -> Result<Vec<v1::ProviderType>, ApiError> {
     let request = v1::ProvidersRequest {
         r#type: name.to_owned(),
+        ..Default::default()
     };
     let reply = call.member.cluster().providers(request).await?;
     Ok(reply.into_inner().types)

@@ -62,6 +62,8 @@ pub struct Stack {
     tags: Vec<String>,
     held: u64,
     drifted: u64,
+    verified_ms: Option<u64>,
+    unreadable: u64,
     allow_destructive_repair: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     out_of_date: Vec<ChangedSource>,
@@ -107,6 +109,8 @@ impl Stack {
             tags: stack.tags,
             held: stack.held,
             drifted: stack.drifted,
+            verified_ms: Some(stack.verified_ms).filter(|time_ms| *time_ms > 0),
+            unreadable: stack.unreadable,
             out_of_date: stack.out_of_date.into_iter().map(Into::into).collect(),
             allow_destructive_repair: stack
                 .options

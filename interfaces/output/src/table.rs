@@ -34,11 +34,13 @@ pub const STACK_COLUMNS: &[&str] = &["name", "status", "revision", "settled", "t
 /// Formats a stack as a table row.
 pub fn stack_row(stack: &v1::Stack) -> Vec<String> {
     let counts = stack.counts.unwrap_or_default();
-    let reason = match (stack.reason.is_empty(), changed_sources(stack)) {
-        (_, changed) if changed.is_empty() => stack.reason.clone(),
-        (true, changed) => format!("out of date: {changed}"),
-        (false, changed) => format!("{}; out of date: {changed}", stack.reason),
-    };
+    let changed = Some(changed_sources(stack)).filter(|changed| !changed.is_empty());
+    let parts = [
+        Some(stack.reason.clone()).filter(|reason| !reason.is_empty()),
+        changed.map(|changed| format!("out of date: {changed}")),
+        failing_checks(stack),
+    ];
+    let reason = Vec::from_iter(parts.into_iter().flatten()).join("; ");
     vec![
         stack.name.clone(),
         stack.status.clone(),
@@ -47,6 +49,25 @@ pub fn stack_row(stack: &v1::Stack) -> Vec<String> {
         counts.total.to_string(),
         with_addresses(&reason).into(),
     ]
+}
+
+fn failing_checks(stack: &v1::Stack) -> Option<String> {
+    let objects = text::pluralize(stack.unreadable, "object");
+    (stack.unreadable > 0).then(|| format!("drift checks cannot read {objects}"))
+}
+
+fn verified(stack: &v1::Stack) -> String {
+    let time = optional_time(stack.verified_ms);
+    match failing_checks(stack) {
+        None => time,
+        Some(problem) => {
+            let time = if time.is_empty() { "never" } else { &time };
+            format!(
+                "{time}; {problem} (see `anneal stack check {}`)",
+                stack.name
+            )
+        }
+    }
 }
 
 /// Describes the changes in other stacks since `stack` last read their outputs.
@@ -111,6 +132,7 @@ pub fn stack(stack: &v1::Stack, show_secrets: bool) -> String {
         ("options", options(stack.options.as_ref())),
         ("created", optional_time(stack.created_ms)),
         ("updated", optional_time(stack.updated_ms)),
+        ("verified", verified(stack)),
         ("deleted", optional_time(stack.deleted_ms)),
     ]);
     if !stack.outputs.is_empty() {

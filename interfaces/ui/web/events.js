@@ -30,6 +30,7 @@ const PHASE_BY_KIND = {
   approval_required: "on_hold",
   unknown: "on_hold",
   drifted: "on_hold",
+  check_failing: "on_hold",
   deleting: "unwanted",
   deleted: "unwanted",
   instance_deleted: "unwanted",

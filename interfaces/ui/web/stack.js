@@ -130,6 +130,7 @@ export function stackPage(first, signal) {
         badge(stack.status),
         stack.status !== "paused" && isPaused(stack) ? badge("paused") : null,
         stack.drifted > 0 ? badge("drifted", `${number(stack.drifted)} drifted`) : null,
+        stack.unreadable > 0 ? badge("drifted", "drift checks failing") : null,
         stack.out_of_date.length > 0 ? badge("drifted", "out of date") : null,
         heldBadge(stack),
         el("div", { class: "buttons", "data-key": "actions" }, ...actions({ ...stack, language }, check)),
@@ -139,6 +140,7 @@ export function stackPage(first, signal) {
         : null,
       el("div", { class: "progress" }, bar(stack.counts), el("span", {}, describeCounts(stack.counts))),
       el("p", { class: "hint" }, ...lastChange(stack, newest)),
+      stack.verified_ms > 0 ? el("p", { class: "hint" }, "Last verified ", time(stack.verified_ms)) : null,
       stack.out_of_date.length > 0 ? el("p", { class: "hint" }, ...changedSources(stack, language)) : null,
     );
   }

@@ -127,6 +127,7 @@ export function stacksPage(signal) {
         "span",
         { class: "status" },
         badge(stack.status),
+        stack.unreadable > 0 ? badge("drifted", "drift checks failing") : null,
         stack.out_of_date.length > 0 ? badge("drifted", "out of date") : null,
         heldBadge(stack),
       ),
@@ -298,8 +299,10 @@ export function stacksPage(signal) {
  * Returns whether any part of the stack needs an operator, even if the rest is still progressing.
  * @param {Stack} stack
  */
-const needsAttention = ({ status, stuck, counts, drifted, held, out_of_date }) =>
-  status === "failed" || stuck || counts.failed + counts.on_hold + drifted + held + out_of_date.length > 0;
+const needsAttention = ({ status, stuck, counts, drifted, held, out_of_date, unreadable }) =>
+  status === "failed" ||
+  stuck ||
+  counts.failed + counts.on_hold + drifted + held + unreadable + out_of_date.length > 0;
 
 /** @param {AuditEntry | undefined} change */
 const by = (change) => (change?.by ? [" by ", name(change.by, "by")] : []);

@@ -27,6 +27,8 @@
  * @property {boolean} stuck
  * @property {boolean} paused
  * @property {number} drifted
+ * @property {number} unreadable
+ * @property {number} verified_ms
  * @property {number} held
  * @property {{namespace: string, name: string, change: string, outputs: string[]}[]} out_of_date
  * @property {string} action

@@ -7,18 +7,21 @@
 //!
 //! [`Budget::run`] installs the budget for the current thread. It is not passed as an argument, so
 //! no code path in the parser, compiler or evaluator can bypass it. Work is measured in steps
-//! rather than time, so the same input exhausts the budget at the same point on every machine.
+//! rather than time, so the same input exhausts the budget at the same point on every machine. Only
+//! the optional [`Ceilings`] depend on measurements.
 //!
 //! An exhausted budget stays exhausted, and every entry point checks the budget before it returns.
 //! Code that cannot return an error may therefore stop early and return an incomplete value.
 
+mod ceilings;
 mod limits;
 
 use std::any::Any;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+pub use ceilings::{Ceilings, MemoryMeter};
 pub use limits::{Allowance, Limits};
 
 /// Number of copied or scanned bytes that count as one step of the work budget. A step takes about
@@ -41,6 +44,8 @@ const MAX_CONDITION_DEPTH: usize = 256;
 
 thread_local! {
     static CURRENT: RefCell<Option<Budget>> = const { RefCell::new(None) };
+    /// The reading of the current budget's [`MemoryMeter`] when the budget was installed.
+    static BASELINE: Cell<u64> = const { Cell::new(0) };
 }
 
 /// The reason why a [`Budget`] stopped the work.
@@ -68,6 +73,12 @@ pub enum Exhausted {
     /// memory.
     #[error("there is not enough free memory to evaluate the template")]
     OutOfMemory,
+    /// The measured or predicted memory, in bytes, exceeds [`Ceilings::bytes`].
+    #[error("the evaluation needs more memory than the namespace's rule `max-memory` allows")]
+    MemoryCeiling(usize),
+    /// The stack has at least this many resources, which exceeds [`Ceilings::resources`].
+    #[error("the stack has more resources than the namespace's policy allows")]
+    ResourceCeiling(usize),
     /// [`Budget::cancel`] was called.
     #[error("the request was cancelled")]
     Cancelled,
@@ -99,6 +110,8 @@ struct Usage {
     /// Bytes that this budget has reserved through the `Limits::memory` callback. The reservation
     /// never shrinks, so it covers the peak of `live.bytes`.
     reserved_bytes: usize,
+    /// The largest measured or predicted memory use that was approved, in bytes.
+    approved_peak: usize,
     exhausted: Option<Exhausted>,
 }
 
@@ -145,13 +158,15 @@ impl Budget {
     ///
     /// If `job` ignores errors, the caller must check [`Self::exhausted`] before using the result.
     pub fn run<T>(&self, job: impl FnOnce() -> T) -> T {
-        struct Restore(Option<Budget>);
+        struct Restore(Option<Budget>, u64);
         impl Drop for Restore {
             fn drop(&mut self) {
                 CURRENT.set(self.0.take());
+                BASELINE.set(self.1);
             }
         }
-        let _restore = Restore(CURRENT.replace(Some(self.clone())));
+        let baseline = BASELINE.replace(self.0.limits.memory.read_meter().unwrap_or(0));
+        let _restore = Restore(CURRENT.replace(Some(self.clone())), baseline);
         job()
     }
 
@@ -159,6 +174,11 @@ impl Budget {
     /// called from any thread.
     pub fn cancel(&self) {
         self.0.cancelled.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns the limits that this budget enforces.
+    pub fn limits(&self) -> &Limits {
+        &self.0.limits
     }
 
     /// Returns why the budget is exhausted, or `None` if no charge has failed.
@@ -186,7 +206,12 @@ fn charge(apply: impl FnOnce(&mut Usage, &Limits) -> Result<(), Exhausted>) -> C
         if usage.exhausted.is_none() {
             usage.exhausted = match budget.0.cancelled.load(Ordering::Relaxed) {
                 true => Some(Exhausted::Cancelled),
-                false => apply(&mut usage, &budget.0.limits).err(),
+                false => {
+                    let limits = &budget.0.limits;
+                    apply(&mut usage, limits)
+                        .and_then(|()| usage.measure(0, limits))
+                        .err()
+                }
             };
         }
         usage.exhausted
@@ -282,6 +307,16 @@ pub fn check_expansion(count: usize) -> ChargeResult {
     })
 }
 
+/// Checks, before any of them is created, that a stack may have `total` resources.
+pub fn check_resources(total: usize) -> ChargeResult {
+    charge(|_, limits| limits.memory.check_resources(total))
+}
+
+/// Checks that the memory for `count` more resources is available, before any of them is planned.
+pub fn expect_resources(count: usize) -> ChargeResult {
+    charge(|usage, limits| usage.measure(count.saturating_mul(BYTES_PER_RESOURCE), limits))
+}
+
 /// Adds `bytes` to the budget's memory usage. The bytes count as allocated until the enclosing
 /// `metered` call returns.
 pub fn retain(bytes: usize) -> ChargeResult {
@@ -353,6 +388,20 @@ impl Drop for ConditionLevel {
 }
 
 impl Usage {
+    /// Asks for approval of what this thread has allocated under the budget, plus `expected` bytes.
+    /// Unlike [`Self::reserve`], this covers allocations that no code has charged.
+    fn measure(&mut self, expected: usize, limits: &Limits) -> ChargeResult {
+        let reading = limits.memory.read_meter();
+        // The difference is negative if the thread has freed memory that others allocated.
+        let grown = reading.map_or(0, |now| now.wrapping_sub(BASELINE.get()).cast_signed());
+        let peak = usize::try_from(grown).unwrap_or(0).saturating_add(expected);
+        if peak > self.approved_peak {
+            limits.memory.check_peak(peak)?;
+            self.approved_peak = peak.saturating_add(RESERVATION_BYTES);
+        }
+        Ok(())
+    }
+
     /// Checks that `bytes` more fit within the memory limit, and reserves memory for them if
     /// necessary. Returns the memory in use plus `bytes`.
     fn reserve(&mut self, bytes: usize, limits: &Limits) -> Result<usize, Exhausted> {
@@ -363,6 +412,7 @@ impl Usage {
             return Err(Exhausted::Memory(limit));
         }
         if total > self.reserved_bytes {
+            limits.memory.check_ceiling(total)?;
             let more = (total - self.reserved_bytes).max(RESERVATION_BYTES);
             if !limits.memory.grants(more) {
                 return Err(Exhausted::OutOfMemory);

@@ -2,6 +2,8 @@
 
 use std::{fmt, sync::Arc};
 
+use crate::{Ceilings, ChargeResult};
+
 /// Limits that are checked while a document is parsed and compiled. Exceeding a limit is an error,
 /// never a truncation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,13 +56,16 @@ pub struct Limits {
 /// A callback that must approve every allocation whose size depends on the input. The default
 /// approves all requests.
 #[derive(Clone, Default)]
-pub struct Allowance(Option<Arc<dyn Fn(usize) -> bool + Send + Sync>>);
+pub struct Allowance(
+    Option<Arc<dyn Fn(usize) -> bool + Send + Sync>>,
+    Option<Arc<Ceilings>>,
+);
 
 impl Allowance {
     /// Creates an allowance that calls `approve` with the size of each request, in bytes. After the
     /// first denial, parsing or compilation fails with an error.
     pub fn from_fn(approve: impl Fn(usize) -> bool + Send + Sync + 'static) -> Self {
-        Self(Some(Arc::new(approve)))
+        Self(Some(Arc::new(approve)), None)
     }
 
     #[doc(hidden)]
@@ -71,6 +76,36 @@ impl Allowance {
     /// Requests `bytes` of additional memory, and returns whether the request was approved.
     pub fn grants(&self, bytes: usize) -> bool {
         self.0.as_ref().is_none_or(|approve| approve(bytes))
+    }
+
+    /// Adds limits that the budget checks at every charge.
+    #[must_use]
+    pub fn with_ceilings(self, ceilings: Arc<Ceilings>) -> Self {
+        Self(self.0, Some(ceilings))
+    }
+
+    /// Returns the limits that [`Self::with_ceilings`] added.
+    pub fn ceilings(&self) -> Option<&Ceilings> {
+        self.1.as_deref()
+    }
+
+    pub(crate) fn read_meter(&self) -> Option<u64> {
+        self.ceilings()?.meter.map(|read| read())
+    }
+
+    pub(crate) fn check_ceiling(&self, bytes: usize) -> ChargeResult {
+        self.ceilings()
+            .map_or(Ok(()), |ceilings| ceilings.check_bytes(bytes))
+    }
+
+    pub(crate) fn check_peak(&self, bytes: usize) -> ChargeResult {
+        self.ceilings()
+            .map_or(Ok(()), |ceilings| ceilings.check_peak(bytes))
+    }
+
+    pub(crate) fn check_resources(&self, total: usize) -> ChargeResult {
+        self.ceilings()
+            .map_or(Ok(()), |ceilings| ceilings.check_resources(total))
     }
 }
 

@@ -26,6 +26,7 @@ mod copies;
 mod head;
 mod layout;
 mod owner;
+mod space;
 mod storage;
 mod tree;
 mod upkeep;
@@ -109,8 +110,16 @@ impl<'a> WorkingDirectory<'a> {
         };
         let host_directory = std::path::absolute(host_directory).map_err(disk_error)?;
         let name = &request.header.name;
-        let storage =
-            WorkingDirectories::new(&host_directory, request.cluster_id).storage(namespace, name);
+        let directories = WorkingDirectories::new(&host_directory, request.cluster_id);
+        let storage = directories.storage(namespace, name);
+        let bytes: u64 = request.files.values().map(|file| file.len() as u64).sum();
+        let demand = space::Demand {
+            namespace,
+            storage: &storage,
+            bytes,
+            is_destroy: configuration.destroy,
+        };
+        space::make_room(&host_directory, &directories, request.policy, &demand)?;
         let upload = Upload {
             stack: StackKey {
                 namespace: namespace.to_owned(),

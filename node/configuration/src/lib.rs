@@ -90,7 +90,10 @@ impl Configurations {
         &self,
         request: &ConfigurationRequest<'_>,
     ) -> Result<ConfigurationPlan, SubmitError> {
-        on_large_stack(request.limits, || self.run(request, true))??.complete()
+        on_large_stack(request.limits, request.policy.is_set(), || {
+            self.run(request, true)
+        })??
+        .complete()
     }
 
     fn run(
@@ -144,7 +147,9 @@ impl ConfigurationPlanner for Configurations {
         &self,
         request: &ConfigurationRequest<'_>,
     ) -> Result<Attempt<ConfigurationPlan>, SubmitError> {
-        on_large_stack(request.limits, || self.run(request, false))?
+        on_large_stack(request.limits, request.policy.is_set(), || {
+            self.run(request, false)
+        })?
     }
 
     fn pinned_host(&self, head: &str) -> Option<String> {

@@ -231,6 +231,7 @@ impl Cluster {
             offers: calls.chain([INLINE.into()]).collect(),
             labels: Vec::new(),
             previous_incarnation: None,
+            retry_policies: Vec::new(),
         }));
     }
 

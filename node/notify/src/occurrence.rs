@@ -37,6 +37,7 @@ impl Occurrence {
             EventKind::Failed | EventKind::Halted | EventKind::OnHold | EventKind::Stuck => {
                 WebhookEvent::Failed
             }
+            EventKind::CheckFailing => WebhookEvent::Unverified,
             EventKind::Drifted => WebhookEvent::Drifted,
             EventKind::ApprovalRequired => WebhookEvent::Held,
             EventKind::Converged if !ends_deletion => WebhookEvent::Converged,

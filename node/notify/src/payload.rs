@@ -31,6 +31,7 @@ fn describe(notification: &StoredNotification) -> (&'static str, &'static str) {
         WebhookEvent::Unspecified => ("webhook.test", ""),
         WebhookEvent::Failed => ("stack.failed", "has a failure"),
         WebhookEvent::Drifted => ("stack.drifted", "has drifted"),
+        WebhookEvent::Unverified => ("stack.unverified", "cannot be checked for drift"),
         WebhookEvent::Held => ("stack.held", "has an action held for approval"),
         WebhookEvent::PlanPending => ("plan.pending", "has a plan to review"),
         WebhookEvent::Converged if is_deleted => ("stack.deleted", "was deleted"),
@@ -78,6 +79,7 @@ fn chat_message(namespace: &str, notification: &StoredNotification) -> String {
         }
         WebhookEvent::Failed => Some(format!("stack explain {stack}")),
         WebhookEvent::Drifted => Some(format!("stack events {stack}")),
+        WebhookEvent::Unverified => Some(format!("stack check {stack}")),
         WebhookEvent::Held => Some(format!("stack approve {stack}")),
         WebhookEvent::PlanPending => Some(format!("review show {}", notification.review_id)),
         WebhookEvent::Converged => None,

@@ -20,10 +20,11 @@ const MAX_WEBHOOKS: usize = 16;
 const MAX_NAME_BYTES: usize = 63;
 const MAX_URL_BYTES: usize = 2048;
 
-pub(crate) const ALL_EVENTS: [i32; 5] = [
+pub(crate) const ALL_EVENTS: [i32; 6] = [
     WebhookEvent::Failed as i32,
     WebhookEvent::Drifted as i32,
     WebhookEvent::Held as i32,
+    WebhookEvent::Unverified as i32,
     WebhookEvent::PlanPending as i32,
     WebhookEvent::Converged as i32,
 ];

@@ -69,7 +69,7 @@ pub(crate) async fn run(
     loop {
         if let Some(worker) = Worker::load(&replica, &leadership, &id) {
             let Err(error) = worker.run(&mut updates).await;
-            anneal_telemetry::debug!(namespace = %id.namespace, webhook = %id.name, %error, "reloading webhook");
+            anneal_telemetry::warn!(namespace = %id.namespace, webhook = %id.name, %error, "reloading webhook");
         }
         sleep(RESTART_DELAY).await;
     }

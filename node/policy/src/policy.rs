@@ -30,6 +30,10 @@ pub struct Policy {
     pub max_stacks: Option<u64>,
     pub max_resources: Option<u64>,
     pub max_concurrent_actions: Option<u64>,
+    pub max_memory_bytes: Option<u64>,
+    pub max_cpus: Option<u32>,
+    pub max_processes: Option<u64>,
+    pub max_storage_bytes: Option<u64>,
     /// The namespace's name, or an empty string if no policy is set for the namespace.
     namespace: String,
     types: Option<AllowList>,
@@ -42,6 +46,8 @@ impl Policy {
     /// The name under which a namespace's policy is stored. A namespace has at most one
     /// [`RecordKind::Policy`] record.
     pub const RECORD_NAME: &'static str = "policy";
+    /// The name under which the default policy is stored. No namespace can have this name.
+    pub const DEFAULT: &'static str = "*";
 
     /// Returns the policy of `namespace`. Does not allocate if the namespace has no policy.
     pub fn of(state: &StateMachine, namespace: &str) -> Self {
@@ -61,9 +67,15 @@ impl Policy {
         state.records(RecordKind::Policy, None).next().is_some()
     }
 
-    /// Returns the stored rules and their version. If the record is corrupt, returns rules that
-    /// forbid everything.
+    /// Returns the rules that apply to `namespace`, and their version: its own rules, or else the
+    /// default policy.
     pub fn stored(state: &StateMachine, namespace: &str) -> Option<(NamespacePolicy, u64)> {
+        Self::own(state, namespace).or_else(|| Self::own(state, Self::DEFAULT))
+    }
+
+    /// Returns the namespace's own rules and their version. If the record is corrupt, returns rules
+    /// that forbid everything.
+    pub fn own(state: &StateMachine, namespace: &str) -> Option<(NamespacePolicy, u64)> {
         let record = state.record(RecordKind::Policy, namespace, Self::RECORD_NAME)?;
         let rules = NamespacePolicy::decode(&*record.value).unwrap_or_else(|_| NamespacePolicy {
             types: Some(AllowList::default()),
@@ -84,6 +96,10 @@ impl Policy {
             max_stacks: rules.max_stacks,
             max_resources: rules.max_resources,
             max_concurrent_actions: rules.max_concurrent_actions,
+            max_memory_bytes: rules.max_memory_bytes,
+            max_cpus: rules.max_cpus,
+            max_processes: rules.max_processes,
+            max_storage_bytes: rules.max_storage_bytes,
             namespace: namespace.to_owned(),
             types: rules.types,
             providers: rules.providers,
@@ -177,6 +193,41 @@ impl Policy {
     /// Checks the number of resources that the namespace would have.
     pub fn check_resources(&self, count: u64) -> Result<(), Violation> {
         self.check_limit(Rule::MaxResources, self.max_resources, count, "resource")
+    }
+
+    /// Checks the memory, in bytes, that evaluating a template or a configuration needs.
+    pub fn check_memory(&self, bytes: u64) -> Result<(), Violation> {
+        self.check_bytes(
+            Rule::MaxMemory,
+            self.max_memory_bytes,
+            bytes,
+            "of memory for one plan",
+        )
+    }
+
+    /// Checks the number of bytes that the namespace would store.
+    pub fn check_storage(&self, bytes: u64) -> Result<(), Violation> {
+        self.check_bytes(
+            Rule::MaxStorage,
+            self.max_storage_bytes,
+            bytes,
+            "of storage",
+        )
+    }
+
+    fn check_bytes(
+        &self,
+        rule: Rule,
+        limit: Option<u64>,
+        bytes: u64,
+        purpose: &str,
+    ) -> Result<(), Violation> {
+        let Some(limit) = limit.filter(|limit| bytes > *limit) else {
+            return Ok(());
+        };
+        let (needed, limit) = (bytes.div_ceil(1 << 20), limit >> 20);
+        let subject = format!("{needed} MiB or more {purpose}, because the limit is {limit} MiB");
+        Err(self.violation(rule, subject, format!("--{rule} {}MiB", 2 * needed)))
     }
 
     fn check_limit(

@@ -11,6 +11,8 @@ const MAX_PATTERNS: usize = 256;
 /// Maximum length of an allow-list pattern, an engine pool name or a Unix user name, in bytes. Long
 /// enough for a pattern to spell out any resource type name in use.
 const MAX_NAME_BYTES: usize = 256;
+/// The smallest limit on memory or storage. A smaller value is a number whose unit was forgotten.
+const MIN_SIZE_BYTES: u64 = 1 << 20;
 const PROVISIONERS: [&str; 3] = ["local-exec", "remote-exec", "file"];
 /// The resource types that the `restricted` preset allows. These patterns also match types with
 /// side effects, but such types stay blocked: they need a provider, and the preset allows no
@@ -69,6 +71,18 @@ fn validate(rules: &NamespacePolicy) -> Result<(), String> {
     }
     if rules.max_concurrent_actions == Some(0) {
         return Err("max-concurrent-actions must be at least 1".to_owned());
+    }
+    if rules.max_cpus == Some(0) || rules.max_processes == Some(0) {
+        return Err("max-cpus and max-processes must be at least 1".to_owned());
+    }
+    let sizes = [
+        ("max-memory", rules.max_memory_bytes),
+        ("max-storage", rules.max_storage_bytes),
+    ];
+    for (rule, bytes) in sizes {
+        if bytes.is_some_and(|bytes| bytes < MIN_SIZE_BYTES) {
+            return Err(format!("{rule} must be at least 1MiB"));
+        }
     }
     let approval = Approval::try_from(rules.approval);
     approval.map(drop).map_err(|it| format!("approval: {it}"))

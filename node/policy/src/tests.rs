@@ -88,6 +88,7 @@ fn stored_policy_matches_golden_bytes() {
         pool: Some("p".into()),
         user: Some("u".into()),
         approval: Approval::Always.into(),
+        ..NamespacePolicy::default()
     };
     let golden = b"\x0a\x03\x0a\x01a\x12\x03\x0a\x01b\x1a\x00\x20\x01\x28\x00\x30\x02\x38\x03\
                    \x42\x01p\x4a\x01u\x50\x02";

@@ -41,9 +41,20 @@ fn declared_resources(state: &StateMachine, stack: StackId) -> u64 {
 }
 
 impl Policy {
-    /// Returns whether the policy limits the number of stacks or resources.
+    /// Returns whether the policy limits the number of stacks or resources, or their size.
     pub fn limits_size(&self) -> bool {
-        self.max_stacks.is_some() || self.max_resources.is_some()
+        self.max_stacks.is_some()
+            || self.max_resources.is_some()
+            || self.max_storage_bytes.is_some()
+    }
+
+    /// Returns how many resources the namespace has outside `stack`, and how many `stack` may have.
+    /// A stack may always keep its current size.
+    pub fn room_for(&self, state: &StateMachine, stack: Option<StackId>) -> Option<(u64, u64)> {
+        let limit = self.max_resources?;
+        let own = stack.map_or(0, |stack| declared_resources(state, stack));
+        let others = Usage::of(state, self.namespace()).resources - own;
+        Some((others, limit.saturating_sub(others).max(own)))
     }
 
     /// Checks the limits for a change to `stack`, or for a new stack. A change that does not raise a

@@ -11,6 +11,8 @@ pub enum Rule {
     HostAccess,
     MaxStacks,
     MaxResources,
+    MaxMemory,
+    MaxStorage,
     Pool,
 }
 
@@ -23,6 +25,8 @@ impl fmt::Display for Rule {
             Self::HostAccess => "host-access",
             Self::MaxStacks => "max-stacks",
             Self::MaxResources => "max-resources",
+            Self::MaxMemory => "max-memory",
+            Self::MaxStorage => "max-storage",
             Self::Pool => "pool",
         })
     }

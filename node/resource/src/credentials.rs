@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use anneal_policy::Policy;
 use anneal_statemachine::{
     StateMachine,
     record::{Record, RecordKey, RecordKind, RecordWrite},
@@ -71,6 +72,18 @@ pub fn last_change<'a>(state: &'a StateMachine, namespace: &str) -> Option<&'a R
     let records = state.records(RecordKind::Secret, Some(namespace));
     records
         .map(|(_, record)| record)
+        .chain(last_identity_change(state, namespace))
+        .max_by_key(|record| record.version)
+}
+
+/// Returns the record of the latest change to the namespace's OS user or process environment.
+pub fn last_identity_change<'a>(state: &'a StateMachine, namespace: &str) -> Option<&'a Record> {
+    let default = Policy::own(state, namespace)
+        .is_none()
+        .then_some(Policy::DEFAULT);
+    let owners = default.into_iter().chain([namespace]);
+    owners
+        .filter_map(|owner| state.record(RecordKind::Secret, owner, IDENTITY_MARKER))
         .max_by_key(|record| record.version)
 }
 

@@ -5,16 +5,19 @@
 //! submissions, assignments or leases, and never changes an object.
 
 pub mod cascade;
+pub mod ceilings;
 pub mod compliance;
 pub mod computed;
 pub mod config;
 pub mod credentials;
 pub mod external_read;
 pub mod ignore;
+pub mod imports;
 pub mod mask;
 pub mod parameters;
 pub mod planned_result;
 pub mod sandbox;
 pub mod secrets;
+pub mod storage;
 pub mod tokens;
 pub mod values;

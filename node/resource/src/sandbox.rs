@@ -1,7 +1,7 @@
 //! Builds the sandbox of a namespace from its policy and secrets.
 
 use anneal_policy::Policy;
-use anneal_provider_core::{Sandbox, SandboxSettings, default_host_dir};
+use anneal_provider_core::{ProcessLimits, Sandbox, SandboxSettings, default_host_dir};
 use anneal_statemachine::{StateMachine, id::StackId};
 
 use crate::credentials;
@@ -17,6 +17,12 @@ pub fn of_namespace(state: &StateMachine, namespace: &str) -> Sandbox {
     namespace.clone_into(&mut settings.namespace);
     settings.has_policy = policy.is_set();
     settings.deny_host_access = !policy.allows_host_access();
+    settings.limits = policy.is_set().then(|| ProcessLimits {
+        namespace: namespace.to_owned(),
+        memory_bytes: policy.max_memory_bytes,
+        cpus: policy.max_cpus,
+        processes: policy.max_processes,
+    });
     settings.user = policy.user;
     settings.secrets = secrets;
     settings.secrets_version = credentials::secrets_version(state, namespace);

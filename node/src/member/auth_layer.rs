@@ -316,6 +316,14 @@ impl TrackedBody {
         Self { body, _call: call }
     }
 
+    /// Replaces the body, and keeps the call open.
+    pub(super) fn map(self, replace: impl FnOnce(Body) -> Body) -> Self {
+        Self {
+            body: replace(self.body),
+            _call: self._call,
+        }
+    }
+
     /// Wraps the body of a plain HTTP response.
     pub(super) fn new(body: axum::body::Body, call: Option<OpenCall>) -> Self {
         Self {

@@ -56,11 +56,12 @@ async fn clean_up_repeatedly(replica: &Replica) {
     loop {
         sleep(MIN_CLEANUP_INTERVAL).await;
         applied.mark_unchanged();
-        let is_pending = clean_up(replica).await.unwrap_or_else(|error| {
-            anneal_telemetry::warn!(%error, "failed to clean up working directories");
-            false
-        });
-        if !is_pending {
+        let is_pending = clean_up(replica).await;
+        let problem = is_pending.as_ref().err();
+        let text =
+            problem.map(|error| format!("cannot remove unused working directories: {error}"));
+        replica.alarms().set("cleanup_failed", text);
+        if !is_pending.unwrap_or(false) {
             let _ = timeout(MAX_CLEANUP_INTERVAL, applied.changed()).await;
         }
     }

@@ -6,7 +6,7 @@ use anneal_api::access::caller::{AuthPolicy, Authenticator};
 use anneal_oidc::Verifier;
 use anneal_proto::v1::sign_on_server::SignOnServer;
 use anneal_store::{network::Tls, replica::PeerService};
-use tokio::{net::TcpListener, task::JoinHandle};
+use tokio::{net::TcpListener, runtime::Handle, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tonic::{service::RoutesBuilder, transport::Server};
 use tonic_health::ServingStatus;
@@ -29,7 +29,7 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) struct Listener {
     /// The configured `HOST:PORT`, with port 0 replaced by the assigned port.
     pub(super) address: String,
-    socket: TcpListener,
+    socket: std::net::TcpListener,
     tls: Option<Tls>,
 }
 
@@ -54,7 +54,7 @@ impl Listener {
         };
         Ok(Some(Self {
             address,
-            socket,
+            socket: socket.into_std().map_err(failed)?,
             tls,
         }))
     }
@@ -122,8 +122,13 @@ impl Listener {
         let browsers = BrowserAuth::new(auth.clone(), context.sessions.clone());
         let stop = context.stop.clone();
         let close_all = CancellationToken::new();
+        let control = replica.control_runtime();
+        let socket = {
+            let _control = control.enter();
+            TcpListener::from_std(self.socket)?
+        };
         let incoming = accept(
-            self.socket,
+            socket,
             self.tls,
             KEEPALIVE_INTERVAL,
             connections,
@@ -136,15 +141,16 @@ impl Listener {
                 cluster_id: replica.addressee().cluster_id.clone(),
                 monitors: web::router(context),
                 browsers,
+                work: Handle::current(),
             })
             .http2_adaptive_window(Some(true))
             .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
             .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
             .add_routes(routes.routes())
             .serve_with_incoming_shutdown(incoming, stop.cancelled_owned());
-        let health = tokio::spawn(health::report(context.clone(), reporter));
+        let health = control.spawn(health::report(context.clone(), reporter));
         replica.supervise_finite("the health reporting task", health);
-        let serving = tokio::spawn(supervise_server(context.clone(), tokio::spawn(serving)));
+        let serving = tokio::spawn(supervise_server(context.clone(), control.spawn(serving)));
         Ok((serving, close_all))
     }
 }

@@ -11,6 +11,7 @@ mod clones;
 mod config;
 mod connection;
 mod connections;
+mod control;
 mod credentials;
 mod directories;
 mod encryption;
@@ -22,6 +23,7 @@ mod key_command;
 mod languages;
 mod listener;
 mod log_recovery;
+mod offload;
 mod parts;
 mod port;
 mod rebootstrap;
@@ -73,7 +75,7 @@ pub use rebootstrap::{RebootstrapError, RebootstrapSummary, recover, restore, re
 pub use anneal_runtime::{engine::Part, host::Host};
 pub use anneal_store::network::TlsFiles;
 
-use self::listener::Listener;
+use self::{control::ControlRuntime, listener::Listener};
 
 /// Time allowed for transferring leadership at shutdown. After this timeout, the remaining members
 /// hold a normal election.
@@ -166,6 +168,7 @@ pub struct Member {
     listener: Option<(JoinHandle<()>, CancellationToken)>,
     drain_timeout: Duration,
     renew: Arc<Notify>,
+    control: ControlRuntime,
     _directory: Arc<DataDirectory>,
 }
 
@@ -227,7 +230,9 @@ impl Member {
         config::check_exposure(&config)?;
         let directory = Arc::new(DataDirectory::open(&config.data_dir)?);
         let encryption = Encryption::open(&config).await?;
-        let channels = Channels::new(tls.clone());
+        let control = ControlRuntime::start()?;
+        let unless_started = control.stop_on_drop();
+        let channels = Channels::new(tls.clone()).on(control.handle().clone());
         let (cache_bytes, seals) = (config.replica.log_cache_bytes, encryption.data().clone());
         let (log, files) = open_files(&directory, cache_bytes, seals).await?;
         // Contact the peers before binding the port. A bound port accepts connections but does not
@@ -248,7 +253,9 @@ impl Member {
         };
         roster.record_start(&address).await?;
         let of = addressee(&identity);
-        let replica = Replica::start(&config.replica, of, files, channels, roster).await?;
+        let settings = config.replica.clone();
+        let replica = async move { Replica::start(&settings, of, files, channels, roster).await };
+        let replica = control.run(Box::pin(replica)).await??;
         replica.set_host_seals(encryption.host().clone());
         if identity.founder {
             let node = MemberNode {
@@ -319,6 +326,7 @@ impl Member {
             .replica
             .supervise_finite(task_name, tokio::spawn(reload_task));
         let drain_timeout = context.config.drain_timeout;
+        unless_started.disarm();
         Ok(Self {
             context,
             listens: listen_address,
@@ -327,6 +335,7 @@ impl Member {
             listener,
             drain_timeout,
             renew,
+            control,
             _directory: directory,
         })
     }
@@ -390,6 +399,7 @@ impl Member {
             context,
             parts,
             listener,
+            control,
             ..
         } = self;
         drop(parts);
@@ -410,7 +420,9 @@ impl Member {
                 let _ = serving.await;
             }
         };
-        tokio::join!(replica.stop(), listener).0
+        let (stopped, ()) = tokio::join!(replica.stop(), listener);
+        control.stop();
+        stopped
     }
 
     async fn hand_over(&self) {

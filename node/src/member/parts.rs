@@ -5,7 +5,10 @@
 
 use std::sync::Arc;
 
-use anneal_api::{access::sessions::Sessions, service};
+use anneal_api::{
+    access::{permit::worker_scope, sessions::Sessions},
+    service,
+};
 use anneal_configuration::{Configurations, LateInputs, Settings};
 use anneal_definition::Frontend;
 use anneal_planner::{
@@ -82,6 +85,7 @@ pub(super) async fn start(
     });
     let submitter = Submitter::new(context.replica.clone(), compiler)
         .with_memory(memory)
+        .with_data_dir(&context.config.data_dir)
         .with_incremental_plans(crate::configuration::incremental_plans()?)
         .with_configurations(Arc::new(
             configurations.with_late_inputs(Arc::clone(&late_inputs)),
@@ -91,7 +95,7 @@ pub(super) async fn start(
     let evaluator = Arc::new(ConfigurationInputs(late_inputs));
     let late = late::mount(&context.replica, evaluator, &mut runtime.providers, routes);
     let (engine, handles) = engine::start(&runtime, routes, Some(revisions))?;
-    let workers = worker::mount(&runtime, routes, handles.hub);
+    let workers = worker::mount(&runtime, routes, handles.hub, worker_scope);
     plugins::mount(&context.replica, &context.providers, routes);
     service::mount(api_context(context), routes, submitter, handles.observer);
     let notifier = anneal_notify::run(context.replica.clone());
@@ -121,6 +125,7 @@ impl LateEvaluator for ConfigurationInputs {
 fn runtime_context(context: &Context) -> engine::Context {
     let config = &context.config;
     engine::Context {
+        storage: engine::StorageGate::new(context.replica.clone(), context.config.data_dir.clone()),
         evaluator: context.frontend.clone(),
         replica: context.replica.clone(),
         providers: context.providers.clone(),

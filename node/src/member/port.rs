@@ -14,6 +14,7 @@ use std::{
 use anneal_api::access::{connection_info::ConnectionInfo, token::redact_tokens};
 use anneal_telemetry::traces::TracedCall;
 use axum::Router;
+use tokio::runtime::Handle;
 use tonic::{
     Status,
     body::Body,
@@ -28,7 +29,7 @@ use tower::{Layer, Service};
 use super::{
     auth_layer::{AuthLayer, AuthService, TrackedBody},
     browser::{self, BrowserAuth},
-    web,
+    offload, web,
 };
 
 /// Content type prefix that identifies a gRPC request.
@@ -42,6 +43,8 @@ pub(super) struct PortLayer {
     /// Routes for health probes and metrics.
     pub(super) monitors: Router,
     pub(super) browsers: BrowserAuth,
+    /// The runtime for all requests except those of Raft, leases and health checks.
+    pub(super) work: Handle,
 }
 
 impl Layer<Routes> for PortLayer {
@@ -58,6 +61,7 @@ impl Layer<Routes> for PortLayer {
             grpc,
             web: self.monitors.clone().merge(ui).merge(heat),
             browsers: self.browsers.clone(),
+            work: self.work.clone(),
         }
     }
 }
@@ -69,6 +73,7 @@ pub(super) struct PortService {
     grpc: AuthService<Routes>,
     web: Router,
     browsers: BrowserAuth,
+    work: Handle,
 }
 
 type ResponseFuture =
@@ -84,7 +89,26 @@ impl Service<Request<Body>> for PortService {
         self.grpc.poll_ready(context)
     }
 
-    fn call(&mut self, mut request: Request<Body>) -> ResponseFuture {
+    fn call(&mut self, request: Request<Body>) -> ResponseFuture {
+        if offload::is_control_path(request.uri().path()) {
+            return self.handle(request);
+        }
+        let mut port = self.clone();
+        let response = offload::respond_on(self.work.clone(), async move {
+            let Ok(response) = port.handle(request).await;
+            response
+        });
+        Box::pin(async { Ok(response.await) })
+    }
+}
+
+impl PortService {
+    fn handle(&mut self, mut request: Request<Body>) -> ResponseFuture {
+        if let Some(connection) = request.extensions_mut().get_mut::<ConnectionInfo>() {
+            self.auth
+                .authenticator
+                .retry_rejected_certificate(connection);
+        }
         // A namespace can make a member call a URL, such as a webhook, that points back at this
         // port. The request would then be authenticated as the member's own Unix user. Members mark
         // such requests with this header, so ignore the local user if the header is present.
@@ -121,9 +145,7 @@ impl Service<Request<Body>> for PortService {
             }
         })
     }
-}
 
-impl PortService {
     fn route(&mut self, mut request: Request<Body>) -> ResponseFuture {
         if is_grpc(&request) {
             // Only browsers send `Origin`. Reject such requests, because a website would otherwise

@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, fmt, path::Path, sync::atomic::AtomicU64};
 
+use anneal_planner::machine::DiskSpace;
 use anneal_runtime::queue;
 use anneal_statemachine::{
     StateMachine,
@@ -17,7 +18,7 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use super::{Context, watch::DiskSpace};
+use super::Context;
 
 /// Content type of a scrape response.
 pub(crate) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -42,6 +43,7 @@ struct StateCounts {
     in_flight: u64,
     drifted: u64,
     held: u64,
+    unverified: u64,
     capacity: u64,
     level: u64,
     paused: bool,
@@ -193,6 +195,12 @@ fn register_state(context: &Context, registry: &mut Registry) {
     );
     register_gauge(
         registry,
+        "stacks_unverified",
+        "Number of stacks with objects that drift checks fail to read",
+        counts.unverified,
+    );
+    register_gauge(
+        registry,
         "actions_held",
         "Number of actions that are held until an operator approves them",
         counts.held,
@@ -271,6 +279,7 @@ fn count_state(state: &StateMachine) -> StateCounts {
             *state_counts.resources.entry(phase.as_str()).or_default() += as_gauge(count);
         }
         state_counts.in_flight += stack.running;
+        state_counts.unverified += u64::from(stack.row.verification.unreadable > 0);
         state_counts.drifted += stack.drifted as u64;
         state_counts.held += stack.held as u64;
     }

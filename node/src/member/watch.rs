@@ -3,11 +3,11 @@
 
 use std::{
     collections::BTreeMap,
-    io,
-    path::Path,
     time::{Duration, Instant, SystemTime},
 };
 
+use anneal_api::access::oidc::unrestricted_roles;
+use anneal_planner::machine::DiskSpace;
 use anneal_provider::BootTime;
 use anneal_runtime::lease::clock::BootTimeExt;
 use anneal_statemachine::event::EventKind;
@@ -17,14 +17,10 @@ use anneal_store::{
 };
 use anneal_telemetry::{alarms::APPROVAL_REQUIRED, clock::now_ms, metrics::METRICS};
 use futures_util::future::join_all;
-use rustix::fs::statvfs;
 
 use super::{Context, held::describe_held, roster_exchange::belongs_to_other_cluster};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// Free space below which the low-disk alarm is raised, in bytes. For a small disk, the threshold
-/// is a tenth of its size instead.
-const MIN_FREE_BYTES: u64 = 10 << 30;
 /// Smallest clock jump that raises an alarm. Smaller corrections by a time server are routine.
 const CLOCK_JUMP_THRESHOLD: Duration = Duration::from_secs(5);
 /// Warning period before a certificate expires. Long enough to renew the certificate even over
@@ -34,31 +30,10 @@ const CERTIFICATE_EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 60 * 
 const UNREACHABLE_THRESHOLD: Duration = Duration::from_secs(60);
 const DAY_SECONDS: u64 = 24 * 60 * 60;
 
-/// Free and total space of a disk, in bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct DiskSpace {
-    pub(crate) free: u64,
-    pub(crate) total: u64,
-}
-
-impl DiskSpace {
-    /// Returns the space on the disk that holds `directory`.
-    pub(crate) fn at(directory: &Path) -> io::Result<Self> {
-        let disk = statvfs(directory)?;
-        Ok(Self {
-            free: disk.f_bavail * disk.f_frsize,
-            total: disk.f_blocks * disk.f_frsize,
-        })
-    }
-
-    fn is_low(self) -> bool {
-        self.free < MIN_FREE_BYTES.min(self.total / 10)
-    }
-}
-
 /// Runs the health checks until the member shuts down.
 pub(crate) async fn run(context: Context, tls: Option<Tls>) {
     let event_counter = tokio::spawn(count_events(context.clone()));
+    let mut unrestricted_roles = Vec::new();
     let mut clocks = Clocks::now();
     let mut unreachable_since = BTreeMap::new();
     loop {
@@ -70,6 +45,7 @@ pub(crate) async fn run(context: Context, tls: Option<Tls>) {
         check_members(&context, &mut unreachable_since).await;
         compare_keys(&context).await;
         check_held_actions(&context);
+        check_sign_on_rules(&context, &mut unrestricted_roles);
     }
     event_counter.abort();
 }
@@ -80,7 +56,8 @@ fn check_local_health(context: &Context, tls: Option<&Tls>, clocks: &mut Clocks)
     if let Ok(space) = DiskSpace::at(directory) {
         let text = || {
             format!(
-                "only {} of {} is free for {}: this member will shut down if the disk fills up",
+                "only {} of {} is free for {}: a leader whose disk is nearly full accepts \
+                 only deletions, and a member shuts down if its disk fills up",
                 gib(space.free),
                 gib(space.total),
                 directory.display()
@@ -151,6 +128,30 @@ fn check_held_actions(context: &Context) {
     let is_leader = matches!(*replica.leadership().borrow(), LeadershipView::Leading(_));
     let text = is_leader.then(|| replica.read(describe_held)).flatten();
     replica.alarms().set(APPROVAL_REQUIRED, text);
+}
+
+/// Warns about each role of a sign-on rule that can run commands in a namespace without a policy.
+fn check_sign_on_rules(context: &Context, reported: &mut Vec<String>) {
+    let Some(config) = context
+        .config
+        .oidc
+        .as_ref()
+        .filter(|_| context.replica.has_caught_up())
+    else {
+        return;
+    };
+    let roles = context
+        .replica
+        .read(|state| unrestricted_roles(config, state));
+    for role in roles.iter().filter(|role| !reported.contains(role)) {
+        tracing::warn!(
+            role,
+            "a sign-on rule grants a role in a namespace without a policy, so its users can run \
+             commands as the OS user of the members, which is often root; set a policy with \
+             `anneal namespace set`"
+        );
+    }
+    *reported = roles;
 }
 
 /// On a follower, raises an alarm if its encryption key differs from the leader's. A mismatch is
@@ -287,18 +288,6 @@ async fn count_events(context: Context) {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn low_disk_threshold_depends_on_disk_size() {
-        let space = |free: u64, total: u64| DiskSpace {
-            free: free << 30,
-            total: total << 30,
-        };
-        assert!(!space(3, 20).is_low());
-        assert!(space(1, 20).is_low());
-        assert!(!space(11, 4000).is_low());
-        assert!(space(9, 4000).is_low());
-    }
 
     #[test]
     fn clock_jump_is_reported_but_small_skew_is_not() {

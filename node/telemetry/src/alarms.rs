@@ -68,6 +68,25 @@ impl Alarms {
         }
     }
 
+    /// Makes every panic in this process raise an alarm, because a task that has panicked may have
+    /// stopped unnoticed. The alarm omits the panic's message, which could contain a secret.
+    pub fn raise_on_panic(&self) {
+        let (alarms, print) = (self.clone(), std::panic::take_hook());
+        std::panic::set_hook(Box::new(move |panic| {
+            print(panic);
+            let place = panic
+                .location()
+                .map(ToString::to_string)
+                .unwrap_or_default();
+            let text = format!(
+                "a task has panicked at {place}: restart this member, and report the bug with its log"
+            );
+            // The panicking thread may hold the lock of the alarms or of the log.
+            let alarms = alarms.clone();
+            let _ = std::thread::Builder::new().spawn(move || alarms.raise("task_panicked", text));
+        }));
+    }
+
     /// Returns the active alarms, sorted by name.
     pub fn all(&self) -> Vec<Alarm> {
         self.lock().values().cloned().collect()

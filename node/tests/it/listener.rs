@@ -1,6 +1,10 @@
 //! Tests for the member's listener: health checks, reflection and TLS.
 
-use std::{fs, path::Path};
+use std::{
+    fs,
+    path::Path,
+    time::{Duration, SystemTime},
+};
 
 use crate::cluster::{config, propose, register, registered, start, until_leading, until_voters};
 use anneal_node::{Config, Member, member::TlsFiles};
@@ -270,6 +274,43 @@ async fn tls_members_accept_only_trusted_peers() {
     );
     second.shutdown().await.unwrap();
     first.shutdown().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn connection_recovers_when_its_certificate_becomes_valid() {
+    let (directory, issuer) = (tempfile::tempdir().unwrap(), issuer());
+    let tls = issue(&issuer, directory.path());
+    let data_dir = directory.path().join("data");
+    let member = start(Config {
+        tls: Some(tls),
+        ..config(&data_dir, &[])
+    })
+    .await;
+    // To the member, this looks like a clock that is behind and then catches up.
+    let key = KeyPair::generate().unwrap();
+    let mut params = CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
+    params
+        .subject_alt_names
+        .push(SanType::URI("anneal:member".try_into().unwrap()));
+    let valid_from = SystemTime::now() + Duration::from_secs(3);
+    params.not_before = valid_from.into();
+    let certificate = params.signed_by(&key, &issuer).unwrap();
+    let early = ClientTlsConfig::new()
+        .ca_certificate(Certificate::from_pem(issuer.pem()))
+        .identity(Identity::from_pem(certificate.pem(), key.serialize_pem()));
+    let endpoint = Channel::from_shared(format!("https://{}", member.address())).unwrap();
+    let mut client =
+        AdmissionClient::new(endpoint.tls_config(early).unwrap().connect().await.unwrap());
+    let refused = client.identify(IdentifyRequest {}).await.is_err();
+    assert!(refused || SystemTime::now() + Duration::from_secs(1) >= valid_from);
+    eventually_async("the same connection is accepted", async || {
+        client
+            .identify(IdentifyRequest {})
+            .await
+            .map_err(|error| error.to_string())
+    })
+    .await;
+    member.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

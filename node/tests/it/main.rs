@@ -5,6 +5,7 @@ mod authorization;
 mod callers;
 mod certificate;
 mod cluster;
+mod control_threads;
 mod digests;
 mod dispatch;
 mod encryption;

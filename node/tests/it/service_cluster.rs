@@ -99,6 +99,32 @@ async fn submit_single_message(address: &str, name: &str) -> v1::SubmitReply {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn any_member_clears_the_alarm_of_any_other() {
+    let cluster = ThreeMembers::start().await;
+    for (raiser, asked) in [(0, 1), (1, 2), (2, 0)] {
+        let alarms = cluster.members[raiser].replica().alarms();
+        alarms.raise("clock_jumped", "the clock jumped".into());
+        let client = Client::connect(cluster.members[asked].address()).unwrap();
+        eventually_async("the alarm is cleared", async || {
+            client
+                .clear_alarm("clock_jumped", 0)
+                .await
+                .is_ok_and(|changed| changed)
+        })
+        .await;
+        assert!(
+            alarms
+                .all()
+                .iter()
+                .all(|alarm| alarm.name != "clock_jumped")
+        );
+    }
+    for member in cluster.members {
+        member.shutdown().await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn follower_accepts_all_calls_and_reads_are_linearizable() {
     let cluster = ThreeMembers::start().await;
     let leader = cluster.leader().await;

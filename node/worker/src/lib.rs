@@ -4,4 +4,5 @@
 //! to a connected worker. This crate knows nothing of the replica, engines or leases.
 
 pub mod provider;
+pub mod scope;
 pub mod types;

@@ -18,12 +18,13 @@ use anneal_provider_core::{
     PlanRequest, PlannedAction, Prior, Progress, PropertyDifference, PropertyDigests, PropertyPath,
     Provider, ReadRequest, TypeSchema, Values,
 };
+use anneal_statemachine::row::scoped_type;
 use async_trait::async_trait;
 use bytes::Bytes;
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
-use super::types::coerce_properties;
+use super::{scope::WorkerScope, types::coerce_properties};
 
 /// Delay before a call is repeated if the worker reports that the step is still pending, and does
 /// not specify a delay.
@@ -160,6 +161,8 @@ pub struct WorkerProvider {
     /// Names of the resource types for which the worker can read an object's current state.
     read: Vec<String>,
     calls: Option<Arc<WorkerCalls>>,
+    /// The namespace to which the worker is limited.
+    namespace: Option<String>,
 }
 
 impl WorkerProvider {
@@ -169,14 +172,21 @@ impl WorkerProvider {
             schemas: vec![schema],
             read: Vec::new(),
             calls: None,
+            namespace: None,
         }
     }
 
-    pub fn connected(schemas: Vec<TypeSchema>, read: Vec<String>, calls: Arc<WorkerCalls>) -> Self {
+    pub fn connected(
+        schemas: Vec<TypeSchema>,
+        read: Vec<String>,
+        calls: Arc<WorkerCalls>,
+        scope: &WorkerScope,
+    ) -> Self {
         Self {
             schemas,
             read,
             calls: Some(calls),
+            namespace: scope.limit().map(str::to_owned),
         }
     }
 
@@ -262,7 +272,10 @@ impl Provider for WorkerProvider {
     fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
         match request.instance.properties {
             Some(properties) => IdScope::Shared {
-                location: request.type_name.to_owned(),
+                location: match &self.namespace {
+                    Some(namespace) => scoped_type(namespace, request.type_name),
+                    None => request.type_name.to_owned(),
+                },
                 account: json(properties),
             },
             None => IdScope::Instance,

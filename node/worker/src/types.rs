@@ -2,17 +2,14 @@
 //!
 //! This module does no I/O and does not track which workers implement a type.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 
 use anneal_proto::worker::v1 as proto;
 use anneal_provider_core::{
     Kind, Limits, OnChange, PropertySchema, Registry, TypeSchema, Values, When,
     value::{as_boolean, as_integer, as_number, as_text},
 };
-use anneal_statemachine::id::Text;
+use anneal_statemachine::{command::RetryPolicy, id::Text};
 use bytes::Bytes;
 use prost::Message as _;
 use serde_json::Value;
@@ -25,6 +22,8 @@ const MAX_TYPES: usize = 1_000;
 /// Maximum size of an encoded type declaration. Every member keeps all declarations in memory.
 const MAX_DECLARATION_BYTES: usize = 256 << 10;
 const MAX_NAME_BYTES: usize = 200;
+/// Shortest delay of a retry policy. Every attempt writes two log entries.
+const MIN_RETRY_DELAY_MS: u64 = 100;
 
 /// Validates a worker's types and converts them to schemas.
 ///
@@ -60,6 +59,14 @@ pub fn schemas(hello: &proto::Hello, built_in: &Registry) -> Result<Vec<TypeSche
         if declared.encoded_len() > MAX_DECLARATION_BYTES {
             return wrong("the declaration is larger than 256 KiB");
         }
+        if declared.retry.is_some_and(|retry| {
+            retry.attempts == 0
+                || !(MIN_RETRY_DELAY_MS..=retry.max_delay_ms).contains(&retry.delay_ms)
+        }) {
+            return wrong(
+                "a retry policy needs at least one attempt, and a delay from 0.1 s up to its maximum delay",
+            );
+        }
         match schema(declared) {
             Ok(schema) => schemas.push(schema),
             Err(reason) => return wrong(&reason),
@@ -68,10 +75,23 @@ pub fn schemas(hello: &proto::Hello, built_in: &Registry) -> Result<Vec<TypeSche
     Ok(schemas)
 }
 
-/// Encodes the worker's types in the format that the cluster stores.
-pub fn encode_types(hello: &proto::Hello) -> Vec<Bytes> {
-    let types = hello.types.iter();
-    types.map(|known| known.encode_to_vec().into()).collect()
+/// Encodes declarations in the format that the cluster stores.
+pub fn encode_types(types: &[proto::Type]) -> Vec<Bytes> {
+    types
+        .iter()
+        .map(|known| known.encode_to_vec().into())
+        .collect()
+}
+
+/// Returns the retry policy of a declaration, together with the type's name.
+pub fn retry_policy(declared: &proto::Type) -> Option<(Text, RetryPolicy)> {
+    let retry = declared.retry?;
+    let policy = RetryPolicy {
+        attempts: retry.attempts,
+        delay_ms: retry.delay_ms,
+        max_delay_ms: retry.max_delay_ms,
+    };
+    Some((declared.name.as_str().into(), policy))
 }
 
 fn is_valid_name(name: &str) -> bool {
@@ -92,15 +112,19 @@ fn is_reserved(name: &str) -> bool {
         .any(|own| name.starts_with(own))
 }
 
-/// Decodes the worker types stored in the replicated state. Invalid entries are logged and skipped.
-pub fn declared_schemas(types: &BTreeMap<Text, Bytes>) -> impl Iterator<Item = TypeSchema> + '_ {
-    types.iter().filter_map(|(name, encoded)| {
-        let declared = proto::Type::decode(encoded.clone()).map_err(|why| why.to_string());
-        let schema = declared.and_then(|declared| schema(&declared));
-        schema
-            .inspect_err(|why| anneal_telemetry::error!(target: LOG_TARGET, %name, why, "failed to decode worker type"))
-            .ok()
-    })
+/// Decodes a stored declaration into the schema of the type `name`. Logs an invalid declaration.
+pub fn decode_schema(name: &str, encoded: &Bytes) -> Option<TypeSchema> {
+    let declared = proto::Type::decode(encoded.clone()).map_err(|why| why.to_string());
+    let name = name.to_owned();
+    let schema = declared.and_then(|declared| {
+        schema(&proto::Type {
+            name: name.clone(),
+            ..declared
+        })
+    });
+    schema
+        .inspect_err(|why| anneal_telemetry::error!(target: LOG_TARGET, %name, why, "failed to decode worker type"))
+        .ok()
 }
 
 /// Coerces properties to the kinds that the worker declared, and fills in default values.

@@ -20,7 +20,7 @@ use anneal_seal::WriteKey;
 use serde::{Deserialize, Serialize};
 
 use crate::call::BootTime;
-use crate::sandbox::ProcessSandbox;
+use crate::sandbox::ProgramSandbox;
 
 pub use engine_side::{CommandExit, GuardedCommand, LogTarget, run};
 pub use start::{start_arguments, start_main};
@@ -64,7 +64,7 @@ struct GuardRequest {
     #[serde(default)]
     failure_marker: Option<PathBuf>,
     #[serde(default)]
-    sandbox: ProcessSandbox,
+    sandbox: ProgramSandbox,
 }
 
 /// A background process that outlived the command and was killed by the guard.
@@ -139,7 +139,7 @@ mod tests {
             log_key: None,
             secrets: vec!["swordfish".to_owned()],
             failure_marker: Some("/run/failed".into()),
-            sandbox: ProcessSandbox::default(),
+            sandbox: ProgramSandbox::default(),
         }
     }
 

@@ -11,6 +11,7 @@
 
 pub mod agent;
 mod aliases;
+pub mod blocking;
 pub mod call;
 pub mod command_log;
 pub mod companion;
@@ -81,7 +82,10 @@ pub use request::{
     PlanRequest, PlannedAction, Prior, PropertyDifference, ReadRequest, ReceivedSignals, Signal,
     Values,
 };
-pub use sandbox::{ProcessSandbox, SANDBOX_HEADER, Sandbox, SandboxSettings, UnixUser};
+pub use sandbox::{
+    ProcessLimits, ProcessSandbox, ProgramSandbox, SANDBOX_HEADER, Sandbox, SandboxSettings,
+    UnixUser,
+};
 pub use schema::{
     AttributeSchema, Capabilities, ComesAfter, Constraint, Kind, Limits, Nested, OnChange,
     PropertySchema, ReadOnly, Reference, SUSPENDED, Scope, TERRAFORM_PROPERTY, TypeSchema, When,

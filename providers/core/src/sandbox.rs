@@ -7,6 +7,8 @@
 //!
 //! This module knows nothing about how policies and secrets are stored.
 
+mod cgroup;
+mod limits;
 mod mask;
 mod path;
 mod process;
@@ -23,9 +25,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
 
+pub use cgroup::CgroupVisit;
+pub(crate) use limits::regain_cpus;
+pub use limits::{ProcessLimits, ProgramLimits};
 pub use mask::SecretMask;
 pub use path::PinnedPath;
-pub use process::ProcessSandbox;
+pub use process::{ProcessSandbox, ProgramSandbox};
 pub use user::UnixUser;
 pub use user::{as_member, is_switched};
 
@@ -62,6 +67,9 @@ pub struct SandboxSettings {
     pub secrets_version: Option<u64>,
     /// The host directory, which contains the user's home directory.
     pub host_dir: PathBuf,
+    /// The limits of the namespace's programs. `None` if the namespace has no policy.
+    #[doc(hidden)]
+    pub limits: Option<ProcessLimits>,
 }
 
 /// The user and environment with which a sandboxed program ran. Not recorded for programs that ran
@@ -219,6 +227,21 @@ impl Sandbox {
             user: self.user()?.cloned(),
             clears_environment: !self.inherits_environment(),
             secrets: self.secrets().clone(),
+        })
+    }
+
+    /// Returns the policy's limit on memory, in bytes.
+    #[doc(hidden)]
+    pub fn memory_limit(&self) -> Option<u64> {
+        self.settings()?.limits.as_ref()?.memory_bytes
+    }
+
+    /// Returns all settings for the namespace's programs, including their limits.
+    #[doc(hidden)]
+    pub fn program(&self) -> Result<ProgramSandbox, Failure> {
+        Ok(ProgramSandbox {
+            process: self.process()?,
+            limits: self.settings().and_then(|settings| settings.limits.clone()),
         })
     }
 

@@ -4,6 +4,7 @@
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+use anneal_provider_core::companion::without_descriptors;
 use anneal_provider_core::guard;
 
 use crate::process;
@@ -17,9 +18,11 @@ pub fn companion_main() -> Option<ExitCode> {
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
     let (subcommand, rest) = arguments.split_first()?;
     match subcommand.to_str()? {
-        guard::GUARD_SUBCOMMAND => Some(guard::guard_main()),
+        guard::GUARD_SUBCOMMAND => Some(without_descriptors(None, guard::guard_main)),
         guard::START_SUBCOMMAND => Some(guard::start_main(rest)),
-        process::LAUNCH_SUBCOMMAND => Some(process::launch_main(rest)),
+        process::LAUNCH_SUBCOMMAND => {
+            Some(without_descriptors(None, || process::launch_main(rest)))
+        }
         process::SUPERVISE_SUBCOMMAND => Some(process::supervise_main(rest)),
         _ => None,
     }

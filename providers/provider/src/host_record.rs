@@ -11,6 +11,7 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 use tempfile::NamedTempFile;
 
+use anneal_provider_core::blocking::blocking;
 use anneal_provider_core::sandbox::as_member;
 
 /// A record file in the host directory.
@@ -66,7 +67,7 @@ impl HostRecord {
 
     /// Replaces the record atomically, syncing the content to disk.
     pub(crate) fn write(&self, seals: &Seals, plain: &[u8]) -> io::Result<()> {
-        as_member(|| self.put(seals, plain, true))
+        blocking(|| as_member(|| self.put(seals, plain, true)))
     }
 
     /// Replaces the record without syncing, for data that is only relevant until the next reboot.
@@ -90,7 +91,7 @@ impl HostRecord {
             return Ok(());
         };
         let file = self.write_temp(&seals.seal(self.relative_path(), &plain))?;
-        file.as_file().sync_data()?;
+        blocking(|| file.as_file().sync_data())?;
         let mut installed = fs::read(file.path())?;
         let mut expected = plain;
         loop {

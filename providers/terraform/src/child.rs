@@ -9,6 +9,7 @@ use anneal_provider_core::{Companion, Seals, without_credentials};
 use crate::call_error::CallError;
 use crate::client::{Client, Version};
 use crate::isolation::PluginSandbox;
+use crate::pool::{PluginLease, Pool, PoolEntry};
 use crate::supervisor::message::PluginSpec;
 use crate::supervisor::{Lifetime, PluginProcess, StartError, StartProblem, command};
 
@@ -22,6 +23,7 @@ const TEMP_DIR_MAX_BYTES: usize = 64;
 pub struct ChildPlugin {
     process: PluginProcess,
     client: Client,
+    entry: Option<PoolEntry>,
 }
 
 impl ChildPlugin {
@@ -65,7 +67,30 @@ impl ChildPlugin {
         let process = PluginProcess::spawn(&spec, command, sandbox.map(|it| &it.process)).await?;
         let version = Version::of(process.version).expect("the handshake checks the version");
         let client = Client::new(process.channel.clone(), version, Seals::default());
-        Ok(Self { process, client })
+        Ok(Self {
+            process,
+            client,
+            entry: None,
+        })
+    }
+
+    /// Counts the plugin against the memory budget of the host, and stops idle plugins to make room.
+    /// The plugin may itself be stopped while no lease is held.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the host directory cannot be written.
+    pub fn join_pool(&mut self, host_dir: &Path) -> std::io::Result<PluginLease> {
+        let pid = self.process.pid;
+        let (entry, lease) = Pool::of(host_dir).enter_now(&format!("child-{pid}"))?;
+        entry.register(pid)?;
+        self.entry = Some(entry);
+        Ok(lease)
+    }
+
+    /// Marks a plugin in the pool as in use. Returns `None` if it has been evicted.
+    pub fn lease(&self) -> Option<PluginLease> {
+        self.entry.as_ref()?.lease()
     }
 
     /// Returns the gRPC client for the plugin. This plugin runs without a supervisor, so calls are

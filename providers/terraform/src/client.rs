@@ -103,6 +103,7 @@ pub struct Client {
     channel: Channel,
     version: Version,
     seals: Seals,
+    _lease: Option<std::sync::Arc<crate::PluginLease>>,
 }
 
 impl Client {
@@ -112,7 +113,14 @@ impl Client {
             channel,
             version,
             seals,
+            _lease: None,
         }
+    }
+
+    /// Keeps the plugin from being evicted while this client or a clone exists.
+    pub(crate) fn holding(self, lease: crate::PluginLease) -> Self {
+        let _lease = Some(lease.into());
+        Self { _lease, ..self }
     }
 
     /// Returns the protocol version that the provider uses.

@@ -6,8 +6,10 @@
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+use anneal_provider_core::companion::without_descriptors;
+
 use crate::supervisor::{LAUNCH_SUBCOMMAND, START_SUBCOMMAND, SUPERVISE_SUBCOMMAND, start_main};
-use crate::supervisor::{launch_main, supervisor_main};
+use crate::supervisor::{launch_main, socket_dir_descriptor, supervisor_main};
 
 /// Runs a hidden subcommand if the process was started with one, and returns its exit code.
 ///
@@ -17,9 +19,11 @@ pub fn companion_main() -> Option<ExitCode> {
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
     let (subcommand, rest) = arguments.split_first()?;
     match subcommand.to_str()? {
-        LAUNCH_SUBCOMMAND => Some(launch_main(rest)),
+        LAUNCH_SUBCOMMAND => Some(without_descriptors(None, || launch_main(rest))),
         SUPERVISE_SUBCOMMAND => Some(supervisor_main(rest)),
-        START_SUBCOMMAND => Some(start_main(rest)),
+        START_SUBCOMMAND => Some(without_descriptors(socket_dir_descriptor(), || {
+            start_main(rest)
+        })),
         _ => None,
     }
 }

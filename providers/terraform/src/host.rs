@@ -8,6 +8,7 @@ use std::process::Stdio;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant, SystemTime};
 
+use anneal_provider_core::blocking::blocking;
 use anneal_provider_core::{Companion, Seals, without_credentials};
 use bytes::Bytes;
 use prost::Message as _;
@@ -19,6 +20,7 @@ use crate::client::{Client, Version};
 use crate::connection::call;
 use crate::digest::digest;
 use crate::isolation::{PluginSandbox, salt};
+use crate::pool::{PluginLease, Pool, PoolEntry};
 use crate::reserved::Scope;
 use crate::supervisor::LAUNCH_SUBCOMMAND;
 use crate::supervisor::message::{PluginSpec, StartRequest, StartResponse};
@@ -114,6 +116,19 @@ pub struct Host {
     requests_schemas: bool,
 }
 
+/// Why there is no connection to a plugin.
+pub(crate) enum ConnectError {
+    /// Other plugins use the host's whole budget.
+    PoolFull(String),
+    Start(StartError),
+}
+
+impl From<StartError> for ConnectError {
+    fn from(error: StartError) -> Self {
+        Self::Start(error)
+    }
+}
+
 impl Host {
     /// Creates a host that finds supervisors in the host directory `dir`.
     ///
@@ -198,9 +213,29 @@ impl Host {
         executable: &Executable,
         config_digest: &str,
     ) -> Result<Client, StartError> {
-        let supervisor = self.supervisor_dir(executable, config_digest);
-        let supervisor =
-            supervisor.map_err(|error| supervisor_error(executable, &error.to_string()))?;
+        match self.connect_pooled(executable, config_digest).await {
+            Ok((client, _, lease)) => Ok(client.holding(lease)),
+            Err(ConnectError::Start(error)) => Err(error),
+            Err(ConnectError::PoolFull(reason)) => Err(supervisor_error(executable, &reason)),
+        }
+    }
+
+    /// Like [`Self::connect`], but the plugin may be evicted whenever no lease is held.
+    pub(crate) async fn connect_pooled(
+        &self,
+        executable: &Executable,
+        config_digest: &str,
+    ) -> Result<(Client, PoolEntry, PluginLease), ConnectError> {
+        let failed = |error: io::Error| supervisor_error(executable, &error.to_string());
+        let supervisor = self
+            .supervisor_dir(executable, config_digest)
+            .map_err(failed)?;
+        let (entry, lease) = match Pool::of(&self.dir).enter(supervisor.name()).await {
+            Err(error) if error.kind() == io::ErrorKind::OutOfMemory => {
+                return Err(ConnectError::PoolFull(error.to_string()));
+            }
+            entered => entered.map_err(failed)?,
+        };
         let deadline = Instant::now() + SUPERVISOR_TIMEOUT + self.timeouts.start;
         loop {
             let found = match connect_supervisor(&supervisor).await {
@@ -212,14 +247,17 @@ impl Host {
             };
             let error = match found {
                 Ok(channel) => match self.start(&channel).await {
-                    Ok(started) => return self.client(channel, started),
+                    Ok(started) => {
+                        entry.register(started.pid).map_err(failed)?;
+                        return Ok((self.client(channel, started)?, entry, lease));
+                    }
                     Err(error) => error,
                 },
                 Err(error) => error.to_string(),
             };
             // The supervisor was probably shutting down, so retry until the deadline.
             if Instant::now() >= deadline {
-                return Err(supervisor_error(executable, &error));
+                return Err(supervisor_error(executable, &error).into());
             }
         }
     }
@@ -277,17 +315,16 @@ impl Host {
         };
         let launch_error = |error: io::Error| supervisor_error(executable, &error.to_string());
         let spec = serde_json::to_string(&spec).map_err(|error| launch_error(error.into()))?;
-        let launched = without_credentials(&mut Command::new(&self.companion.program))
+        let mut command = Command::new(&self.companion.program);
+        without_credentials(&mut command)
             .arg(LAUNCH_SUBCOMMAND)
             .arg(&supervisor.dir)
             .arg(spec)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::piped())
-            .process_group(0)
-            .output()
-            .await
-            .map_err(launch_error)?;
+            .process_group(0);
+        let launched = blocking(|| command.output()).await.map_err(launch_error)?;
         if launched.status.success() {
             return Ok(());
         }

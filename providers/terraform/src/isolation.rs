@@ -6,7 +6,8 @@ use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
-use anneal_provider_core::{Failure, ProcessSandbox, Sandbox};
+use anneal_provider_core::blocking::blocking;
+use anneal_provider_core::{Failure, ProgramSandbox, Sandbox};
 use ring::rand::{SystemRandom, generate};
 
 use crate::digest::digest;
@@ -16,7 +17,7 @@ use crate::digest::digest;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PluginSandbox {
     pub(crate) namespace: String,
-    pub(crate) process: ProcessSandbox,
+    pub(crate) process: ProgramSandbox,
 }
 
 impl PluginSandbox {
@@ -32,7 +33,7 @@ impl PluginSandbox {
         };
         Ok(Some(Self {
             namespace: namespace.to_owned(),
-            process: sandbox.process()?,
+            process: sandbox.program()?,
         }))
     }
 
@@ -75,7 +76,7 @@ pub(crate) fn salt(host_dir: &Path) -> io::Result<Vec<u8>> {
         let random = random.map_err(|_| io::Error::other("cannot generate random bytes"))?;
         let mut file = tempfile::NamedTempFile::new_in(&directory)?;
         file.write_all(&random.expose())?;
-        file.as_file().sync_data()?;
+        blocking(|| file.as_file().sync_data())?;
         if let Err(failed) = file.persist_noclobber(&path)
             && failed.error.kind() != ErrorKind::AlreadyExists
         {

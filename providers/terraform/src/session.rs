@@ -2,6 +2,7 @@
 //! share a session.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::Deref;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Once, OnceLock, PoisonError, Weak};
@@ -19,10 +20,11 @@ use crate::client::Client;
 use crate::credential_files;
 use crate::diagnostics::{call_failure, error_summary, format_problems};
 use crate::digest::digest;
-use crate::host::{Host, PluginTimeouts};
+use crate::host::{ConnectError, Host, PluginTimeouts};
 use crate::install::{Error, ProviderSources, SelectedProvider};
 use crate::installed::{InstalledPlugin, NOT_CONFIGURED};
 use crate::isolation::{PluginSandbox, schema_key};
+use crate::pool::{PluginLease, PoolEntry};
 use crate::reserved::{self, PROGRAM};
 use crate::typed::configuration;
 use crate::value::ValueExt as _;
@@ -46,8 +48,23 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// plugin process, so the timeout is short to keep old processes from piling up.
 const RENEWED_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A connection to a configured provider.
+/// A connection to a configured provider, whose plugin keeps running while this value exists.
 pub(crate) struct Session {
+    connection: Arc<Connection>,
+    _lease: PluginLease,
+}
+
+impl Deref for Session {
+    type Target = Connection;
+
+    fn deref(&self) -> &Connection {
+        &self.connection
+    }
+}
+
+/// A connection to a configured provider. The [pool](crate::pool) may stop the plugin between calls.
+pub(crate) struct Connection {
+    entry: PoolEntry,
     pub(crate) program: Arc<InstalledPlugin>,
     pub(crate) client: Client,
     /// The identity schema of each resource type that has one. In Terraform, an identity is the set
@@ -63,7 +80,7 @@ pub(crate) struct Session {
     sandbox: Option<PluginSandbox>,
 }
 
-impl Session {
+impl Connection {
     /// Returns whether this session makes the session `older` obsolete.
     ///
     /// This happens in two cases: the same provider configuration has new arguments or belongs to a
@@ -107,7 +124,7 @@ pub(crate) struct Sessions {
     /// The other cluster members, from which missing plugins are downloaded.
     lenders: OnceLock<Arc<dyn PluginPeers>>,
     programs: LazyMap<InstalledPlugin>,
-    sessions: Arc<LazyMap<Session>>,
+    sessions: Arc<LazyMap<Connection>>,
 }
 
 /// A map of values that are initialized lazily, once per key.
@@ -220,6 +237,21 @@ impl Sessions {
         place: &CallEnvironment,
         config: &Json,
     ) -> Result<Arc<Session>, Failure> {
+        loop {
+            let (connection, lease) = self.connection(place, config).await?;
+            match lease.or_else(|| connection.entry.lease()) {
+                Some(_lease) => return Ok(Arc::new(Session { connection, _lease })),
+                None => self.forget(&connection),
+            }
+        }
+    }
+
+    /// Returns the cached connection, or a new connection together with a lease on its plugin.
+    async fn connection(
+        &self,
+        place: &CallEnvironment,
+        config: &Json,
+    ) -> Result<(Arc<Connection>, Option<PluginLease>), Failure> {
         let chosen = selected_provider(config)?;
         let program = self.program(place, &chosen).await?;
         let settings = reserved::provider_arguments(config);
@@ -239,12 +271,12 @@ impl Sessions {
             place.host_dir.display(),
             directory.as_ref().map_or("", |it| &it.digest)
         );
-        let entry = cell(&self.sessions, &key);
+        let (entry, mut new_lease) = (cell(&self.sessions, &key), None);
         let found = entry
             .get_or_try_init(|| async {
                 let mut digest = digest;
                 if let Some(scope) = &scope {
-                    let process = sandbox.as_ref().map(|sandbox| &sandbox.process);
+                    let process = sandbox.as_ref().map(|sandbox| &*sandbox.process);
                     let path = directory.as_ref().map(|directory| &*directory.path);
                     let current = || credential_files::version(&settings, process, path);
                     digest +=
@@ -263,9 +295,11 @@ impl Sessions {
                         ..PluginTimeouts::default()
                     });
                 }
-                let client = connect(host, &program, &digest).await?;
+                let (client, entry, lease) = connect(host, &program, &digest).await?;
+                new_lease = Some(lease);
                 configure(&program, &client, &settings).await?;
-                let session = Arc::new(Session {
+                let session = Arc::new(Connection {
+                    entry,
                     identities: identity_schemas(&program, &client).await?,
                     program,
                     client,
@@ -290,7 +324,7 @@ impl Sessions {
             .await;
         let found = found.cloned()?;
         found.is_used.store(true, Ordering::Relaxed);
-        Ok(found)
+        Ok((found, new_lease))
     }
 
     /// Connects to an unconfigured plugin process, which is sufficient for validating properties.
@@ -299,28 +333,47 @@ impl Sessions {
         place: &CallEnvironment,
         program: &InstalledPlugin,
     ) -> Result<Client, Failure> {
-        connect(self.host(place)?, program, NOT_CONFIGURED).await
+        let (client, _, lease) = connect(self.host(place)?, program, NOT_CONFIGURED).await?;
+        Ok(client.holding(lease))
     }
 
     /// Drops the session if `error` indicates a broken connection, so that the next call
     /// reconnects.
     pub(crate) fn drop_if_broken(&self, session: &Arc<Session>, error: &CallError) {
         if matches!(error, CallError::Gone { .. }) {
-            let mut sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
-            sessions.retain(|_, entry| entry.get().is_none_or(|it| !Arc::ptr_eq(it, session)));
+            self.forget(&session.connection);
         }
+    }
+
+    fn forget(&self, connection: &Arc<Connection>) {
+        let mut sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
+        sessions.retain(|_, entry| {
+            entry
+                .get()
+                .is_none_or(|known| !Arc::ptr_eq(known, connection))
+        });
     }
 }
 
-async fn connect(host: Host, program: &InstalledPlugin, digest: &str) -> Result<Client, Failure> {
+async fn connect(
+    host: Host,
+    program: &InstalledPlugin,
+    digest: &str,
+) -> Result<(Client, PoolEntry, PluginLease), Failure> {
     let host = host.with_schema_request(program.needs_schema_request());
-    let connected = host.connect(&program.executable, digest).await;
-    connected.map_err(|error| Failure::nothing_done(FailureClass::Transient, error.to_string()))
+    let connected = host.connect_pooled(&program.executable, digest).await;
+    connected.map_err(|error| match error {
+        // Another team's calls must not use up this action's attempts.
+        ConnectError::PoolFull(reason) => Failure::pending(reason, Duration::from_secs(1)),
+        ConnectError::Start(error) => {
+            Failure::nothing_done(FailureClass::Transient, error.to_string())
+        }
+    })
 }
 
 /// Drops a session after it has been idle for a while, because an open connection keeps the plugin
 /// running.
-async fn expire_when_idle(all: Arc<LazyMap<Session>>, session: Weak<Session>) {
+async fn expire_when_idle(all: Arc<LazyMap<Connection>>, session: Weak<Connection>) {
     loop {
         tokio::time::sleep(IDLE_TIMEOUT).await;
         let Some(session) = session.upgrade() else {

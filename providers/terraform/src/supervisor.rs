@@ -22,7 +22,7 @@ pub(crate) use calls::{decode_record, read_record, remove_unneeded};
 pub(crate) use launch::{launch_main, supervisor_main};
 pub(crate) use layout::{SupervisorDir, connect_supervisor};
 pub use plugin::Lifetime;
-pub(crate) use process::{PluginProcess, command, start_main};
+pub(crate) use process::{PluginProcess, command, socket_dir_descriptor, start_main};
 pub(crate) use serve::{ACKNOWLEDGE, AWAIT, BLOCKED, END, OUTCOME, START};
 pub use start_error::{StartError, StartProblem};
 

@@ -13,6 +13,7 @@ from ._flows._handle import FlowHandle, FlowStatus, attach
 from ._flows._results import Change, Results
 from ._flows._waits import sleep, wait_for_signal
 from ._identity import identify
+from ._retry import RetryPolicy
 from ._serving import lifespan, resume
 from ._steps import Step, step
 from ._values import register_type
@@ -33,6 +34,7 @@ __all__ = [
     "Result",
     "Results",
     "Retry",
+    "RetryPolicy",
     "Step",
     "StepFailed",
     "Worker",

@@ -10,6 +10,7 @@ import re
 import threading
 import time
 import weakref
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import grpc
@@ -34,6 +35,7 @@ _STREAM_TIMEOUT_SECONDS = 60.0
 _STATUS_TTL_SECONDS = 1.0
 # The resolver would wrap a larger number around to another port.
 _MAX_PORT = 65_535
+_MAX_TOKEN_BYTES = 64 << 10
 _SUBMIT = "/anneal.v1.Stacks/Submit"
 _STATUS = "/anneal.v1.Cluster/Status"
 # A submission with this base revision changes no stack. It only fetches the stored response for its request id.
@@ -322,8 +324,8 @@ def _forget_connections() -> None:
 def connect(endpoints: str | Sequence[str] | None = None, namespace: str | None = None, token: str | None = None) -> Cluster:
     """Return a client for the members at `endpoints`.
 
-    Like the `anneal` command, the arguments default to `ANNEAL_ENDPOINTS`, `ANNEAL_NAMESPACE` and `ANNEAL_TOKEN`. Flows
-    and workers use the endpoints that were passed most recently.
+    Like the `anneal` command, the arguments default to `ANNEAL_ENDPOINTS`, `ANNEAL_NAMESPACE`, and `ANNEAL_TOKEN`
+    or `ANNEAL_TOKEN_FILE`. Flows and workers use the endpoints that were passed most recently.
 
     If no endpoints are configured, an embedded member is started, and stops when the program exits. Its state is
     persisted, so the next run of the program resumes where this one stopped.
@@ -334,10 +336,26 @@ def connect(endpoints: str | Sequence[str] | None = None, namespace: str | None 
     configured = endpoints or os.environ.get("ANNEAL_ENDPOINTS") or _embedded.default_address()
     addresses = tuple(address.strip() for address in (configured.split(",") if isinstance(configured, str) else configured))
     effective_namespace = namespace or os.environ.get("ANNEAL_NAMESPACE") or "default"
-    cluster = cached_cluster(addresses, effective_namespace, token or os.environ.get("ANNEAL_TOKEN"))
+    cluster = cached_cluster(addresses, effective_namespace, token or _token_from_environment())
     if endpoints:
         _default_cluster = cluster
     return cluster
+
+
+def _token_from_environment() -> str | None:
+    """Return the configured token. An unusable token file is an error, because a local user could otherwise act as an administrator."""
+    token, path = os.environ.get("ANNEAL_TOKEN"), os.environ.get("ANNEAL_TOKEN_FILE")
+    if not path:
+        return token
+    try:
+        with Path(path).open("rb") as file:
+            content = file.read(_MAX_TOKEN_BYTES + 1)
+    except OSError as error:
+        raise ClusterError(f"cannot read the token in {path} (ANNEAL_TOKEN_FILE): {error.strerror}") from error
+    token = content.decode("utf-8-sig", errors="replace").strip()
+    if not (token and token.isascii() and token.isprintable()) or len(content) > _MAX_TOKEN_BYTES:
+        raise ClusterError(f"{path} (ANNEAL_TOKEN_FILE) must contain one token, as printed by `anneal token create`")
+    return token
 
 
 def is_configured() -> bool:

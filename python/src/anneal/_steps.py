@@ -15,6 +15,7 @@ from . import _identity
 from ._errors import Fail
 from ._fork import call_in_this_process
 from ._loop import run_to_completion
+from ._retry import RetryPolicy, declared_fields
 from ._values._decode import decode, decode_stored
 from ._values._format import tag_of
 from ._values._hints import check_annotation, split
@@ -56,7 +57,9 @@ class Step(Generic[Function]):
         self.undo: Callable[..., Any] | None = options.get("undo")
         self.read: Callable[..., Any] | None = options.get("read")
         self.update: Callable[..., Any] | None = options.get("update")
-        self.retry: tuple[type[BaseException], ...] = _as_tuple(options.get("retry"))
+        retry = options.get("retry")
+        self.retry_policy: RetryPolicy | None = retry if isinstance(retry, RetryPolicy) else None
+        self.retry: tuple[type[BaseException], ...] = _as_tuple(self.retry_policy.on if self.retry_policy else retry)
         self.lost: Lost = options.get("lost", "again")
         self.secret: frozenset[str] = frozenset(_as_tuple(options.get("secret")))
         self.timeout: float | None = options.get("timeout")
@@ -207,6 +210,7 @@ class Step(Generic[Function]):
             overlaps=self.overlaps,
             stateless=not self.stateful,
             undoes=self.undo is not None,
+            retry=declared_fields(self.retry_policy) if self.retry_policy else None,
         )
         for name, parameter in self.parameters.items():
             if name == self._var_keyword:
@@ -322,7 +326,7 @@ def step(
     read: Callable[..., Any] | None = None,
     update: Callable[..., Any] | None = None,
     name: str | None = None,
-    retry: type[BaseException] | tuple[type[BaseException], ...] = (),
+    retry: type[BaseException] | tuple[type[BaseException], ...] | RetryPolicy = (),
     lost: Lost = "again",
     secret: str | tuple[str, ...] = (),
     timeout: float | None = None,
@@ -346,7 +350,7 @@ def step(function: Callable[..., Any] | None = None, /, *, name: str | None = No
         update: Applies changed arguments in place. Returns the new result, or None to keep the stored result. Without
             `update`, the step is undone and run again.
         name: The resource type name in templates, such as `shop::Invoice`.
-        retry: Additional exception classes that cause a retry.
+        retry: Additional exception classes that cause a retry, or a `RetryPolicy`.
         lost: The recovery policy if the process died during a step that has no `read`. "again" reruns the step with the
             same `ctx.key`, "undo" undoes it first, and "ask" waits for an operator.
         secret: Names of arguments whose values are never displayed.

@@ -35,6 +35,7 @@ impl ApplyContext<'_> {
             capacity: engine.capacity,
             offers: offers.into(),
             labels: engine.labels.into(),
+            retry_policies: engine.retry_policies.into(),
             lease: match self.state.cluster.drained.contains(&member) {
                 true => LeaseState::Draining,
                 false => LeaseState::Live,
@@ -134,8 +135,12 @@ impl ApplyContext<'_> {
                 self.withdraw_follower(id);
                 continue;
             }
+            let subject = self.subject_of_worker_call(id);
             self.set_unknown(id, true);
             self.emit_instance(id, EventKind::Unknown, Message::EngineLost { member });
+            if let Some(subject) = subject {
+                self.count_lost_worker(subject, id);
+            }
         }
     }
 
@@ -148,24 +153,16 @@ impl ApplyContext<'_> {
     /// The cleanup spans multiple log entries. Until it finishes, engines on the host receive no
     /// work, because they could act on instances that are about to be removed.
     pub(crate) fn forget_host(&mut self, host: &Text) -> Outcome {
-        let on_host = |engine: &&Engine| engine.row.host == *host;
-        let engines = &self.state.engines;
-        if engines
-            .values()
-            .filter(on_host)
-            .any(|engine| !engine.expired())
-        {
-            return Outcome::Rejected(Rejection::HostIsLive(host.clone()));
+        if let Err(rejection) = self.state.check_forget_host(host) {
+            return Outcome::Rejected(rejection);
         }
+        let engines = &self.state.engines;
         let members: Vec<u64> = engines
             .iter()
-            .filter(|(_, engine)| on_host(engine))
+            .filter(|(_, engine)| engine.row.host == *host)
             .map(|(id, _)| *id)
             .collect();
         let in_progress = self.state.cluster.forgetting.contains(host);
-        if members.is_empty() && !in_progress && self.state.first_instance_on(host).is_none() {
-            return Outcome::Rejected(Rejection::HostNotFound(host.clone()));
-        }
         for member in members {
             self.state.engines.remove(&member);
             self.touch_engine(member);

@@ -27,6 +27,7 @@ mod signal;
 mod stack_action;
 mod stage;
 mod types;
+mod verification;
 
 use crate::apply::health::HealthMark;
 use crate::command::{Command, CommandKind};
@@ -159,6 +160,7 @@ impl ApplyContext<'_> {
                 Some(id) => self.execute_once(id, |context| context.write_records(writes)),
                 None => self.write_records(writes),
             },
+            CommandKind::RecordScans { scans } => self.record_scans(scans),
             CommandKind::DeclareTypes { types } => self.declare_types(types),
             CommandKind::Audited {
                 caller: by,

@@ -94,7 +94,11 @@ impl ApplyContext<'_> {
         let resource = self.find_resource(stack, name)?;
         let is_resolvable = |id: &InstanceId| {
             let row = &self.state.instance(*id).row;
-            let in_doubt = row.is_unknown() && (row.on_hold || !row.traits.can_probe);
+            let retry_state = self.state.instance(*id).retry_state.as_ref();
+            let kills_workers = self.state.is_worker_call(*id)
+                && retry_state.is_some_and(|retry_state| retry_state.is_final());
+            let in_doubt =
+                row.is_unknown() && (row.on_hold || !row.traits.can_probe || kills_workers);
             (in_doubt || (physical_id.is_none() && self.is_undeletable(*id)))
                 && instance.is_none_or(|requested| requested == *id)
         };
@@ -145,9 +149,9 @@ impl ApplyContext<'_> {
     /// Always `false` for an instance that is tied to a specific host. In that case, the operator
     /// must use `anneal engine forget` to declare that the host is gone.
     fn has_no_engine(&self, id: InstanceId) -> bool {
-        let definition = self.state.instance(id).row.definition;
-        let type_name = &self.state.catalogue.definition(definition).type_name;
-        instance_host(self.state, id).is_none() && !self.state.reachable(type_name, None)
+        let offer = self.state.offer_of(RetrySubject::Instance(id));
+        instance_host(self.state, id).is_none()
+            && offer.is_some_and(|offer| !self.state.reachable(offer, None))
     }
 
     fn apply_resolution(&mut self, id: InstanceId, physical_id: Option<Text>) {

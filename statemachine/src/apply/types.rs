@@ -1,5 +1,5 @@
-//! Stores the schemas of the resource types that external worker processes implement. The schemas
-//! serve only to validate templates. They never affect which actions the state machine schedules.
+//! Stores the schemas of the resource types that external worker processes implement. The state
+//! machine uses only their names.
 
 use std::sync::Arc;
 

@@ -23,6 +23,18 @@ pub struct RegisterEngine {
     /// the engine has never registered. The command is rejected if the actual incarnation differs.
     /// `None` skips the check.
     pub previous_incarnation: Option<u64>,
+    /// The policies of the offered types that have one.
+    pub retry_policies: Vec<(Text, RetryPolicy)>,
+}
+
+/// How a worker's type is retried after a transient failure, instead of the cluster's settings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RetryPolicy {
+    /// Number of attempts, including the first.
+    pub attempts: u32,
+    /// The first delay, which doubles after each attempt.
+    pub delay_ms: u64,
+    pub max_delay_ms: u64,
 }
 
 /// The work to assign to an engine.

@@ -1,5 +1,6 @@
 //! Persisted engine registrations.
 
+use crate::command::RetryPolicy;
 use crate::id::Text;
 
 /// The state of an engine's lease.
@@ -37,6 +38,16 @@ pub(crate) fn is_plugin_type(type_name: &str) -> bool {
 /// and a suffix that distinguishes objects with the same id.
 pub const ID_SUFFIX_SEPARATOR: &str = "@anneal:";
 
+/// Returns the name under which the workers of one namespace declare and offer a type.
+pub fn scoped_type(namespace: &str, type_name: &str) -> String {
+    format!("{namespace}/{type_name}")
+}
+
+/// Splits a name from [`scoped_type`] into namespace and type. Returns `None` for any other name.
+pub fn split_scoped_type(name: &str) -> Option<(&str, &str)> {
+    name.split_once('/').filter(|_| !is_plugin_type(name))
+}
+
 /// The persisted registration of an engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EngineRow {
@@ -52,6 +63,8 @@ pub struct EngineRow {
     /// Placement labels, as name-value pairs.
     pub labels: Box<[(Text, Text)]>,
     pub lease: LeaseState,
+    /// The policies of the offered types that have one.
+    pub retry_policies: Box<[(Text, RetryPolicy)]>,
 }
 
 impl EngineRow {

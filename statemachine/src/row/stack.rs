@@ -58,6 +58,16 @@ pub struct StackRow {
     pub snapshots: Vec<Snapshot>,
     pub consent: StackConsent,
     pub permits: StackPermits,
+    pub verification: Verification,
+}
+
+/// The recorded results of a stack's drift scans.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Verification {
+    /// Start of the last scan without errors, in milliseconds since the Unix epoch, or 0.
+    pub verified_ms: u64,
+    /// The number of objects that the last scan could not read.
+    pub unreadable: u64,
 }
 
 /// The most recent stack-level action. This is informational only, and the convergence rules never
@@ -141,6 +151,7 @@ impl StackRow {
             snapshots: Vec::new(),
             consent: StackConsent::default(),
             permits: StackPermits::default(),
+            verification: Verification::default(),
         }
     }
 

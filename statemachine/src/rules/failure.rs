@@ -2,9 +2,9 @@
 //! `on_failure` policy.
 //!
 //! Retries continue after a resource is marked as failed, because the cause may be temporary. The
-//! exception is [`ErrorClass::Final`].
+//! exceptions are [`ErrorClass::Final`], and types that have their own [`RetryPolicy`].
 
-use crate::command::{ConsentScope, ErrorClass, OnFailure, Settings, StackAction};
+use crate::command::{ConsentScope, ErrorClass, OnFailure, RetryPolicy, Settings, StackAction};
 use crate::context::{ApplyContext, put_retry_row};
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
@@ -45,7 +45,11 @@ impl FailedAttempt {
 impl ApplyContext<'_> {
     /// Records a failed attempt and schedules the retry. Returns `true` if the subject is now
     /// marked as failed.
-    pub(crate) fn count_failure(&mut self, subject: RetrySubject, failure: FailedAttempt) -> bool {
+    pub(crate) fn count_failure(
+        &mut self,
+        subject: RetrySubject,
+        mut failure: FailedAttempt,
+    ) -> bool {
         if failure.class == ErrorClass::Pending {
             self.schedule_poll(subject, failure);
             return false;
@@ -56,12 +60,16 @@ impl ApplyContext<'_> {
         let attempts = before
             .map_or(0, |retry_state| retry_state.attempts)
             .saturating_add(1);
-        let settings = &self.state.cluster.settings;
+        let policy = self.state.retry_policy(subject);
+        let settings = &with_policy(&self.state.cluster.settings, policy);
         // Never give up on cleaning up the stray objects of an already deleted stack. Such a stack
         // cannot be looked up by name, so an operator could not request a retry.
         let max_attempts = attempt_limit(settings, failure.class);
         let failed = (attempts >= max_attempts || failed_before) && self.stack_owns_name(subject);
         let mut wait_ms = back_off_ms(settings, attempts).max(failure.retry_after_ms.unwrap_or(0));
+        if failed && policy.is_some() && matches!(subject, RetrySubject::Resource(_)) {
+            failure.class = ErrorClass::Final;
+        }
         if failed && keeps_retrying {
             wait_ms = wait_ms.max(failed_back_off_ms(
                 settings,
@@ -101,6 +109,35 @@ impl ApplyContext<'_> {
             self.on_resource_failed(id);
         }
         failed
+    }
+
+    /// Counts the loss of a worker as a failed attempt, because the call may have crashed the worker.
+    /// A call that keeps doing so ends, since each retry would also interrupt the worker's other calls.
+    pub(crate) fn count_lost_worker(&mut self, subject: RetrySubject, id: InstanceId) {
+        let policy = self.state.retry_policy(subject);
+        let limit = with_policy(&self.state.cluster.settings, policy).transient_attempts;
+        let attempts = self
+            .retry_state_of(subject)
+            .map_or(0, |before| before.attempts);
+        let class = if attempts.saturating_add(1) >= limit {
+            ErrorClass::Final
+        } else {
+            ErrorClass::Transient
+        };
+        self.count_failure(subject, FailedAttempt::new(class, Message::WorkerLost));
+        // The probe of a type that cannot be read repeats the call, so it continues the same count.
+        let repeats_call = self.state.instance(id).row.traits.by_id_only;
+        if let Some(counted) = self.retry_state_of(subject).filter(|_| repeats_call) {
+            let row = RetryRow {
+                attempts: counted.attempts,
+                class: counted.class,
+                not_before_ms: counted.not_before_ms,
+                failed: counted.failed,
+                holder: None,
+                message: self.encode(EventKind::Failed, &Message::WorkerLost).into(),
+            };
+            self.set_retry_state(RetrySubject::Instance(id), row);
+        }
     }
 
     /// Schedules the next provider call for an action that is polling an external condition. Resets
@@ -246,8 +283,29 @@ impl ApplyContext<'_> {
         self.enqueue(owner);
     }
 
+    /// Returns whether the stack's only failures are lost workers with attempts left. A program that
+    /// dies with its step submits its stack again at each start, which must not end the backoff.
+    fn only_recovers_from_lost_workers(&self, stack: StackId) -> bool {
+        let is_recovering = |subject: &RetrySubject| {
+            let instance = match *subject {
+                RetrySubject::Resource(id) => self.state.resource(id).current,
+                RetrySubject::Instance(id) => Some(id),
+            };
+            instance.is_some_and(|id| {
+                self.state.instance(id).row.had_lost_call && self.state.is_worker_call(id)
+            }) && self
+                .retry_state_of(*subject)
+                .is_some_and(|retry| !retry.failed && retry.attempts > 0)
+        };
+        let stack = self.state.stack(stack);
+        stack.fallbacks.is_empty() && stack.retrying.iter().all(is_recovering)
+    }
+
     /// Resets up to `limit` failures in a stack. Returns `true` if no failures remain.
     pub(crate) fn reset_failures(&mut self, stack: StackId, limit: usize) -> bool {
+        if self.only_recovers_from_lost_workers(stack) {
+            return true;
+        }
         let batch: Vec<RetrySubject> = {
             let retrying = &self.state.stack(stack).retrying;
             retrying.iter().take(limit).copied().collect()
@@ -304,6 +362,16 @@ impl ApplyContext<'_> {
         let resource = self.state.resource(id).row.name.clone();
         self.stop_stack(stack, stop, Message::StoppedByFailure { resource });
     }
+}
+
+fn with_policy(settings: &Settings, policy: Option<RetryPolicy>) -> Settings {
+    let mut settings = settings.clone();
+    if let Some(policy) = policy {
+        settings.transient_attempts = policy.attempts;
+        settings.retry_base_ms = policy.delay_ms;
+        settings.retry_max_ms = policy.max_delay_ms;
+    }
+    settings
 }
 
 fn attempt_limit(settings: &Settings, class: ErrorClass) -> u32 {

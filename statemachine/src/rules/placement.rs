@@ -84,7 +84,7 @@ pub(crate) fn check_placement(
     resource: ResourceId,
     bound: bool,
 ) -> Result<(), AssignRejection> {
-    if !engine.offers(type_name) {
+    if !engine.offers(state.offer_for(state.resource(resource).row.stack, type_name)) {
         return Err(AssignRejection::TypeNotOffered(type_name.clone()));
     }
     if let Some(host) = host

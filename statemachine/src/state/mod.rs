@@ -21,12 +21,14 @@ pub(crate) mod stack;
 mod tally;
 mod targets;
 pub(crate) mod work;
+mod worker_types;
 
 use crate::access;
 use crate::command::StackAction;
 use crate::digest::Digest;
 use crate::id::{InstanceId, RequestId, ResourceId, StackId, Text};
 use crate::level::Feature;
+use crate::outcome::Rejection;
 use crate::outcome::{Outcome, StackBlocker};
 use crate::row::{ClusterRow, DeletedStackRow, LeaseState, TombstoneRow};
 use bytes::Bytes;
@@ -288,12 +290,28 @@ impl State {
         stack.hosts.keys().find(|host| !self.is_live(host))
     }
 
-    /// Returns the lowest id among the instances whose actions must run on `host`.
-    pub(crate) fn first_instance_on(&self, host: &Text) -> Option<InstanceId> {
+    /// Returns the instances whose actions must run on `host`, in id order.
+    pub(crate) fn instances_on(&self, host: &Text) -> impl Iterator<Item = InstanceId> {
         let from = (host.clone(), InstanceId(0));
         let through = (host.clone(), InstanceId(u64::MAX));
-        let mut instances = self.hosts.range(from..=through);
-        instances.next().map(|(_, id)| *id)
+        self.hosts.range(from..=through).map(|(_, id)| *id)
+    }
+
+    pub(crate) fn first_instance_on(&self, host: &Text) -> Option<InstanceId> {
+        self.instances_on(host).next()
+    }
+
+    /// Checks that `host` is known, and has no engine that could still act.
+    pub(crate) fn check_forget_host(&self, host: &Text) -> Result<(), Rejection> {
+        if self.is_live(host) {
+            return Err(Rejection::HostIsLive(host.clone()));
+        }
+        let is_known = self.engines.values().any(|engine| engine.row.host == *host)
+            || self.cluster.forgetting.contains(host)
+            || self.first_instance_on(host).is_some();
+        is_known
+            .then_some(())
+            .ok_or_else(|| Rejection::HostNotFound(host.clone()))
     }
 
     /// Returns whether the host has an engine that has not expired.

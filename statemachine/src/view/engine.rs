@@ -3,6 +3,7 @@
 use crate::StateMachine;
 use crate::digest::Digest;
 use crate::id::{EngineRef, InstanceId, ResourceId, StackId, Text, Token};
+use crate::outcome::Rejection;
 use crate::permit::{Permit, may_modify};
 use crate::row::{Action, EngineRow, ObservedState};
 use crate::rules::chain::is_outdated_follower;
@@ -120,6 +121,21 @@ impl StateMachine {
     /// operator must say so with `anneal engine forget`.
     pub fn is_host_lost(&self, host: &Text) -> bool {
         !self.state.is_live(host) && self.state.first_instance_on(host).is_some()
+    }
+
+    /// Checks that an operator may declare `host` permanently lost.
+    ///
+    /// # Errors
+    ///
+    /// Returns the rejection that the command would get.
+    pub fn check_forget_host(&self, host: &Text) -> Result<(), Rejection> {
+        self.state.check_forget_host(host)
+    }
+
+    /// Returns the instances whose objects are on `host`.
+    pub fn objects_on(&self, host: &Text) -> impl Iterator<Item = InstanceId> {
+        let instances = self.state.instances_on(host);
+        instances.filter(move |id| self.state.instance(*id).row.pinned_host() != Some(host))
     }
 
     /// Returns the complete set of assignments that this engine incarnation should be running.

@@ -174,7 +174,8 @@ impl StateMachine {
             // If the current instance must first be probed or deleted, explain that action instead
             // of the resource's create or update.
             let instance = instance_readiness(state, current);
-            let is_ready = matches!(instance, Readiness::Now(_));
+            let is_halted = failed && state.stack(resource.row.stack).blocker().is_some();
+            let is_ready = matches!(instance, Readiness::Now(_)) && !is_halted;
             if is_ready || (instance != Readiness::Idle && !failed) {
                 return self.explain_instance(current);
             }
@@ -281,6 +282,7 @@ impl StateMachine {
             true => state.stack(stack).blocker(),
             false => state.blocker(state.stack(stack)),
         };
+        let offer = |type_name| state.offer_for(stack, type_name);
         match (readiness, blocker) {
             (Readiness::Idle, _) => WaitReason::Settled,
             (Readiness::Blocked(reason), _)
@@ -288,13 +290,17 @@ impl StateMachine {
             (Readiness::Now(_) | Readiness::Later(..), Some(blocker)) => WaitReason::Stack(blocker),
             (Readiness::Later(_, _, reason), None) => reason,
             (Readiness::Now(_), None) => match (type_name, host) {
-                (Some(type_name), host) if !state.reachable(type_name, None) && host.is_none() => {
-                    match state.types.contains_key(type_name) {
+                (Some(type_name), host)
+                    if !state.reachable(offer(type_name), None) && host.is_none() =>
+                {
+                    match state.types.contains_key(offer(type_name)) {
                         true => WaitReason::NoWorker(type_name.clone()),
                         false => WaitReason::TypeNotOffered(type_name.clone()),
                     }
                 }
-                (Some(type_name), Some(host)) if !state.reachable(type_name, Some(&host)) => {
+                (Some(type_name), Some(host))
+                    if !state.reachable(offer(type_name), Some(&host)) =>
+                {
                     match state.is_live(&host) {
                         true => WaitReason::TypeNotOfferedOn {
                             host,
@@ -303,7 +309,7 @@ impl StateMachine {
                         false => WaitReason::HostGone(host),
                     }
                 }
-                (Some(type_name), host) if !state.is_served(type_name, host.as_deref()) => {
+                (Some(type_name), host) if !state.is_served(offer(type_name), host.as_deref()) => {
                     WaitReason::OutOfService
                 }
                 _ => self.dispatch_wait_reason(stack),
@@ -335,6 +341,7 @@ fn missing_label(
     if labels.is_empty() {
         return None;
     }
+    let type_name = state.offer_for(state.resource(id).row.stack, type_name);
     let eligible = state.engines.values().filter(|engine| {
         let on_host = host.as_ref().is_none_or(|host| engine.row.host == *host);
         !engine.expired() && engine.offers(type_name) && on_host

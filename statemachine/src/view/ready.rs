@@ -23,7 +23,7 @@ pub struct WorkView {
     pub action: Action,
     pub stack: StackId,
     pub resource: ResourceId,
-    /// The resource type that the engine must support.
+    /// The name that the engine must offer. See [`StateMachine::offer_for`].
     pub type_name: Text,
     /// The resource definition to put in the `Assign` command. Probes and deletes use the
     /// definition recorded on the instance instead of the desired definition.
@@ -155,14 +155,20 @@ impl StateMachine {
             .filter(move |work| self.may_start(*work))
     }
 
-    /// Returns the resource types of a stack's ready or scheduled work. A type is repeated if it
-    /// has work on several hosts.
+    /// Returns the name that an engine must offer to run the actions of `type_name` in `stack`: the
+    /// type's name, or its [scoped name](crate::row::scoped_type) if the namespace has declared it.
+    pub fn offer_for<'a>(&'a self, stack: StackId, type_name: &'a Text) -> &'a Text {
+        self.state.offer_for(stack, type_name)
+    }
+
+    /// Returns the offers that a stack's ready or scheduled work needs. An offer is repeated if it
+    /// is needed on several hosts.
     pub fn ready_types(&self, id: StackId) -> impl Iterator<Item = &Text> {
         let stack = self.state.stacks.get(&id).into_iter();
         let lanes = stack.flat_map(|stack| stack.lanes.iter());
         lanes
             .filter(|lane| lane.count > 0)
-            .map(|lane| &lane.type_name)
+            .map(move |lane| self.offer_for(id, &lane.type_name))
     }
 
     /// Returns the number of actions in flight in a stack.
@@ -239,17 +245,13 @@ impl StateMachine {
         } = target;
         let resource = self.state.resource(id);
         let policy = resource.policy();
+        let type_name = &self.state.catalogue.definition(definition).type_name;
         WorkView {
             work,
             action,
             stack: resource.row.stack,
             resource: id,
-            type_name: self
-                .state
-                .catalogue
-                .definition(definition)
-                .type_name
-                .clone(),
+            type_name: self.offer_for(resource.row.stack, type_name).clone(),
             definition,
             host,
             labels: policy

@@ -86,7 +86,8 @@ pub(crate) fn can_progress(state: &State, stack: &Stack) -> bool {
         Some(_) => false,
         None => {
             let reachable = |lane: &crate::state::stack::Lane| {
-                lane.count > lane.failed && state.reachable(&lane.type_name, lane.host.as_deref())
+                let offer = state.offer_in(&stack.row.namespace, &lane.type_name);
+                lane.count > lane.failed && state.reachable(offer, lane.host.as_deref())
             };
             stack.lanes.iter().any(reachable) || state.is_suspension_step_due(stack)
         }

@@ -32,6 +32,7 @@ fn hub_in_flight() -> (Member, StackId, CommandKind) {
         offers: vec!["thing".into()],
         labels: Vec::new(),
         previous_incarnation: None,
+        retry_policies: Vec::new(),
     }));
     let dependents = (0..DEPENDENTS).map(|at| test_resource(&format!("leaf{at}"), Some("hub")));
     let difference = Difference {

@@ -26,6 +26,7 @@ pub mod secure;
 mod shape;
 mod stats;
 pub mod table;
+pub mod teams;
 mod testbed;
 mod usage;
 

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anneal_bench::{
     beside, browser, calls, compare, curves, groups, heat, idle, interrupt, modules, openstack,
-    patch, profile, reaction, restart, secure, table,
+    patch, profile, reaction, restart, secure, table, teams,
 };
 use anneal_tests::interrupted;
 use clap::{Parser, Subcommand};
@@ -32,6 +32,8 @@ enum Command {
     Curves(curves::Flags),
     /// Measure change latency and the slowdown of small stacks while a large stack converges
     Reaction(reaction::Flags),
+    /// Measure the small applies of one team while another team works against its limits
+    Teams(teams::Flags),
     /// Compare a single-resource patch in a large and a small stack
     Patch(patch::Flags),
     /// Compare adding a member to a large and a small group of nested templates
@@ -68,6 +70,7 @@ fn run(cli: Cli) -> Result<(), String> {
         Command::Compare(flags) => compare::run(&flags),
         Command::Curves(flags) => curves::run(&flags),
         Command::Reaction(flags) => reaction::run(&flags),
+        Command::Teams(flags) => teams::run(&flags),
         Command::Patch(flags) => patch::run(&flags),
         Command::Groups(flags) => groups::run(&flags),
         Command::Modules(flags) => modules::run(&flags),

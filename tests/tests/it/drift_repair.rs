@@ -68,7 +68,7 @@ fn edited_file_is_repaired_in_background() {
 }
 
 #[test]
-fn check_without_drift_writes_single_log_entry() {
+fn check_without_drift_logs_only_its_result_and_its_time() {
     let cluster = Cluster::start(1, &[]);
     let anneal = create(&cluster, &["--observe-interval", "0"]);
     let index = |anneal: &Anneal| {
@@ -77,7 +77,7 @@ fn check_without_drift_writes_single_log_entry() {
     };
     let before = index(&anneal);
     let checked = anneal.ok(&["stack", "check", "kept"]);
-    assert_eq!(index(&anneal), before + 1, "{}{}", checked.out, checked.err);
+    assert_eq!(index(&anneal), before + 2, "{}{}", checked.out, checked.err);
 }
 
 #[test]

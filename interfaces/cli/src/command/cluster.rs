@@ -122,7 +122,8 @@ pub(crate) struct Alarms {
 /// Arguments of `anneal cluster audit`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The most recent 100,000 requests are stored as part of the cluster's state."
+    after_help = "The most recent 100,000 requests are stored as part of the cluster's state. \
+        With --namespace, only that namespace's requests are shown."
 )]
 pub(crate) struct Audit {
     /// Show only requests for this stack in the selected namespace
@@ -131,6 +132,9 @@ pub(crate) struct Audit {
     /// Number of most recent entries to show, oldest first
     #[arg(long, value_name = "N", default_value_t = 100)]
     tail: usize,
+
+    #[command(flatten)]
+    namespace_given: super::namespaces::NamespaceGiven,
 
     #[command(flatten)]
     limit: RequestTimeout,
@@ -308,7 +312,7 @@ async fn alarms(ctx: &CliContext, client: &Client, args: &Alarms) -> Outcome {
 async fn audit(ctx: &CliContext, client: &Client, args: &Audit) -> Outcome {
     let (namespace, stack) = match &args.stack {
         Some(stack) => (Some(ctx.namespace()), stack.as_str()),
-        None => (None, ""),
+        None => (args.namespace_given.0.then(|| ctx.namespace()), ""),
     };
     let mut pages = client.audit(namespace, stack);
     let mut entries = Vec::new();

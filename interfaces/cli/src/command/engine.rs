@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
-use anneal_client::RequestId;
+use anneal_client::{RequestId, v1};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
 use crate::cli::{OutputFormat, RequestTimeout, WaitArgs};
 use crate::client_error::failure;
-use crate::context::CliContext;
+use crate::confirm::{self, Confirmation};
+use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
 use crate::output::listing::Listing;
-use crate::output::{Out, json, table};
+use crate::output::{Out, json, note, table, text};
 
 /// Subcommands of `anneal engine`.
 #[derive(Debug, Subcommand)]
@@ -43,6 +44,9 @@ pub(crate) struct List {
 pub(crate) struct Forget {
     /// Host ID, as shown by `anneal engine list`
     host: String,
+
+    #[command(flatten)]
+    confirmation: Confirmation,
 
     #[command(flatten)]
     wait: WaitArgs,
@@ -91,24 +95,66 @@ impl Forget {
         // Ignore `--wait`, because this command has no work to wait for. The host is marked as lost
         // once the request commits. Each affected stack then recreates its resources on its own.
         let _ = self.wait;
-        ctx.with_session(Purpose::RequestOnly, async |client| {
-            let reply = client
-                .forget_host(&RequestId::fresh(), &self.host)
-                .await
-                .map_err(failure)?;
-            let mut out = Out::new();
-            match ctx.format() {
-                OutputFormat::Table if reply.changed => {
-                    out.line(&format!("{}: forgotten", self.host))?
-                }
-                OutputFormat::Table => out.line(&format!("{}: nothing to forget", self.host))?,
-                OutputFormat::Json => out.json(&ForgetHostJson {
-                    host_id: self.host.clone(),
-                    changed: reply.changed,
-                })?,
-            }
-            out.finish()
-        })
-        .await
+        let session = ctx.open(Purpose::RequestOnly).await?;
+        let outcome = self.forget(ctx, &session).await;
+        session.close().await;
+        outcome
     }
+
+    async fn forget(&self, ctx: &CliContext, session: &Session) -> Outcome {
+        let description = match session.client.preview_forget_host(&self.host).await {
+            Ok(preview) => describe(&self.host, &preview),
+            Err(error)
+                if error
+                    .refusal()
+                    .is_some_and(|refusal| refusal.is_not_implemented()) =>
+            {
+                "This cluster cannot list the objects on the host.".to_owned()
+            }
+            Err(error) => return Err(failure(error)),
+        };
+        note(&description);
+        // Without a terminal, scripts written for earlier releases must keep working.
+        if confirm::is_attended() {
+            let question = format!("Is host {} permanently lost?", self.host);
+            self.confirmation.require(session, &question).await?;
+        }
+        let reply = session
+            .client
+            .forget_host(&RequestId::fresh(), &self.host)
+            .await;
+        let changed = reply.map_err(failure)?.changed;
+        let mut out = Out::new();
+        match ctx.format() {
+            OutputFormat::Table if changed => out.line(&format!("{}: forgotten", self.host))?,
+            OutputFormat::Table => out.line(&format!("{}: nothing to forget", self.host))?,
+            OutputFormat::Json => out.json(&ForgetHostJson {
+                host_id: self.host.clone(),
+                changed,
+            })?,
+        }
+        out.finish()
+    }
+}
+
+fn describe(host: &str, preview: &v1::ForgetHostPreview) -> String {
+    let mut lines = vec![format!(
+        "Host {host} has {}.",
+        text::pluralize(preview.total, "object")
+    )];
+    lines.extend(preview.objects.iter().map(|object| {
+        let action = if object.is_recreated {
+            "recreate"
+        } else {
+            "forget  "
+        };
+        let (stack, resource) = (&object.stack, &object.resource);
+        text::one_line(&format!(
+            "{action} {}/{stack} {resource} ({})",
+            object.namespace, object.r#type
+        ))
+    }));
+    let omitted = preview.total.saturating_sub(preview.objects.len() as u64);
+    lines.extend((omitted > 0).then(|| format!("and {omitted} more")));
+    lines.join("\n  ")
 }

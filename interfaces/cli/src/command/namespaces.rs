@@ -45,3 +45,30 @@ impl FromArgMatches for Namespaces {
         Ok(())
     }
 }
+
+/// Whether the global `--namespace` flag was typed, for commands that otherwise cover all namespaces.
+#[derive(Debug)]
+pub(crate) struct NamespaceGiven(pub(crate) bool);
+
+impl Args for NamespaceGiven {
+    fn augment_args(command: Command) -> Command {
+        command
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        command
+    }
+}
+
+impl FromArgMatches for NamespaceGiven {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
+        Ok(Self(
+            matches.value_source(NAME) == Some(ValueSource::CommandLine),
+        ))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}

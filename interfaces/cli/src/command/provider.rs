@@ -195,7 +195,11 @@ async fn types(ctx: &CliContext) -> Outcome<Vec<v1::ProviderType>> {
         return Ok(providers::types());
     }
     let session = ctx.open(Purpose::RequestOnly).await?;
-    let types = session.client.provider_types(None).await.map_err(failure);
+    let types = session
+        .client
+        .provider_types_in(ctx.namespace(), None)
+        .await
+        .map_err(failure);
     session.close().await;
     types
 }

@@ -1,5 +1,6 @@
 //! `anneal secret` manages the write-only credentials of a namespace.
 
+use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Read};
 use std::time::Duration;
 
@@ -32,11 +33,25 @@ pub(crate) enum Secret {
             default.\n\nExample:\n  \
             anneal secret set AWS_SECRET_ACCESS_KEY --namespace web < key.txt"
     )]
-    Set(SecretName),
+    Set(SetArgs),
     /// List the names of the namespace's secrets
     List(RequestTimeout),
     /// Delete a secret
     Delete(SecretName),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SetArgs {
+    /// Name of the secret and of its environment variable
+    #[arg(required_unless_present = "json")]
+    name: Option<String>,
+
+    /// Read a JSON object of names and values, and set all of these secrets at once
+    #[arg(long, conflicts_with = "name")]
+    json: bool,
+
+    #[command(flatten)]
+    limit: RequestTimeout,
 }
 
 #[derive(Debug, Args)]
@@ -52,14 +67,18 @@ impl Secret {
     /// Returns the request timeout, if `--timeout` was given.
     pub(crate) fn call_timeout(&self) -> Option<Duration> {
         match self {
-            Self::Set(secret) | Self::Delete(secret) => secret.limit.timeout,
+            Self::Set(args) => args.limit.timeout,
+            Self::Delete(secret) => secret.limit.timeout,
             Self::List(limit) => limit.timeout,
         }
     }
 
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         match self {
-            Self::Set(secret) => set(ctx, &secret.name).await,
+            Self::Set(SetArgs {
+                name: Some(name), ..
+            }) => set(ctx, &name).await,
+            Self::Set(_) => set_many(ctx).await,
             Self::List(_) => list(ctx).await,
             Self::Delete(secret) => delete(ctx, &secret.name).await,
         }
@@ -86,6 +105,42 @@ async fn set(ctx: &CliContext, name: &str) -> Outcome {
             &reply.await.map_err(failure)?,
             ["was set", "is unchanged"],
         )
+    })
+    .await
+}
+
+async fn set_many(ctx: &CliContext) -> Outcome {
+    let input = io::read_to_string(io::stdin().take(MAX_INPUT_BYTES))
+        .map_err(|error| Failure::Usage(format!("cannot read the secrets: {error}")))?;
+    // The parser's own message could quote a value.
+    let secrets: BTreeMap<String, String> =
+        serde_json::from_str(input.trim_start_matches('\u{feff}')).map_err(|error| {
+            let (line, column) = (error.line(), error.column());
+            Failure::Usage(format!(
+                "expected a JSON object of strings (line {line}, column {column})"
+            ))
+        })?;
+    let secrets = Vec::from_iter(secrets);
+    ctx.with_session(Purpose::RequestOnly, async |client| {
+        let reply = client
+            .set_secrets(&RequestId::fresh(), ctx.namespace(), &secrets)
+            .await;
+        let changed = reply.map_err(failure)?.changed;
+        let names: Vec<_> = secrets.iter().map(|(name, _)| name.as_str()).collect();
+        let (namespace, mut out) = (ctx.namespace(), Out::new());
+        match ctx.format() {
+            OutputFormat::Table => {
+                let result = if changed { "were set" } else { "are unchanged" };
+                out.line(&format!(
+                    "secrets {} {result} in namespace {namespace}",
+                    names.join(", ")
+                ))?;
+            }
+            OutputFormat::Json => {
+                out.json(&json!({"namespace": namespace, "names": names, "changed": changed}))?
+            }
+        }
+        out.finish()
     })
     .await
 }

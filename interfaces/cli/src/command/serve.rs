@@ -215,6 +215,7 @@ impl Serve {
         #[cfg(feature = "jemalloc")]
         {
             crate::memory::enable_background_purging();
+            crate::memory::install_thread_meter();
             tokio::spawn(crate::memory::log_usage());
         }
         let clock_file = self.test_clock.clone();
@@ -246,6 +247,7 @@ impl Serve {
             // Joining a cluster can block for a long time, so startup must be interruptible.
             () = interrupts.next() => return Ok(()),
         };
+        member.replica().alarms().raise_on_panic();
         let banner = format!("anneal serves on {}, data in {data_dir}", member.address());
         match log::is_json_only() {
             true => output::note(&banner),
@@ -317,6 +319,7 @@ impl Serve {
         let command = self.encryption_key_command.map(KeySource::Command);
         config.encryption = file.or(command).or_else(encryption_key::from_env);
         config.limits = self.limits.limits();
+        self.own_limits.limit_plugins();
         config.memory_bytes = self.own_limits.memory_bytes();
         let (every, keep) = (self.backup.backup_every, self.backup.backup_keep);
         config.backups = self.backup.backup_dir.map(|directory| BackupSchedule {

@@ -132,10 +132,7 @@ impl Create {
             let created =
                 client.create_token(&request, &token, &name, grants.clone(), self.expires.0);
             created.await.map_err(failure)?;
-            // Ignore errors: members of earlier releases have no policies and do not implement this
-            // RPC.
-            let namespaces = client.list_namespaces().await.unwrap_or_default();
-            warn_about_missing_policies(&grants, &namespaces);
+            warn_about_missing_policies(client, &grants).await;
             let mut out = Out::new();
             match ctx.format() {
                 OutputFormat::Table => {
@@ -185,20 +182,26 @@ impl Create {
 
 /// Warns if a new token may change stacks in a namespace that no policy restricts. A misspelled
 /// namespace is a possible cause.
-///
-/// Prints no warning if the cluster uses no policies at all.
-fn warn_about_missing_policies(grants: &[v1::Grant], namespaces: &[v1::NamespaceInfo]) {
-    let restricted = || namespaces.iter().filter(|it| it.policy.is_some());
-    if restricted().next().is_none() {
-        return;
-    }
+async fn warn_about_missing_policies(client: &anneal_client::Client, grants: &[v1::Grant]) {
     for grant in grants {
+        let name = grant
+            .namespace
+            .as_deref()
+            .unwrap_or(super::policy::DEFAULT_POLICY);
+        // Members of earlier releases fail here, and have no policies.
+        if client
+            .get_namespace(name)
+            .await
+            .is_ok_and(|info| info.policy.is_some())
+        {
+            continue;
+        }
         let (cause, advice) = match (grant.role.as_str(), &grant.namespace) {
             ("operator", None) => (
                 "the token can use any namespace that has no policy".to_owned(),
                 "restrict the token to one namespace with --namespace",
             ),
-            ("operator" | "admin", Some(name)) if restricted().all(|it| it.name != *name) => (
+            ("operator" | "admin", Some(name)) => (
                 format!("the token can use namespace {name}, which has no policy"),
                 "set a policy with `anneal namespace set`",
             ),
@@ -206,7 +209,7 @@ fn warn_about_missing_policies(grants: &[v1::Grant], namespaces: &[v1::Namespace
         };
         output::note(&format!(
             "warning: {cause}, so its holder can run commands as the OS user of the cluster \
-             members; {advice}"
+             members, which is often root; {advice}"
         ));
     }
 }

@@ -93,6 +93,7 @@ enum Event {
     Failed = v1::WebhookEvent::Failed as isize,
     Drifted = v1::WebhookEvent::Drifted as isize,
     Held = v1::WebhookEvent::Held as isize,
+    Unverified = v1::WebhookEvent::Unverified as isize,
     PlanPending = v1::WebhookEvent::PlanPending as isize,
     Converged = v1::WebhookEvent::Converged as isize,
 }

@@ -159,6 +159,7 @@ async fn fetch_preview(
 async fn null_attributes(call: &Call, type_name: &str) -> Option<JsonObject> {
     let request = v1::ProvidersRequest {
         r#type: type_name.to_owned(),
+        ..Default::default()
     };
     let reply = call.member.cluster().providers(request).await.ok()?;
     let mut types = reply.into_inner().types.into_iter();

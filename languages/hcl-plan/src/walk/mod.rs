@@ -83,6 +83,8 @@ pub(crate) struct Walk<'a> {
     deferred: BTreeMap<NodeId, DeferralReason>,
     /// Number of resource and module instances so far.
     instance_count: Cell<usize>,
+    /// The number of instances of managed resources that have been expanded.
+    managed_count: Cell<usize>,
     providers: BTreeMap<(NodeId, InstanceKey), Arc<ProviderInstance>>,
     /// The stored objects that have not been matched with an instance in the configuration.
     unclaimed: BTreeMap<InstanceAddress, MovedObject>,
@@ -127,6 +129,7 @@ impl<'a> Walk<'a> {
             },
             failed: vec![false; graph.nodes.len()],
             deferred: BTreeMap::new(),
+            managed_count: Cell::new(0),
             instance_count: Cell::new(options.omitted.as_ref().map_or(0, |it| it.instances)),
             providers: BTreeMap::new(),
             unclaimed: BTreeMap::new(),

@@ -90,8 +90,26 @@ impl<'a> Walk<'a> {
     fn resource_instances(&self, block: &Resource, site: Site) -> Expansion {
         let scope = self.scope(site);
         let expansion = self.instances(&block.repetition, &block.span, &scope);
+        let expansion = expansion.and_then(|items| {
+            let admitted = self.admit(block, items.as_ref().map_or(0, Vec::len));
+            admitted.map_err(|error| Diagnostic::error(error.to_string()).at(&block.span))?;
+            Ok(items)
+        });
         let named = |error: Diagnostic| error.for_address(&block.address);
         self.accept(&scope, expansion.map_err(named)).flatten()
+    }
+
+    /// Checks that `count` more instances fit into the stack and into memory. Only a complete plan
+    /// is certain to plan them all.
+    fn admit(&self, block: &Resource, count: usize) -> budget::ChargeResult {
+        if self.mode != Mode::Plan || !self.options.targets.is_empty() {
+            return Ok(());
+        }
+        if block.address.mode == ResourceMode::Managed {
+            self.managed_count.update(|total| total + count);
+            budget::check_resources(self.managed_count.get())?;
+        }
+        budget::expect_resources(count)
     }
 
     fn expand_resources(&mut self, batch: &[NodeId]) -> (Vec<Group>, Vec<InstanceTask<'a>>) {

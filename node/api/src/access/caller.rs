@@ -200,6 +200,16 @@ impl Authenticator {
         }
     }
 
+    /// Verifies a connection's certificate again if it was rejected. The verdict depends on the
+    /// clock and on the trusted CAs, and either may have been corrected since.
+    pub fn retry_rejected_certificate(&self, connection: &mut ConnectionInfo) {
+        if let Some(tls) = &self.tls
+            && let Some(PeerCertificate::Invalid(_)) = connection.certificate.as_deref()
+        {
+            connection.verify_certificate(tls);
+        }
+    }
+
     /// Captures the credentials of a call for later revalidation.
     pub fn capture_credentials(connection: ConnectionInfo, headers: &HeaderMap) -> CallCredentials {
         let presented = [AUTHORIZATION, FORWARDED_CREDENTIAL].into_iter();

@@ -113,6 +113,7 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             ("Remove", InAllNamespaces(Admin)),
             ("TransferLeader", InAllNamespaces(Admin)),
             ("ForgetHost", InAllNamespaces(Admin)),
+            ("PreviewForgetHost", InAllNamespaces(Admin)),
             ("Upgrade", InAllNamespaces(Admin)),
             ("Backup", InAllNamespaces(Admin)),
             ("ClearAlarm", InAllNamespaces(Admin)),
@@ -169,6 +170,7 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             // Requires an administrator, because changing a credential can redirect every provider
             // in the namespace without a reviewed plan.
             ("Set", InNamespace(Admin)),
+            ("SetMany", InNamespace(Admin)),
             ("Delete", InNamespace(Admin)),
             ("List", InNamespace(Viewer)),
         ],
@@ -188,9 +190,8 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
     ),
     (
         "anneal.worker.v1.Workers",
-        // Requires the operator role in all namespaces. Any stack can use a worker's resource
-        // types, so the worker can receive secrets from every namespace.
-        &[("Serve", InAllNamespaces(Operator))],
+        // `permit::worker_scope` limits the worker to the stacks on which it has this role.
+        &[("Serve", InAnyNamespace(Operator))],
     ),
     (
         "anneal.peer.v1.Peer",

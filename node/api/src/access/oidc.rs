@@ -19,6 +19,22 @@ pub fn read_config(path: &Path) -> Result<Config, Error> {
     Config::read(path, |role| parse_grant(role).map(drop))
 }
 
+/// Returns the roles of `config` that can change stacks in a namespace without a policy. A cluster
+/// administrator is unrestricted by design.
+pub fn unrestricted_roles(
+    config: &Config,
+    state: &anneal_statemachine::StateMachine,
+) -> Vec<String> {
+    use anneal_policy::Policy;
+    let is_unrestricted = |role: &&str| match role.split_once('/') {
+        Some(("operator" | "admin", namespace)) => Policy::stored(state, namespace).is_none(),
+        None if *role == "operator" => Policy::own(state, Policy::DEFAULT).is_none(),
+        _ => false,
+    };
+    let roles: std::collections::BTreeSet<_> = config.roles().filter(is_unrestricted).collect();
+    roles.into_iter().map(str::to_owned).collect()
+}
+
 /// Parses `ROLE` or `ROLE/NAMESPACE`.
 pub(super) fn parse_grant(text: &str) -> Result<Grant, String> {
     let (role, scope) = match text.split_once('/') {

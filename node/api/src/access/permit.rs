@@ -1,9 +1,12 @@
 //! Authorizes a call, given the authenticated caller and the contents of the request.
 
+use std::collections::BTreeSet;
+
 use anneal_planner::submit::namespace;
 use anneal_statemachine::access::Role;
 use anneal_store::attribution;
-use tonic::{Code, Request, Status};
+use anneal_worker::scope::WorkerScope;
+use tonic::{Code, Extensions, Request, Status};
 
 use super::{caller::Caller, calls::RequiredAccess, request_scope::RequestScope};
 use crate::status::status;
@@ -50,7 +53,11 @@ impl Permit {
     ///
     /// Returns `Unauthenticated` if the request did not pass through that layer.
     pub(crate) fn from_request<M>(request: &Request<M>) -> Result<Self, Status> {
-        let permit = request.extensions().get::<Self>().cloned();
+        Self::from_extensions(request.extensions())
+    }
+
+    fn from_extensions(extensions: &Extensions) -> Result<Self, Status> {
+        let permit = extensions.get::<Self>().cloned();
         permit.ok_or_else(|| {
             unauthenticated("internal error: the request did not pass through authentication")
         })
@@ -141,6 +148,38 @@ pub(crate) fn check<M: RequestScope>(request: &mut Request<M>) -> Result<(), Sta
 pub(crate) fn authorize<M: RequestScope>(mut request: Request<M>) -> Result<M, Status> {
     check(&mut request)?;
     Ok(request.into_inner())
+}
+
+/// Returns the stacks that the caller may serve as a worker. A worker receives their secrets.
+///
+/// # Errors
+///
+/// Returns an error if the caller is not an operator of the `requested` namespace.
+pub fn worker_scope(extensions: &Extensions, requested: &str) -> Result<WorkerScope, Status> {
+    let permit = Permit::from_extensions(extensions)?;
+    let grants = permit
+        .caller
+        .grants
+        .iter()
+        .filter(|grant| grant.role >= Role::Operator);
+    let granted: BTreeSet<_> = grants.map(|grant| grant.namespace.as_deref()).collect();
+    let namespace = match granted.first() {
+        Some(Some(only)) if requested.is_empty() && granted.len() == 1 => only,
+        _ => resolve_namespace(requested)?,
+    };
+    if granted.contains(&None) {
+        Ok(WorkerScope::Cluster {
+            home: namespace.to_owned(),
+        })
+    } else if granted.contains(&Some(namespace)) {
+        Ok(WorkerScope::Namespace(namespace.to_owned()))
+    } else {
+        Err(missing_permission(
+            &permit.caller,
+            permit.required,
+            Some(namespace),
+        ))
+    }
 }
 
 /// Creates an `Unauthenticated` status.

@@ -1,5 +1,6 @@
 //! Extracts the request fields that authorization depends on.
 
+use anneal_policy::Policy;
 use anneal_proto::v1;
 
 /// Exposes the fields of a gRPC request that authorization checks need, such as the target
@@ -47,6 +48,18 @@ macro_rules! of_namespace {
             $(fn author_mut(&mut self) -> Option<&mut String> {
                 Some(&mut self.$by)
             })?
+        })*
+    };
+}
+
+/// Implements `RequestScope` for requests that name a policy. The default policy belongs to no
+/// namespace.
+macro_rules! of_policy {
+    ($($message:ident),*) => {
+        $(impl RequestScope for v1::$message {
+            fn namespace(&self) -> Option<&str> {
+                Some(self.namespace.as_str()).filter(|name| *name != Policy::DEFAULT)
+            }
         })*
     };
 }
@@ -106,10 +119,8 @@ of_namespace! {
     ResolveRequest,
     ImportRequest,
     WatchRequest,
-    SetPolicyRequest,
-    UnsetPolicyRequest,
-    GetNamespaceRequest,
     SetSecretRequest,
+    SetSecretsRequest,
     DeleteSecretRequest,
     ListSecretsRequest,
     AddWebhookRequest,
@@ -119,6 +130,8 @@ of_namespace! {
     SignalRequest,
     ClearHookRequest,
 }
+
+of_policy! { SetPolicyRequest, UnsetPolicyRequest, GetNamespaceRequest }
 
 of_stack! {
     OutputsRequest, ExplainRequest, HistoryRequest, ListResourcesRequest, ResourceRef, LogsRequest, ListEventsRequest,

@@ -4,6 +4,7 @@ use anneal_planner::submit::{SubmitError, request_id};
 use anneal_proto::v1::{self, cluster_client::ClusterClient, cluster_server::Cluster};
 use anneal_runtime::queue;
 use anneal_statemachine::{
+    access,
     command::CommandKind,
     id::{RequestId, Text},
     row::LeaseState,
@@ -297,6 +298,20 @@ impl Cluster for Api {
         }))
     }
 
+    async fn preview_forget_host(
+        &self,
+        request: Request<v1::ForgetHostRequest>,
+    ) -> Result<Response<v1::ForgetHostPreview>, Status> {
+        let host = authorize(request)?.host_id;
+        begin_read(&self.replica, false).await?;
+        let preview = self
+            .replica
+            .read(|state| super::forget_host::preview(state, &host));
+        preview
+            .map(Response::new)
+            .map_err(|rejection| to_status(rejection.into()))
+    }
+
     async fn backup(
         &self,
         request: Request<v1::MembersRequest>,
@@ -310,18 +325,28 @@ impl Cluster for Api {
         request: Request<v1::ClearAlarmRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let message = authorize(request)?;
-        let mut changed = false;
+        let (mut changed, mut failure) = (false, None);
         for member in self.replica.members().await {
             if message.member == 0 || message.member == member.id {
                 let name = message.name.clone();
                 let cleared = self.replica.clear_alarm(member.id, &member.address, name);
                 match cleared.await {
                     Ok(was) => changed |= was,
-                    // An unreachable member is an error only if the request named that member.
-                    Err(error) if message.member != 0 => return Err(error),
-                    Err(_) => {}
+                    Err(error) => failure = Some((member.id, error)),
                 }
             }
+        }
+        // A member that could not be asked may be the one that has the alarm.
+        if let Some((member, error)) = failure.filter(|_| !changed) {
+            let text = format!(
+                "cannot ask member {member} to clear the alarm: {}",
+                error.message()
+            );
+            return Err(status(
+                Code::FailedPrecondition,
+                "member_unreachable",
+                &text,
+            ));
         }
         Ok(Response::new(v1::ChangeReply {
             changed,
@@ -376,25 +401,18 @@ impl Cluster for Api {
         &self,
         request: Request<v1::ProvidersRequest>,
     ) -> Result<Response<v1::ProvidersReply>, Status> {
-        let type_filter = authorize(request)?.r#type;
-        let registry = self.submitter.compiler().registry;
-        let types: Vec<v1::ProviderType> = registry
-            .listed()
-            .filter(|schema| type_filter.is_empty() || schema.name == type_filter)
-            .map(|schema| v1::ProviderType {
-                provider: provider_of(&schema.name).to_owned(),
-                r#type: schema.name.clone(),
-                description: schema.description.clone(),
-                schema_json: schema.json().to_string(),
-            })
-            .collect();
-        if types.is_empty() && !type_filter.is_empty() {
-            let mut text = format!("there is no resource type {type_filter}");
-            if let Some(near) = registry.nearest(&type_filter) {
-                text.push_str(&format!("; did you mean {near}?"));
-            }
-            return Err(status(Code::NotFound, "type_not_found", &text));
-        }
+        let caller = Permit::from_request(&request)?.caller;
+        let v1::ProvidersRequest {
+            r#type: type_filter,
+            namespace,
+        } = authorize(request)?;
+        let namespace =
+            Some(&*namespace).filter(|name| caller.has_role(access::Role::Viewer, Some(name)));
+        let registry = self
+            .submitter
+            .compiler(namespace.unwrap_or_default())
+            .registry;
+        let types = super::provider_types::list(&registry, &type_filter)?;
         Ok(Response::new(v1::ProvidersReply { types }))
     }
 }
@@ -402,13 +420,6 @@ impl Cluster for Api {
 fn labels(labels: &[(Text, Text)]) -> Vec<String> {
     let one = |(name, value): &(Text, Text)| format!("{name}={value}");
     labels.iter().map(one).collect()
-}
-
-/// Returns the provider name of a resource type, which is the type name without its last segment.
-fn provider_of(type_name: &str) -> &str {
-    type_name
-        .rsplit_once("::")
-        .map_or(type_name, |(provider, _)| provider)
 }
 
 fn upgrade_error_status(error: RaiseError) -> Status {

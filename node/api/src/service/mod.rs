@@ -20,6 +20,7 @@ mod external_reference;
 mod filter;
 #[cfg(test)]
 mod fixtures;
+mod forget_host;
 mod forward;
 mod graph;
 mod group_history;
@@ -37,6 +38,7 @@ mod operations;
 mod outputs;
 mod overview;
 mod page_token;
+mod provider_types;
 mod reads;
 mod redact;
 mod resource;

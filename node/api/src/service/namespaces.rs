@@ -13,6 +13,7 @@ use anneal_statemachine::{
     access::Role,
     command::CommandKind,
     id::RequestId,
+    level::Feature,
     outcome::Rejection,
     record::{RecordAudit, RecordKey, RecordKind, RecordWrite},
 };
@@ -27,7 +28,7 @@ use super::{
 };
 use crate::{
     access::permit::{Permit, authorize},
-    status::{status, to_status},
+    status::{status, storage_error_status, to_status},
 };
 
 /// Limit on the number of policies, which every member holds in memory.
@@ -42,8 +43,19 @@ impl Namespaces for Api {
         let message = on_leader!(self, request, NamespacesClient, set_policy);
         let request = request_id(&message.request_id).map_err(to_status)?;
         let rules = complete_rules(message.policy.unwrap_or_default(), &message.preset);
-        let rules = rules.map_err(|error| to_status(SubmitError::Argument(error.to_string())))?;
-        let before = self.read_namespace(&message.namespace).await?;
+        let rules = rules.map_err(|error| to_status(SubmitError::Argument(error.to_string())));
+        let (mut rules, before) = (rules?, self.read_namespace(&message.namespace).await?);
+        if let Some(old) = before
+            .policy
+            .as_ref()
+            .filter(|_| !message.replaces_host_limits)
+        {
+            rules.max_memory_bytes = rules.max_memory_bytes.or(old.max_memory_bytes);
+            rules.max_cpus = rules.max_cpus.or(old.max_cpus);
+            rules.max_processes = rules.max_processes.or(old.max_processes);
+            rules.max_storage_bytes = rules.max_storage_bytes.or(old.max_storage_bytes);
+        }
+        self.check_enforceable(&before.name, &rules)?;
         if !self.is_retry(request) {
             self.check_policy_slot(&before, message.expected_version)?;
             self.check_user_is_unused(&before.name, rules.user.as_deref())?;
@@ -51,15 +63,16 @@ impl Namespaces for Api {
         let impact = impact::assess(self, &before, &rules).await?;
         let mut reply = if message.dry_run {
             v1::PolicyChangeReply {
-                changed: before.policy.as_ref() != Some(&rules),
+                changed: own_policy(&before) != Some(&rules),
                 namespace: Some(v1::NamespaceInfo {
                     policy: Some(rules),
+                    uses_default: false,
                     ..before
                 }),
                 ..Default::default()
             }
         } else {
-            impact.pause_stacks(self, &before.name).await?;
+            impact.pause_stacks(self).await?;
             self.write_policy(request, before, Some(rules)).await?
         };
         reply.warnings = impact.warnings;
@@ -73,9 +86,18 @@ impl Namespaces for Api {
         let message = on_leader!(self, request, NamespacesClient, unset_policy);
         let request = request_id(&message.request_id).map_err(to_status)?;
         let before = self.read_namespace(&message.namespace).await?;
-        let warning = impact::changed_user(&before, None);
+        let warnings = match self.fallback_for(&before.name) {
+            Some(default) => {
+                let impact = impact::assess(self, &before, &default).await?;
+                impact.pause_stacks(self).await?;
+                impact.warnings
+            }
+            None => Vec::from_iter(
+                impact::changed_user(&before, None).or_else(|| impact::removed_default(&before)),
+            ),
+        };
         let mut reply = self.write_policy(request, before, None).await?;
-        reply.warnings.extend(warning);
+        reply.warnings = warnings;
         Ok(Response::new(reply))
     }
 
@@ -84,8 +106,21 @@ impl Namespaces for Api {
         request: Request<v1::GetNamespaceRequest>,
     ) -> Result<Response<v1::NamespaceInfo>, Status> {
         let message = authorize(request)?;
-        let info = self.read_namespace(&message.namespace).await;
-        info.map(Response::new)
+        let mut info = self.read_namespace(&message.namespace).await?;
+        let has_quota = info
+            .policy
+            .as_ref()
+            .is_some_and(|rules| rules.max_storage_bytes.is_some());
+        if has_quota && info.name != Policy::DEFAULT {
+            let (meter, replica) = (self.submitter.storage.clone(), self.replica.clone());
+            let name = info.name.clone();
+            let measured = tokio::task::spawn_blocking(move || meter.measure(&replica, &name));
+            let measured = measured
+                .await
+                .map_err(|error| Status::internal(error.to_string()))?;
+            info.storage_bytes = Some(measured.map_err(storage_error_status)?);
+        }
+        Ok(Response::new(info))
     }
 
     async fn list(
@@ -101,6 +136,7 @@ impl Namespaces for Api {
         });
         let namespaces = names
             .iter()
+            .filter(|name| &***name != Policy::DEFAULT)
             .filter(|name| permit.caller.has_role(Role::Viewer, Some(name)))
             .map(|name| self.replica.read(|state| describe(state, name)))
             .collect();
@@ -110,9 +146,44 @@ impl Namespaces for Api {
 
 impl Api {
     async fn read_namespace(&self, name: &str) -> Result<v1::NamespaceInfo, Status> {
-        let name = namespace(name).map_err(to_status)?;
+        let name = match name {
+            Policy::DEFAULT => name,
+            _ => namespace(name).map_err(to_status)?,
+        };
         begin_read(&self.replica, false).await?;
         Ok(self.replica.read(|state| describe(state, name)))
+    }
+
+    /// Returns the default policy that applies once the namespace `name` has none of its own.
+    fn fallback_for(&self, name: &str) -> Option<v1::NamespacePolicy> {
+        let default = self
+            .replica
+            .read(|state| Policy::own(state, Policy::DEFAULT));
+        default
+            .filter(|_| name != Policy::DEFAULT)
+            .map(|(rules, _)| rules)
+    }
+
+    /// Rejects rules that a member could not enforce.
+    fn check_enforceable(&self, name: &str, rules: &v1::NamespacePolicy) -> Result<(), Status> {
+        if name == Policy::DEFAULT && rules.user.is_some() {
+            let message = "the default policy cannot have a Unix user, because namespaces that share \
+                a user can read each other's files: set --user for each namespace";
+            return Err(to_status(SubmitError::Argument(message.to_owned())));
+        }
+        let has_host_limits = rules.max_cpus.is_some()
+            || [
+                rules.max_memory_bytes,
+                rules.max_processes,
+                rules.max_storage_bytes,
+            ] != [None; 3];
+        let is_supported = self.replica.level().get() >= Feature::HostLimits.since();
+        if is_supported || (name != Policy::DEFAULT && !has_host_limits) {
+            return Ok(());
+        }
+        let message = "members of release 0.2.0 would ignore a default policy, and limits on memory, \
+            CPUs, processes and storage: upgrade all members, and run `anneal cluster upgrade`";
+        Err(status(Code::FailedPrecondition, "level_held_back", message))
     }
 
     fn is_retry(&self, request: RequestId) -> bool {
@@ -131,7 +202,7 @@ impl Api {
             return Err(to_status(Rejection::RecordChanged.into()));
         }
         let count = |state: &StateMachine| state.records(RecordKind::Policy, None).count();
-        if before.policy.is_some() || self.replica.read(count) < MAX_POLICIES {
+        if own_policy(before).is_some() || self.replica.read(count) < MAX_POLICIES {
             return Ok(());
         }
         let message = format!(
@@ -172,7 +243,7 @@ impl Api {
         rules: Option<v1::NamespacePolicy>,
     ) -> Result<v1::PolicyChangeReply, Status> {
         let mut reply = v1::PolicyChangeReply::default();
-        if before.policy != rules || self.is_retry(request) {
+        if own_policy(&before) != rules.as_ref() || self.is_retry(request) {
             let key = RecordKey {
                 kind: RecordKind::Policy,
                 namespace: before.name.as_str().into(),
@@ -180,7 +251,8 @@ impl Api {
             };
             let identity = |it: &v1::NamespacePolicy| (it.user.clone(), it.deny_host_access);
             let mut writes = Vec::new();
-            if before.policy.as_ref().map(identity) != rules.as_ref().map(identity) {
+            let effective = rules.clone().or_else(|| self.fallback_for(&before.name));
+            if before.policy.as_ref().map(identity) != effective.as_ref().map(identity) {
                 writes.push(renew_marker(&before.name, IDENTITY_MARKER));
             }
             let audit = RecordAudit {
@@ -223,6 +295,13 @@ fn changed_rules(old: Option<v1::NamespacePolicy>, new: Option<v1::NamespacePoli
             "max-concurrent-actions",
             old.max_concurrent_actions != new.max_concurrent_actions,
         ),
+        ("max-memory", old.max_memory_bytes != new.max_memory_bytes),
+        ("max-cpus", old.max_cpus != new.max_cpus),
+        ("max-processes", old.max_processes != new.max_processes),
+        (
+            "max-storage",
+            old.max_storage_bytes != new.max_storage_bytes,
+        ),
         ("pool", old.pool != new.pool),
         ("user", old.user != new.user),
         ("require-approval", old.approval != new.approval),
@@ -231,11 +310,18 @@ fn changed_rules(old: Option<v1::NamespacePolicy>, new: Option<v1::NamespacePoli
     Vec::from_iter(changed.map(|(rule, _)| rule)).join(",")
 }
 
+fn own_policy(info: &v1::NamespaceInfo) -> Option<&v1::NamespacePolicy> {
+    info.policy.as_ref().filter(|_| !info.uses_default)
+}
+
 fn describe(state: &StateMachine, name: &str) -> v1::NamespaceInfo {
-    let (policy, version) = Policy::stored(state, name).unzip();
+    let version = Policy::own(state, name).map(|(_, version)| version);
+    let policy = Policy::stored(state, name).map(|(rules, _)| rules);
     let usage = Usage::of(state, name);
     v1::NamespaceInfo {
         name: name.to_owned(),
+        uses_default: policy.is_some() && version.is_none(),
+        storage_bytes: None,
         policy,
         version: version.unwrap_or(0),
         stacks: usage.stacks,

@@ -180,7 +180,7 @@ pub(super) async fn record_check(api: &Api, message: &v1::StackVerbRequest, chec
         findings: checked.summary().map(Into::into),
     };
     if let Err(error) = api.submitter.change(&target, change).await {
-        anneal_telemetry::debug!(%error, stack = target.name, "failed to record the result of a check");
+        anneal_telemetry::warn!(%error, stack = target.name, "failed to record the result of a check");
     }
 }
 

@@ -1,12 +1,11 @@
 //! Evaluates stack outputs on demand from the resources' current attributes.
 
 use anneal_definition::{EvaluatedOutput, Evaluator, nested::NestedView};
-use anneal_planner::submit::{
-    evaluate_for_read,
-    values::{SecretScope, StackValues, present_instance},
-};
+use anneal_planner::submit::values::{SecretScope, StackValues, present_instance};
+use anneal_policy::Policy;
 use anneal_proto::{stored::v1 as stored, v1};
 use anneal_provider_core::Registry;
+use anneal_resource::ceilings::evaluate_for_read;
 use anneal_statemachine::id::StackId;
 use anneal_store::replica::Replica;
 
@@ -48,7 +47,11 @@ impl OutputRenderer<'_> {
         outputs: impl IntoIterator<Item = &'a stored::Output>,
     ) -> Vec<v1::Output> {
         let outputs: Vec<_> = outputs.into_iter().collect();
-        evaluate_for_read(|| self.evaluate_all(&outputs))
+        let max_bytes = || {
+            self.replica
+                .read(|state| Policy::of_stack(state, self.stack).max_memory_bytes)
+        };
+        evaluate_for_read(max_bytes, || self.evaluate_all(&outputs))
     }
 
     fn evaluate_all(&self, outputs: &[&stored::Output]) -> Vec<v1::Output> {

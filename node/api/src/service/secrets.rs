@@ -1,5 +1,7 @@
 //! The `Secrets` service: write-only credentials of a namespace.
 
+use std::collections::BTreeMap;
+
 use anneal_planner::submit::{SubmitError, namespace, request_id};
 use anneal_proto::v1::{self, secrets_client::SecretsClient, secrets_server::Secrets};
 use anneal_resource::credentials::{self, ROTATION_MARKER};
@@ -33,6 +35,11 @@ const MAX_NAMESPACE_BYTES: usize = 256 * 1024;
 const RESERVED_NAMES: [&str; 6] = ["BASH_ENV", "ENV", "GCONV_PATH", "HOME", "PATH", "TMPDIR"];
 const RESERVED_PREFIXES: [&str; 4] = ["ANNEAL_", "LD_", "PLUGIN_", "TF_PLUGIN_"];
 
+const MAX_SECRETS_PER_REQUEST: usize = 64;
+
+/// The new value of each secret, or `None` to delete the secret.
+type NewValues = BTreeMap<RecordKey, Option<Bytes>>;
+
 #[tonic::async_trait]
 impl Secrets for Api {
     async fn set(
@@ -40,13 +47,21 @@ impl Secrets for Api {
         request: Request<v1::SetSecretRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let message = on_leader!(self, request, SecretsClient, set);
-        let key = secret_key(&message.namespace, &message.name)?;
-        check_value(&message.value)?;
-        self.require_encryption().await?;
-        begin_read(&self.replica, false).await?;
-        self.replica
-            .read(|state| check_capacity(state, &key, &message.value))?;
-        self.write_secret(&message.request_id, key, Some(message.value.into()))
+        let secrets = [(message.name, message.value)];
+        self.set_secrets(&message.request_id, &message.namespace, secrets)
+            .await
+    }
+
+    async fn set_many(
+        &self,
+        request: Request<v1::SetSecretsRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        let message = on_leader!(self, request, SecretsClient, set_many);
+        let secrets = message
+            .secrets
+            .into_iter()
+            .map(|secret| (secret.name, secret.value));
+        self.set_secrets(&message.request_id, &message.namespace, secrets)
             .await
     }
 
@@ -57,7 +72,8 @@ impl Secrets for Api {
         let message = on_leader!(self, request, SecretsClient, delete);
         let key = secret_key(&message.namespace, &message.name)?;
         begin_read(&self.replica, false).await?;
-        self.write_secret(&message.request_id, key, None).await
+        self.write_secrets(&message.request_id, [(key, None)].into())
+            .await
     }
 
     async fn list(
@@ -101,47 +117,73 @@ impl Api {
         Ok(())
     }
 
-    /// Stores `value`, or deletes the secret if `value` is `None`.
-    async fn write_secret(
+    async fn set_secrets(
         &self,
         request: &str,
-        key: RecordKey,
-        value: Option<Bytes>,
+        namespace: &str,
+        secrets: impl IntoIterator<Item = (String, String)>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        let mut values = NewValues::new();
+        for (name, value) in secrets {
+            let key = secret_key(namespace, &name)?;
+            check_value(&name, &value)?;
+            if values.insert(key, Some(value.into())).is_some() {
+                return Err(invalid_argument(format!(
+                    "the secret {name} is given twice"
+                )));
+            }
+        }
+        if values.is_empty() || values.len() > MAX_SECRETS_PER_REQUEST {
+            return Err(invalid_argument(format!(
+                "give 1 to {MAX_SECRETS_PER_REQUEST} secrets"
+            )));
+        }
+        self.require_encryption().await?;
+        begin_read(&self.replica, false).await?;
+        self.replica.read(|state| check_capacity(state, &values))?;
+        self.write_secrets(request, values).await
+    }
+
+    /// Stores or deletes secrets of one namespace in a single log entry.
+    async fn write_secrets(
+        &self,
+        request: &str,
+        values: NewValues,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let request = Some(request_id(request).map_err(to_status)?);
-        let stored = self
-            .replica
-            .read(|state| state.record(key.kind, &key.namespace, &key.name).cloned());
-        if stored.as_ref().map(|record| &record.value) == value.as_ref() {
-            // Skip the write if the value is unchanged, because any write makes the namespace's
-            // open reviews stale.
-            return Ok(Response::new(v1::ChangeReply::default()));
-        }
-        let action = if value.is_some() {
-            "set_secret"
-        } else {
-            "delete_secret"
+        let write = |(key, value): (RecordKey, Option<Bytes>)| {
+            let stored = self
+                .replica
+                .read(|state| state.record(key.kind, &key.namespace, &key.name).cloned());
+            // Skip an unchanged value, because a write restarts the namespace's plugins.
+            (stored.as_ref().map(|record| &record.value) != value.as_ref()).then(|| RecordWrite {
+                key,
+                value,
+                expected_version: Some(stored.map_or(0, |record| record.version)),
+            })
         };
-        let audit = Some(RecordAudit {
-            action: action.into(),
-            namespace: key.namespace.clone(),
-            target: key.name.clone(),
+        let mut writes: Vec<_> = values.into_iter().filter_map(write).collect();
+        let Some(first) = writes.first() else {
+            return Ok(Response::new(v1::ChangeReply::default()));
+        };
+        let names: Vec<_> = writes.iter().map(|write| &*write.key.name).collect();
+        let audit = RecordAudit {
+            action: first
+                .value
+                .as_ref()
+                .map_or("delete_secret", |_| "set_secret")
+                .into(),
+            namespace: first.key.namespace.clone(),
+            target: names.join(",").into(),
             ..RecordAudit::default()
-        });
-        let expected_version = Some(stored.as_ref().map_or(0, |record| record.version));
-        let mut writes = Vec::new();
-        if stored.is_some() {
-            writes.push(credentials::renew_marker(&key.namespace, ROTATION_MARKER));
+        };
+        if writes.iter().any(|write| write.expected_version != Some(0)) {
+            writes.push(credentials::renew_marker(&audit.namespace, ROTATION_MARKER));
         }
-        writes.push(RecordWrite {
-            key,
-            value,
-            expected_version,
-        });
         self.commit(CommandKind::WriteRecords {
             request,
             writes,
-            audit,
+            audit: Some(audit),
         })
         .await
     }
@@ -175,35 +217,45 @@ fn secret_key(namespace_name: &str, name: &str) -> Result<RecordKey, Status> {
     })
 }
 
-fn check_value(value: &str) -> Result<(), Status> {
+fn check_value(name: &str, value: &str) -> Result<(), Status> {
     let problem = if value.is_empty() {
-        "the secret's value is empty: to remove a secret, run `anneal secret delete`".to_owned()
+        format!("the value of {name} is empty: to remove a secret, run `anneal secret delete`")
     } else if value.len() > MAX_VALUE_BYTES {
         format!(
-            "the secret's value exceeds the limit of {} KiB",
+            "the value of {name} exceeds the limit of {} KiB",
             MAX_VALUE_BYTES / 1024
         )
     } else if value.contains('\0') {
-        "the secret's value contains a NUL byte: save text as UTF-8, and encode binary data as \
-         base64"
-            .to_owned()
+        format!(
+            "the value of {name} contains a NUL byte: save text as UTF-8, and encode binary \
+         data as base64"
+        )
     } else {
         return Ok(());
     };
     Err(invalid_argument(problem))
 }
 
-fn check_capacity(state: &StateMachine, key: &RecordKey, value: &str) -> Result<(), Status> {
-    let other_bytes: usize = credentials::records(state, &key.namespace)
-        .filter(|(name, _)| **name != *key.name)
-        .map(|(name, record)| name.len() + record.value.len())
-        .sum();
-    if other_bytes + key.name.len() + value.len() <= MAX_NAMESPACE_BYTES {
+fn check_capacity(state: &StateMachine, values: &NewValues) -> Result<(), Status> {
+    let Some(namespace) = values.keys().next().map(|key| &key.namespace) else {
+        return Ok(());
+    };
+    let stored = credentials::records(state, namespace);
+    let mut sizes: BTreeMap<_, _> = stored
+        .map(|(name, record)| (name, record.value.len()))
+        .collect();
+    sizes.extend(
+        values
+            .iter()
+            .map(|(key, value)| (&*key.name, value.as_ref().map_or(0, Bytes::len))),
+    );
+    let bytes: usize = sizes.iter().map(|(name, size)| name.len() + size).sum();
+    if bytes <= MAX_NAMESPACE_BYTES {
         return Ok(());
     }
     let message = format!(
         "the secrets of namespace {} would exceed {} KiB: delete unused secrets",
-        key.namespace,
+        namespace,
         MAX_NAMESPACE_BYTES / 1024
     );
     Err(status(

@@ -65,6 +65,8 @@ pub(crate) fn snapshot_stack(
         drifted: view.drifted as u64,
         held: view.held as u64,
         out_of_date: Vec::new(),
+        verified_ms: view.row.verification.verified_ms,
+        unreadable: view.row.verification.unreadable,
     };
     Some(StackSnapshot {
         stack,

@@ -68,6 +68,18 @@ impl WorkingDirectories {
         Ok(found)
     }
 
+    pub(super) fn stacks_of(&self, namespace: &str) -> io::Result<Vec<PathBuf>> {
+        self.list(&directory_name(namespace))
+    }
+
+    pub(super) fn all_stacks(&self) -> io::Result<Vec<PathBuf>> {
+        let mut stacks = Vec::new();
+        for namespace in self.list("")? {
+            stacks.extend(subdirectories(&namespace)?);
+        }
+        Ok(stacks)
+    }
+
     /// Brings a stack's working directory up to date before an action runs. Installs the files
     /// staged for the newest revision, and makes the namespace's Unix user their owner.
     ///
@@ -107,7 +119,7 @@ impl WorkingDirectories {
         let mut result = Ok(());
         for namespace in stacks.namespaces_with_policy() {
             let sandbox = stacks.sandbox(&namespace);
-            for stack in self.list(&directory_name(&namespace))? {
+            for stack in self.stacks_of(&namespace)? {
                 result = result.and(Storage(stack).assign(&sandbox));
             }
         }

@@ -140,7 +140,7 @@ struct Evaluator<'a> {
 
 impl Evaluation<'_> {
     pub(super) fn run(&self, reads: &mut Reads) -> Outcome {
-        let outcome = on_large_stack(&self.inputs.limits, || self.evaluate(reads))?;
+        let outcome = on_large_stack(&self.inputs.limits, false, || self.evaluate(reads))?;
         outcome.map_err(|error| EvaluationError {
             message: self.sandbox.mask(&error.message),
             ..error

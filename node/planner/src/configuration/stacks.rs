@@ -38,7 +38,12 @@ impl StoredStacks {
     pub fn namespaces_with_policy(&self) -> Vec<String> {
         self.0.read(|state| {
             let policies = state.records(RecordKind::Policy, None);
-            policies.map(|(key, _)| key.namespace.to_string()).collect()
+            let names = policies
+                .map(|(key, _)| &key.namespace)
+                .chain(state.namespaces());
+            let names = names.filter(|name| Policy::stored(state, name).is_some());
+            let names: std::collections::BTreeSet<_> = names.map(ToString::to_string).collect();
+            names.into_iter().collect()
         })
     }
 

@@ -276,10 +276,14 @@ impl Planner<'_> {
     /// If this member runs no engine, it reads a built-in type only as a last resort, when no
     /// engine in the cluster supports the type.
     fn runs(&self, state: &StateMachine, type_name: &str) -> bool {
-        if state.declared_types().contains_key(type_name) {
+        let stack = self.stack().unwrap_or_default();
+        if state
+            .declared_types()
+            .contains_key(state.offer_for(stack, &type_name.into()))
+        {
             return false;
         }
-        let policy = anneal_policy::Policy::of_stack(state, self.stack().unwrap_or_default());
+        let policy = anneal_policy::Policy::of_stack(state, stack);
         let engine = state.engine(self.replica().member_id());
         if !policy.allows_engine(engine.as_ref().map_or(&[], |it| &it.row.labels)) {
             return false;
@@ -425,7 +429,9 @@ impl Planner<'_> {
     }
 }
 
-fn has_engine(state: &StateMachine, row: &InstanceRow, type_name: &str) -> bool {
+fn has_engine(state: &StateMachine, row: &InstanceRow, type_name: &Text) -> bool {
+    let stack = state.resource(row.resource).map(|resource| resource.stack);
+    let type_name = state.offer_for(stack.unwrap_or_default(), type_name);
     state.engines().any(|engine| {
         let is_on_host = !row.traits.host_bound || row.host.as_ref() == Some(&engine.row.host);
         is_on_host && engine.row.offers(type_name)

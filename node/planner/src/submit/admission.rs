@@ -60,6 +60,13 @@ impl Admission {
             .read(|state| state.stack_named(namespace, name))
     }
 
+    /// See [`Policy::room_for`].
+    pub(crate) fn room_for(&self, name: &str) -> Option<(u64, u64)> {
+        let stack = self.stack(name);
+        self.replica
+            .read(|state| self.policy.room_for(state, stack))
+    }
+
     /// Checks a change to the stack `name` against the namespace's allow-lists and limits.
     ///
     /// If the whole stack is compliant both before and after the change, returns the stack's

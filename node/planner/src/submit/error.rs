@@ -136,6 +136,12 @@ pub enum SubmitError {
         /// Memory available to the request.
         there: ByteSize,
     },
+    /// The disk that holds this directory is nearly full.
+    #[error(
+        "the leader's disk for {} is nearly full, so only deletions are accepted: free some space, \
+         or run `anneal cluster transfer-leader`", .0.display()
+    )]
+    DiskFull(std::path::PathBuf),
     /// The state machine rejected the change.
     #[error(transparent)]
     Rejected(#[from] Rejection),

@@ -17,9 +17,8 @@ use std::{
 
 use anneal_definition::{Allowance, Budget, Limits};
 use tokio::{
-    runtime::Handle,
     sync::Notify,
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep},
 };
 
 use super::error::{ByteSize, SubmitError, Unavailable};
@@ -430,7 +429,7 @@ impl Claim {
     /// Returns the same errors as [`Self::reserve_total`].
     pub(crate) fn allocate(&self, bytes: usize) -> Result<(), SubmitError> {
         match &self.0 {
-            Some(state) if !state.try_allocate(bytes as u64, &Handle::current()) => self.check(),
+            Some(state) if !state.try_allocate(bytes as u64) => self.check(),
             _ => Ok(()),
         }
     }
@@ -443,11 +442,20 @@ impl Claim {
         let Some(state) = self.0.as_ref().map(Arc::downgrade) else {
             return Allowance::default();
         };
-        let runtime = Handle::current();
         Allowance::from_fn(move |bytes| {
             let state = state.upgrade();
-            state.is_some_and(|state| state.try_allocate(bytes as u64, &runtime))
+            state.is_some_and(|state| state.try_allocate(bytes as u64))
         })
+    }
+
+    /// Returns a callback that raises the usage to an evaluation's measured peak, like `allowance`.
+    pub(crate) fn peak_approver(&self) -> Option<Box<dyn Fn(usize) -> bool + Send + Sync>> {
+        let state = Arc::downgrade(self.0.as_ref()?);
+        Some(Box::new(move |peak| {
+            state.upgrade().is_some_and(|state| {
+                state.try_allocate((peak as u64).saturating_sub(state.reservation().used))
+            })
+        }))
     }
 
     /// Checks that all memory requests that the compiler made through `allowance` were granted.
@@ -482,7 +490,7 @@ impl ClaimState {
 
     /// Adds `bytes` to the current usage. Returns `false` and records the error if the memory is
     /// unavailable.
-    fn try_allocate(&self, bytes: u64, runtime: &Handle) -> bool {
+    fn try_allocate(&self, bytes: u64) -> bool {
         let current = self.reservation();
         let used = current.used.saturating_add(bytes);
         // Reserve in large increments, to avoid querying free memory for every small allocation.
@@ -492,7 +500,7 @@ impl ClaimState {
         };
         let granted = match used <= current.expected {
             true => Ok(()),
-            false => runtime.block_on(self.grow(wanted)),
+            false => self.grow_blocking(wanted),
         };
         match granted {
             Ok(()) => {
@@ -507,35 +515,43 @@ impl ClaimState {
     }
 
     async fn grow(&self, wanted: Reservation) -> Result<(), SubmitError> {
-        let granted = async {
-            loop {
-                let released = self.shared.released.notified();
-                let (admission, is_settled) = self.try_grant(wanted);
-                match admission {
-                    Admission::Granted => return Ok(()),
-                    Admission::Never { needed, available } if is_settled => {
-                        return Err(no_memory(needed, available));
-                    }
-                    Admission::Never { .. } | Admission::Later => {
-                        // Retry when another submission releases memory, and also periodically. The
-                        // notification alone is not enough, because the system reports released
-                        // memory as free only after a delay.
-                        tokio::select! {
-                            () = released => {}
-                            () = sleep(POLL_INTERVAL) => {}
-                        }
-                    }
-                }
+        let started = Instant::now();
+        loop {
+            let released = self.shared.released.notified();
+            if self.grant_or_give_up(wanted, started)? {
+                return Ok(());
             }
-        };
+            // The notification alone is not enough, because the system reports released memory as
+            // free only after a delay.
+            tokio::select! {
+                () = released => {}
+                () = sleep(POLL_INTERVAL) => {}
+            }
+        }
+    }
+
+    /// Like `grow`, for evaluations. They can run inside `block_on`, which cannot be nested.
+    fn grow_blocking(&self, wanted: Reservation) -> Result<(), SubmitError> {
+        let started = Instant::now();
+        while !self.grant_or_give_up(wanted, started)? {
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
+    /// Returns whether `wanted` was reserved, or an error if further waiting is pointless.
+    fn grant_or_give_up(&self, wanted: Reservation, started: Instant) -> Result<bool, SubmitError> {
         let wait_timeout = self.shared.wait_timeout;
-        timeout(wait_timeout, granted).await.unwrap_or_else(|_| {
-            Err(busy(format!(
+        match self.try_grant(wanted) {
+            (Admission::Granted, _) => Ok(true),
+            (Admission::Never { needed, available }, true) => Err(no_memory(needed, available)),
+            _ if started.elapsed() < wait_timeout => Ok(false),
+            _ => Err(busy(format!(
                 "this member is busy with other submissions, and no memory became available \
                  within {} s",
                 wait_timeout.as_secs()
-            )))
-        })
+            ))),
+        }
     }
 
     /// Reserves `wanted` if enough memory is available.

@@ -10,6 +10,7 @@ pub(crate) mod blobs;
 pub(crate) mod budget;
 pub(crate) mod cache;
 mod catalog;
+mod ceilings;
 pub(crate) mod constraints;
 pub(crate) mod define;
 mod deployed;
@@ -44,7 +45,6 @@ pub mod values;
 pub(crate) mod workers;
 
 pub use blobs::{read_fragment, read_head, read_parameters, stored_head};
-pub use budget::evaluate_for_read;
 pub use catalog::catalog;
 pub use constraints::{ConstraintCheckers, ConstraintChecks, ConstraintResults};
 pub use define::UnknownValues;

@@ -124,9 +124,7 @@ impl Compiler {
         received: &ReceivedSubmission,
         stored: &dyn StackReader,
     ) -> Result<PreparedChange, SubmitError> {
-        let prepared = self
-            .with_claim(&received.memory)
-            .prepare_unchecked(received, stored);
+        let prepared = self.prepare_unchecked(received, stored);
         // If memory ran out, report that error instead of the compiler's error, which only says
         // where compilation stopped.
         received.memory.check()?;
@@ -310,9 +308,7 @@ impl Compiler {
             exported: received.is_export.then_some(&received.exported),
             resubmission: None,
         };
-        let declared =
-            self.with_claim(&received.memory)
-                .declare(0, &given, &no_previous, options, None, None);
+        let declared = self.declare(0, &given, &no_previous, options, None, None);
         received.memory.check()?;
         let (declared, extras) = declared?;
         // Apply the log entry size limit that a real submission would hit.

@@ -9,12 +9,17 @@ use std::{
 use anneal_provider_core::Registry;
 use anneal_statemachine::id::Text;
 use anneal_store::replica::Replica;
-use anneal_worker::{provider::WorkerProvider, types::declared_schemas};
+use anneal_worker::{
+    provider::WorkerProvider,
+    scope::{own_declarations, visible_schemas},
+};
 use bytes::Bytes;
 
 use super::prepare::Compiler;
 
 type WorkerSchemas = Arc<BTreeMap<Text, Bytes>>;
+/// Compilers by namespace. The namespaces without types of their own share the key "".
+type Compilers = BTreeMap<String, Compiler>;
 
 /// Caches a compiler that knows the resource types that workers currently provide. Clones share the
 /// cache.
@@ -22,8 +27,8 @@ type WorkerSchemas = Arc<BTreeMap<Text, Bytes>>;
 pub(crate) struct CompilerCache {
     /// Compiler for the built-in types only.
     pub(crate) built_in: Compiler,
-    /// Compiler that includes the worker types, valid until those types change.
-    with_workers: Arc<Mutex<Option<(WorkerSchemas, Compiler)>>>,
+    /// Compilers that include the worker types, valid until those types change.
+    with_workers: Arc<Mutex<(WorkerSchemas, Compilers)>>,
 }
 
 impl CompilerCache {
@@ -34,28 +39,30 @@ impl CompilerCache {
         }
     }
 
-    /// Returns a compiler for the types known to `replica`.
-    pub(crate) fn current(&self, replica: &Replica) -> Compiler {
+    /// Returns a compiler for the types that `namespace` can use.
+    pub(crate) fn current(&self, replica: &Replica, namespace: &str) -> Compiler {
         let types = replica.read(|state| Arc::clone(state.declared_types()));
         if types.is_empty() {
             return self.built_in.clone();
         }
         let cached = self.with_workers.lock();
         let mut cached = cached.unwrap_or_else(PoisonError::into_inner);
-        match &*cached {
-            Some((before, compiler)) if Arc::ptr_eq(before, &types) => compiler.clone(),
-            _ => {
-                let compiler = with_workers(&self.built_in, &types);
-                *cached = Some((types, compiler.clone()));
-                compiler
-            }
+        if !Arc::ptr_eq(&cached.0, &types) {
+            *cached = (Arc::clone(&types), Compilers::new());
         }
+        let key = own_declarations(&types, namespace)
+            .next()
+            .map_or("", |_| namespace);
+        let compiler = cached.1.entry(key.to_owned());
+        compiler
+            .or_insert_with(|| with_workers(&self.built_in, &types, key))
+            .clone()
     }
 }
 
-fn with_workers(built_in: &Compiler, types: &WorkerSchemas) -> Compiler {
+fn with_workers(built_in: &Compiler, types: &WorkerSchemas, namespace: &str) -> Compiler {
     let mut registry = Registry::clone(&built_in.registry);
-    for schema in declared_schemas(types) {
+    for schema in visible_schemas(types, namespace) {
         if let Err(error) = registry.add(Arc::new(WorkerProvider::schema_only(schema))) {
             // A worker's type can collide with a built-in type that a newer release has added. The
             // built-in type takes precedence.

@@ -1,6 +1,8 @@
 //! Enforces a namespace's policy outside the compiler: immediately before a change is proposed to
 //! the log, and for requests that involve no compilation.
 
+use anneal_memory::DiskSpace;
+use anneal_resource::storage::added_bytes;
 use anneal_statemachine::{command::Difference, id::StackId};
 
 use super::{
@@ -13,6 +15,13 @@ use crate::submit::{
 };
 
 impl Submitter {
+    /// Refuses all changes except deletions while the disk of `directory` is nearly full.
+    #[must_use]
+    pub fn with_data_dir(self, directory: &std::path::Path) -> Self {
+        let data_dir = Some(directory.into());
+        Self { data_dir, ..self }
+    }
+
     /// Checks a change against the namespace's policy.
     ///
     /// Hold the returned `Turn` until the change is committed. The `Turn` is a lock that keeps
@@ -27,6 +36,15 @@ impl Submitter {
         // only records that a scaling signal was rejected.
         let is_bookkeeping =
             difference.automatic && difference.set.is_empty() && difference.remove.is_empty();
+        let added = added_bytes(&difference);
+        if let Some(directory) = self
+            .data_dir
+            .as_deref()
+            .filter(|_| added > 0 && !is_bookkeeping)
+            && DiskSpace::at(directory).is_ok_and(|space| space.after(added).is_nearly_full())
+        {
+            return Err(SubmitError::DiskFull(directory.to_owned()));
+        }
         let admission = self.admission(&context.namespace);
         let Some(admission) = admission.filter(|_| !is_bookkeeping) else {
             return Ok((difference, None, None));
@@ -39,8 +57,17 @@ impl Submitter {
             // totals are current. The state machine does not check the limits again.
             self.linearize().await?;
         }
-        let name = context.name.clone();
+        let (name, meter, replica) = (
+            context.name.clone(),
+            self.storage.clone(),
+            self.replica.clone(),
+        );
         let check = move || {
+            let policy = &admission.policy;
+            if added > 0 && policy.max_storage_bytes.is_some() {
+                let used = meter.measure(&replica, policy.namespace());
+                policy.check_storage(used.map_err(internal_error)? + added)?;
+            }
             admission
                 .check(&name, &difference)
                 .map(|base| (difference, base))

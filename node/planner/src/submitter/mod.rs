@@ -21,6 +21,7 @@ use std::{sync::Arc, time::Duration};
 use anneal_definition::Limits;
 use anneal_memory::MemoryMonitor;
 use anneal_proto::v1;
+use anneal_resource::{imports, storage::StorageMeter};
 use anneal_statemachine::{
     command::{Change, ChangeStack, CommandKind, Difference, Import, StackAction},
     id::{RequestId, Revision, StackId, Text},
@@ -107,6 +108,9 @@ pub struct Submitter {
     compilers: CompilerCache,
     /// Memory for uploads and compilations.
     pub memory: Pool,
+    /// Measures the namespaces that have a storage quota.
+    pub storage: Arc<StorageMeter>,
+    data_dir: Option<Arc<std::path::Path>>,
     lanes: Arc<Lanes>,
     monitor: Option<Arc<dyn DriftMonitor>>,
     configurations: Option<Arc<dyn ConfigurationPlanner>>,
@@ -122,6 +126,8 @@ impl Submitter {
             replica,
             compilers: CompilerCache::new(compiler),
             memory: Pool::of(MemoryMonitor::local(None)),
+            storage: Arc::default(),
+            data_dir: None,
             lanes: Arc::new(Lanes::new()),
             monitor: None,
             configurations: None,
@@ -162,9 +168,10 @@ impl Submitter {
         self
     }
 
-    /// Returns a compiler for all types currently known to the cluster.
-    pub fn compiler(&self) -> Compiler {
-        self.compilers.current(&self.replica)
+    /// Returns a compiler for the types that `namespace` can use. An empty name selects the types
+    /// that all namespaces share.
+    pub fn compiler(&self, namespace: &str) -> Compiler {
+        self.compilers.current(&self.replica, namespace)
     }
 
     /// Prepares and commits a submission. Must be called on the leader.
@@ -260,7 +267,11 @@ impl Submitter {
         self.check_level(&prepared.difference)?;
         self.check_imports(&prepared.difference.imports)?;
         if let Some(current) = &prepared.base {
-            self.drop_completed_imports(current.id, &mut prepared.difference.imports);
+            let registry = &self.compilers.built_in.registry;
+            let is_new = |import: &Import| {
+                !imports::is_completed(&self.replica, registry, current.id, import)
+            };
+            prepared.difference.imports.retain(is_new);
         }
         let mut warnings = prepared.warnings;
         warnings.extend(
@@ -313,25 +324,6 @@ impl Submitter {
     /// Returns the limits that apply to every submission.
     pub fn limits(&self) -> Arc<Limits> {
         Arc::clone(&self.compilers.built_in.limits)
-    }
-
-    /// Drops an import if the target resource already owns the object. This makes imports
-    /// idempotent.
-    fn drop_completed_imports(&self, stack: StackId, imports: &mut Vec<Import>) {
-        imports.retain(|import| {
-            let owned = self.replica.read(|state| {
-                let resource = state.resource(state.resource_named(stack, &import.resource)?)?;
-                let row = resource.current?.row;
-                let (type_name, _) = state.definition(row.definition)?;
-                Some((type_name.clone(), row.physical_id.clone()?))
-            });
-            let Some((type_name, id)) = owned else {
-                return true;
-            };
-            let given = &import.object.physical_id;
-            let provider = self.compilers.built_in.registry.provider(&type_name);
-            id != *given && !provider.is_some_and(|it| it.is_import_alias(&type_name, given, &id))
-        });
     }
 
     /// Validates a submission and returns its warnings. No external object is read. The stored

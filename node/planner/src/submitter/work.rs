@@ -21,7 +21,7 @@ impl Submitter {
         namespace: &str,
         job: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
     ) -> Result<T, SubmitError> {
-        self.run(Lane::Cluster, namespace, self.memory.claim(), job)
+        self.run(Lane::Cluster, (namespace, None), self.memory.claim(), job)
             .await
     }
 
@@ -35,7 +35,7 @@ impl Submitter {
         let claim = self.memory.claim();
         claim.set_namespace(namespace);
         let lane = Lane::Namespace(namespace.to_owned());
-        self.run(lane, namespace, claim, job).await
+        self.run(lane, (namespace, None), claim, job).await
     }
 
     /// Runs a blocking job for a submission, in the queue of its namespace. All jobs of the
@@ -47,25 +47,31 @@ impl Submitter {
     ) -> Result<T, SubmitError> {
         let namespace = &received.header.namespace;
         let lane = Lane::Namespace(namespace.clone());
-        self.run(lane, namespace, received.memory.clone(), job)
-            .await
+        self.run(
+            lane,
+            (namespace, Some(received.header.name.clone())),
+            received.memory.clone(),
+            job,
+        )
+        .await
     }
 
     async fn run<T: Send + 'static>(
         &self,
         lane: Lane,
-        namespace: &str,
+        (namespace, stack): (&str, Option<String>),
         claim: Claim,
         job: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
     ) -> Result<T, SubmitError> {
         let turn = self.lanes.turn(lane.clone()).await;
         let turn = turn.map_err(|_| SubmitError::Internal("this member is stopping".to_owned()))?;
         claim.reserve().await?;
-        let (compiler, replica) = (self.compiler().with_claim(&claim), self.replica.clone());
+        let (compiler, replica) = (self.compiler(namespace), self.replica.clone());
         let compiler = match &lane {
             Lane::Namespace(namespace) => compiler.under_policy(&replica, namespace),
             Lane::Cluster | Lane::Proposals(_) => compiler,
         };
+        let compiler = compiler.with_claim(&claim, stack.as_deref());
         let sandbox = replica.read(|state| sandbox::of_namespace(state, namespace));
         let budget = claim.budget(&compiler.limits);
         let mut cancel = CancelOnDrop(Some(budget.clone()));
@@ -75,6 +81,10 @@ impl Submitter {
             let _turn = turn;
             let result = within_budget(&budget, || sandbox.sync_scope(|| job(&compiler, &replica)));
             compiler.check_requested_plugins()?;
+            // The jobs of a submission share the budget that the first of them created.
+            for limits in [budget.limits(), &compiler.limits] {
+                compiler.check_ceilings(limits, stack.as_deref())?;
+            }
             // If the job ran out of memory, prefer the error from `claim`, which tells the client
             // whether to retry. The error in `result` only says where compilation stopped.
             claim.check().and(result)

@@ -14,7 +14,7 @@ use anneal_statemachine::command::CommandKind;
 use anneal_statemachine::id::{EngineRef, Text};
 use anneal_statemachine::outcome::Outcome;
 use anneal_store::replica::{AppliedChanges, Committed, Leadership, ProposeError, Replica};
-use anneal_worker::types::declared_schemas;
+use anneal_worker::types::decode_schema;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -149,7 +149,10 @@ impl Assigner {
         let declared = |machine: &StateMachine| Arc::clone(machine.declared_types());
         let declared = self.replica.read(declared);
         if !Arc::ptr_eq(&declared, &self.worker_types) {
-            let schemas = declared_schemas(&declared);
+            let changed = declared
+                .iter()
+                .filter(|(name, encoded)| self.worker_types.get(*name) != Some(encoded));
+            let schemas = changed.filter_map(|(name, encoded)| decode_schema(name, encoded));
             schemas.for_each(|schema| self.scheduler.declare(&schema));
             self.worker_types = declared;
         }

@@ -18,6 +18,7 @@ use tokio::sync::broadcast;
 use tokio::time::Instant;
 
 use super::AutoReviser;
+use super::failing_stacks::FailingStacks;
 
 /// Delay after a failed attempt. The failure may need operator action, so a quick retry is
 /// pointless.
@@ -34,6 +35,7 @@ pub(super) async fn run(
     let mut due = stacks_with_deferred_values(&replica);
     let mut unsettled: BTreeMap<StackId, Vec<ResourceId>> = BTreeMap::new();
     let mut suspending = suspending_stacks(&replica);
+    let mut failing = FailingStacks::new(replica.alarms(), "expansion_failed");
     let mut backoffs: BTreeMap<StackId, Instant> = BTreeMap::new();
     loop {
         let now = Instant::now();
@@ -51,7 +53,9 @@ pub(super) async fn run(
             // resource finishes during the recompilation, the next comparison with the snapshot
             // still detects the change.
             let waiting = replica.read(|machine| unsettled_in(machine, stack));
-            match revisions.expand(&leadership, stack).await {
+            let result = revisions.expand(&leadership, stack).await;
+            failing.record(stack, result.is_err());
+            match result {
                 // The stack cannot be recompiled yet. Leave it in `due`, to retry after the next
                 // log entry is applied.
                 Ok(false) => {}
@@ -66,6 +70,7 @@ pub(super) async fn run(
                 }
             }
         }
+        failing.report(&due);
         let next_retry = backoffs.values().min().copied();
         tokio::select! {
             () = tokio::time::sleep_until(next_retry.unwrap_or(now)), if next_retry.is_some() => {}

@@ -13,6 +13,7 @@ mod cooldown;
 mod deleted_history;
 mod expansion;
 mod expiry;
+mod failing_stacks;
 mod gate;
 mod history;
 pub mod load;
@@ -37,6 +38,7 @@ use std::time::Duration;
 
 use anneal_provider_core::Registry;
 use anneal_store::replica::{Leadership, LeadershipView, Replica};
+use tokio::runtime::Handle;
 use tokio::sync::{SetOnce, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -77,11 +79,14 @@ pub struct Dispatch {
 /// Spawns the dispatcher. The task is active whenever this member is the leader, and runs until the
 /// handle is aborted.
 pub fn start(dispatch: Dispatch) -> JoinHandle<()> {
-    tokio::spawn(dispatch.run())
+    // A new leader must answer heartbeats at once, so the task that creates the `EngineHub` runs
+    // beside Raft. The tasks that handle stacks run on the current runtime.
+    let control = dispatch.replica.control_runtime().clone();
+    control.spawn(dispatch.run(Handle::current()))
 }
 
 impl Dispatch {
-    async fn run(self) {
+    async fn run(self, work: Handle) {
         let mut view = self.replica.leadership();
         loop {
             let leading = view.wait_for(|view| view.leading().is_some()).await;
@@ -90,13 +95,18 @@ impl Dispatch {
             };
             let Some(leadership) = leading else { continue };
             anneal_telemetry::info!("became leader; starting the dispatcher");
-            self.lead(&leadership, &mut view).await;
+            self.lead(&leadership, &mut view, &work).await;
             anneal_telemetry::info!("dispatcher stopped");
         }
     }
 
     /// Runs the dispatcher tasks until `leadership` ends.
-    async fn lead(&self, leadership: &Leadership, view: &mut watch::Receiver<LeadershipView>) {
+    async fn lead(
+        &self,
+        leadership: &Leadership,
+        view: &mut watch::Receiver<LeadershipView>,
+        work: &Handle,
+    ) {
         let started_at = BootTime::now();
         let mut table = LeaseTable::new(self.leases, started_at);
         table.set_registered(registered(&self.replica), started_at);
@@ -104,7 +114,7 @@ impl Dispatch {
         let same =
             |view: &LeadershipView| view.leading().is_some_and(|now| now.id == leadership.id);
         loop {
-            let mut tasks = self.spawn_tasks(leadership, &leases);
+            let mut tasks = self.spawn_tasks(leadership, &leases, work);
             tokio::select! {
                 // An error means that the replica has stopped, which also ends the leadership.
                 _ = view.wait_for(|view| !same(view)) => return self.step_down(tasks),
@@ -125,7 +135,12 @@ impl Dispatch {
         self.observer.send_replace(None);
     }
 
-    fn spawn_tasks(&self, leadership: &Leadership, leases: &SharedLeaseTable) -> JoinSet<()> {
+    fn spawn_tasks(
+        &self,
+        leadership: &Leadership,
+        leases: &SharedLeaseTable,
+        work: &Handle,
+    ) -> JoinSet<()> {
         let replica = &self.replica;
         let leader_state = ReplicaLeaderState::new(replica.clone(), leadership.clone());
         let (hub, inflow) = EngineHub::new(Box::new(leader_state), Arc::clone(leases));
@@ -133,6 +148,7 @@ impl Dispatch {
         let mut tasks = JoinSet::new();
         let (r, l, h) = (replica.clone(), leadership.clone(), hub.clone());
         tasks.spawn(run_logged("expiry", expiry::run(r, l, h)));
+        let _work = work.enter();
         let (r, l) = (replica.clone(), leadership.clone());
         tasks.spawn(run_logged("queues", advance::advance_queues(r, l)));
         let (r, l) = (replica.clone(), leadership.clone());

@@ -17,6 +17,8 @@ use async_trait::async_trait;
 use tokio::sync::broadcast;
 use tokio::time::Instant;
 
+use super::failing_stacks::FailingStacks;
+
 /// Delay before a failed rollback is retried. A shorter delay would gain little: the failure may
 /// need operator action, and other work continues in the meantime.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -49,6 +51,7 @@ pub(super) async fn run(
 ) -> Result<(), String> {
     let mut changes = replica.changes();
     let mut due: BTreeSet<StackId> = all_due(&replica);
+    let mut failing = FailingStacks::new(replica.alarms(), "rollback_failed");
     let mut backoffs: BTreeMap<StackId, Instant> = BTreeMap::new();
     loop {
         let now = Instant::now();
@@ -58,11 +61,14 @@ pub(super) async fn run(
                 continue;
             }
             anneal_telemetry::info!(%stack, "rolling back");
-            if let Err(error) = rollbacks.roll_back(&leadership, stack).await {
+            let result = rollbacks.roll_back(&leadership, stack).await;
+            failing.record(stack, result.is_err());
+            if let Err(error) = result {
                 anneal_telemetry::warn!(%stack, error, "failed to start rollback; retrying");
                 backoffs.insert(stack, Instant::now() + RETRY_DELAY);
             }
         }
+        failing.report(&due);
         let next_retry = backoffs.values().min().copied();
         tokio::select! {
             () = tokio::time::sleep_until(next_retry.unwrap_or(now)), if next_retry.is_some() => {}

@@ -227,13 +227,16 @@ impl Scheduler {
             .flat_map(|found| machine.assignments_of(found.engine))
             .collect();
         for assignment in assigned {
-            let load_kind = self.selector.load_kind(&assignment.type_name);
+            let type_name = machine
+                .offer_for(assignment.stack, &assignment.type_name)
+                .clone();
+            let load_kind = self.selector.load_kind(&type_name);
             let tracked = TrackedAssignment {
                 stack: assignment.stack,
                 engine: assignment.engine,
                 token: assignment.token,
                 chunk: assignment.chunk.map(|(chunk, _)| chunk),
-                type_name: assignment.type_name,
+                type_name,
                 load_kind,
                 counts_as_load: false,
                 selected_at: None,

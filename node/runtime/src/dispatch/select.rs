@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Bound;
 use std::time::Instant;
 
-use anneal_provider_core::{Registry, TypeSchema};
+use anneal_provider_core::Registry;
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{AssignItem, AssignWork};
 use anneal_statemachine::id::{EngineRef, StackId, Text};
@@ -90,6 +90,8 @@ pub struct Selector {
     cursors: BTreeMap<StackId, Work>,
     stripes: BTreeMap<StackId, stripes::Stripes>,
     profiles: HashMap<Text, TypeProfile>,
+    /// For each type, the names under which namespaces have declared it for themselves.
+    scoped_names: HashMap<Text, BTreeSet<Text>>,
     truncated: bool,
     pub(super) gate: Option<StackGate>,
 }
@@ -122,20 +124,10 @@ impl Selector {
             cursors: BTreeMap::new(),
             stripes: BTreeMap::new(),
             profiles: registry.schemas().map(type_profile).collect(),
+            scoped_names: HashMap::new(),
             truncated: false,
             gate: None,
         }
-    }
-
-    /// Registers a type declared by a worker.
-    pub fn declare(&mut self, schema: &TypeSchema) {
-        self.rates.declare(&schema.name, schema.limits);
-        let (name, mut profile) = type_profile(schema);
-        // Assign this type's updates individually, never as a sequence. If an engine dies, every
-        // update in its sequence is probed, even if the update never started. The worker may then
-        // wrongly report the object as up to date, and the update would be lost.
-        profile.forms_chains = false;
-        self.profiles.insert(name, profile);
     }
 
     /// Returns whether actions of this type count as provider calls or as inline actions. Engines
@@ -243,7 +235,7 @@ impl Selector {
             }
             let is_touched = |name: &Text| taken.iter().any(|picked| picked.type_name == *name);
             open.retain(|name| {
-                (took > 0 && !is_touched(name)) || self.has_capacity_for_type(ctx, name)
+                (took > 0 && !is_touched(name)) || self.has_capacity_in_any_namespace(ctx, name)
             });
         }
         batch.picked
@@ -265,8 +257,25 @@ impl Selector {
     fn assignable_types<'a>(&mut self, ctx: &SelectionContext<'a>) -> Vec<&'a Text> {
         let waiting = ctx.machine.waiting_types();
         waiting
-            .filter(|name| self.has_capacity_for_type(ctx, name))
+            .filter(|name| self.has_capacity_in_any_namespace(ctx, name))
             .collect()
+    }
+
+    fn has_capacity_in_any_namespace(
+        &mut self,
+        ctx: &SelectionContext<'_>,
+        type_name: &Text,
+    ) -> bool {
+        self.has_capacity_for_type(ctx, type_name) || {
+            let scoped = self
+                .scoped_names
+                .get(type_name)
+                .cloned()
+                .unwrap_or_default();
+            scoped
+                .iter()
+                .any(|name| self.has_capacity_for_type(ctx, name))
+        }
     }
 
     fn has_capacity_for_type(&mut self, ctx: &SelectionContext<'_>, type_name: &Text) -> bool {

@@ -90,6 +90,7 @@ impl Fixture {
             offers: offers.iter().map(|&offer| offer.into()).collect(),
             labels: Vec::new(),
             previous_incarnation: None,
+            retry_policies: Vec::new(),
         }));
     }
 

@@ -4,6 +4,7 @@ use std::{path::PathBuf, sync::Arc};
 
 use anneal_definition::Evaluator;
 use anneal_provider_core::Registry;
+use anneal_resource::storage::StorageGate;
 use anneal_store::replica::Replica;
 use tokio::sync::{SetOnce, watch};
 use tokio_util::sync::CancellationToken;
@@ -31,6 +32,8 @@ pub struct Context {
     pub address: String,
     /// The member's data directory.
     pub data_dir: PathBuf,
+    /// Keeps actions within the storage quotas and the free space of `data_dir`.
+    pub storage: Arc<StorageGate>,
     /// The base URL at which the cluster receives signals for resources.
     pub signal_url: Arc<str>,
     /// Maximum number of concurrent actions. If 0, the member runs no engine of its own.

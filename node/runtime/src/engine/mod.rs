@@ -22,6 +22,7 @@ use crate::lease::connector::{ClusterConnector, CurrentHub};
 use crate::lease::link::LeaderLink;
 use crate::lease::{self, Engine, EngineHub, EngineProfile, EngineService, LeaseStatus};
 use crate::observe::{self, Observer};
+pub use anneal_resource::storage::StorageGate;
 
 /// How long to wait for aborted provider calls to finish when the member shuts down.
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(1);
@@ -88,6 +89,12 @@ pub fn start(
         let host = context.host.clone();
         running = start_engine(context, &engine, handles.hub.clone(), host, registry)
             .map_err(|error| format!("failed to create the engine's lease timer: {error}"))?;
+        let alarm = tokio::spawn(lease::alarm::run(
+            context.replica.clone(),
+            Arc::clone(&engine),
+        ));
+        running.push(alarm.abort_handle());
+        context.replica.supervise("the lease alarm", alarm);
         handles.engine = Some(engine);
     }
     let dispatcher = dispatch::start(Dispatch {
@@ -142,6 +149,7 @@ pub(crate) fn start_engine(
         signal_url: Arc::clone(&context.signal_url),
         replaced_along: context.replaced_along,
         tokens: Arc::default(),
+        storage: Arc::clone(&context.storage),
         prepare_host: Arc::clone(&context.prepare_host),
     };
     let executor = execute::start(ExecutorConfig {
@@ -151,6 +159,8 @@ pub(crate) fn start_engine(
     });
     let ([reader, listener], requests, responses) =
         observe::start_reading(replica.clone(), Arc::clone(engine), env);
+    // The lease must be renewed, and enforced, however busy the provider calls keep their threads.
+    let _control = replica.control_runtime().enter();
     let link = LeaderLink {
         engine: Arc::clone(engine),
         connector: Arc::new(ClusterConnector::new(

@@ -31,8 +31,8 @@ pub(super) async fn run_cleanup(replica: Replica, env: ProviderEnv) {
         let (hosts, replica) = (Arc::clone(&hosts), replica.clone());
         let env = env.clone();
         let cleanup = tokio::task::spawn_blocking(move || remove_obsolete(&*hosts, &replica, &env));
-        if let Ok(Err(error)) = cleanup.await {
-            anneal_telemetry::debug!(%error, "failed to clean up call records");
+        if let Err(error) = cleanup.await.unwrap_or_else(|panic| Err(panic.into())) {
+            anneal_telemetry::warn!(%error, "failed to clean up call records");
         }
         tokio::time::sleep(wait).await;
         wait = (wait * 2).min(MAX_INTERVAL);

@@ -23,6 +23,7 @@ use anneal_store::{
 };
 use anneal_telemetry::metrics::{ActionLabels, METRICS};
 use prost::Message;
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::call::{self, try_call_now};
@@ -45,6 +46,7 @@ pub(super) struct Executor {
     definitions: Mutex<DefinitionCache>,
     compliance: ComplianceCache,
     running: Mutex<BTreeMap<InstanceId, RunningCall>>,
+    pub(super) has_results: Notify,
 }
 
 /// A provider call in progress.
@@ -74,6 +76,7 @@ impl Executor {
             definitions: Mutex::default(),
             compliance: ComplianceCache::default(),
             running: Mutex::default(),
+            has_results: Notify::new(),
         }
     }
 
@@ -431,6 +434,7 @@ impl Executor {
             "action finished"
         );
         queue_report(&self.engine, &assigned.assignment, result, scope);
+        self.has_results.notify_one();
     }
 
     /// Cancels the running calls that match `predicate`.

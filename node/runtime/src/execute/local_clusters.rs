@@ -38,7 +38,7 @@ pub(crate) fn register(host_dir: &Path, cluster_id: &str, data_dir: &Path) {
         let _ = fs::remove_file(path);
     }
     if let Err(error) = write(host_dir, cluster_id, data_dir) {
-        anneal_telemetry::debug!(%error, "cannot record this cluster in the host directory");
+        anneal_telemetry::warn!(%error, "cannot record this cluster in the host directory");
     }
 }
 

@@ -59,10 +59,11 @@ pub fn start(executor_config: ExecutorConfig) -> JoinHandle<()> {
         env,
     } = executor_config;
     let cleanup = call_records::run_cleanup(replica.clone(), env.clone());
-    let shared = Executor::new(replica, engine, env);
+    let shared = Arc::new(Executor::new(replica, engine, env));
     tokio::spawn(async move {
         tokio::select! {
-            () = run::run(Arc::new(shared)) => {}
+            () = run::run(Arc::clone(&shared)) => {}
+            () = run::send_results(&shared) => {}
             () = cleanup => {}
         }
     })

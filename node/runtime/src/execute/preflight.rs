@@ -80,6 +80,7 @@ pub(crate) struct ActionSnapshot {
     pub(crate) assignment: AssignmentView,
     pub(crate) namespace: Text,
     pub(crate) sandbox: anneal_provider_core::Sandbox,
+    pub(crate) max_storage_bytes: Option<u64>,
     pub(crate) stack_name: Text,
     /// Trace context of the stack's most recent change.
     pub(crate) trace: Option<Text>,
@@ -246,6 +247,8 @@ pub(crate) fn check_and_snapshot(
     };
     Ok(ActionSnapshot {
         namespace: stack.row.namespace.clone(),
+        max_storage_bytes: anneal_policy::Policy::of(machine, &stack.row.namespace)
+            .max_storage_bytes,
         sandbox: anneal_resource::sandbox::of_namespace(machine, &stack.row.namespace),
         stack_name: stack.row.name.clone(),
         trace: machine.trace(assignment.stack).cloned(),

@@ -100,6 +100,7 @@ impl Progress for CallProgress {
             let result = ActionResult::LatePhysicalId { physical_id };
             let scope = self.scopes.for_report(&result);
             queue_report(&self.engine, &self.assignment, result, scope);
+            self.engine.send_results();
         }
     }
 

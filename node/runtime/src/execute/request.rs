@@ -21,6 +21,7 @@ use anneal_provider_core::{
     ImportRequest, LookUpRequest, PartialProperties, Prior, Progress, Provider, ReadRequest,
     ReceivedSignals, Registry, Seals, Signal, Values as Properties, shown_id,
 };
+use anneal_resource::storage::StorageGate;
 use anneal_resource::{
     config::{self, ResolvedConfig},
     external_read::read_request,
@@ -62,6 +63,7 @@ pub struct ProviderEnv {
     pub replaced_along: super::CascadeLookup,
     /// Recent results of the data sources that give providers their credentials.
     pub tokens: Arc<TokenCache>,
+    pub storage: Arc<StorageGate>,
     pub prepare_host: super::PrepareHost,
 }
 
@@ -188,6 +190,10 @@ impl ProviderRequest {
         }
         let ended = match ended {
             None => request.finish_ignored_update(rows)?,
+            ended => ended,
+        };
+        let ended = match ended {
+            None => request.check_storage(&env.storage, rows)?,
             ended => ended,
         };
         Ok(match ended {

@@ -63,6 +63,15 @@ pub(super) async fn run(shared: Arc<Executor>) {
     }
 }
 
+/// Has the results sent whenever the task that produced them yields, so that a run of quick actions
+/// shares a log entry. The connection is on other threads, and would send each result at once.
+pub(super) async fn send_results(shared: &Executor) {
+    loop {
+        shared.has_results.notified().await;
+        shared.engine.send_results();
+    }
+}
+
 /// Determines which actions to start and stop, by comparing this engine's assignments with
 /// `ledger`, its record of started actions. Checks only the instances in `changed`, or all
 /// assignments if `changed` is `None`.

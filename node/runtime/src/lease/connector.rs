@@ -20,6 +20,7 @@ use anneal_store::{
     network::{Addressee, MAX_MESSAGE_BYTES, Purpose},
     replica::{Leadership, LeadershipView, ProposeError, Replica},
 };
+use anneal_worker::{scope::stored_form, types::retry_policy};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
@@ -235,9 +236,9 @@ fn follow_engines(replica: &Replica) -> watch::Receiver<u64> {
 /// Writes the schemas of a worker's resource types to the Raft log, skipping unchanged schemas.
 async fn declare(replica: &Replica, types: Vec<Bytes>) -> Result<(), Status> {
     let named = types.into_iter().map(|schema| {
-        let known = Type::decode(schema.clone());
+        let known = Type::decode(schema);
         let known = known.map_err(|error| Status::invalid_argument(error.to_string()))?;
-        Ok((known.name.into(), schema))
+        Ok(stored_form(known))
     });
     let mut types: Vec<(Text, Bytes)> = named.collect::<Result<_, Status>>()?;
     let known = replica.read(|state| Arc::clone(state.declared_types()));
@@ -266,6 +267,13 @@ pub async fn register(
     replica: &Replica,
     request: proto::RegisterRequest,
 ) -> Result<EngineRef, Status> {
+    let decoded = request
+        .types
+        .iter()
+        .filter_map(|encoded| Type::decode(encoded.clone()).ok());
+    let retry_policies = decoded
+        .filter_map(|declared| retry_policy(&declared))
+        .collect();
     declare(replica, request.types).await?;
     if request.member_id == 0 {
         // Member id 0 means that the caller only wants to declare resource types, not to register
@@ -286,6 +294,7 @@ pub async fn register(
         offers,
         labels: request.labels.into_iter().map(label).collect(),
         previous_incarnation: request.follows,
+        retry_policies,
     };
     let registered = replica.propose(CommandKind::RegisterEngine(command)).await;
     failpoint::pass(Failpoint::Registered);

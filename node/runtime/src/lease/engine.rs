@@ -49,6 +49,8 @@ pub struct Engine {
     /// Notified when the `waiting` count should be reported to the leader again.
     waiting_changed: Notify,
     idle: Notify,
+    /// Why the connection to the leader last failed.
+    link_error: watch::Sender<Option<String>>,
 }
 
 impl Engine {
@@ -66,7 +68,16 @@ impl Engine {
             waiting: AtomicU32::new(0),
             waiting_changed: Notify::new(),
             idle: Notify::new(),
+            link_error: watch::Sender::new(None),
         }
+    }
+
+    pub(super) fn set_link_error(&self, error: String) {
+        self.link_error.send_replace(Some(error));
+    }
+
+    pub(super) fn link_error(&self) -> Option<String> {
+        self.link_error.borrow().clone()
     }
 
     /// Subscribes to the engine's incarnation, which identifies its current registration. The value
@@ -139,9 +150,13 @@ impl Engine {
         self.draining.subscribe()
     }
 
-    /// Queues an encoded action result for the leader.
+    /// Queues an encoded action result for the leader. See [`Self::send_results`].
     pub fn report(&self, stack: StackId, result: Bytes) {
         lock(&self.outbox).push(stack, result);
+    }
+
+    /// Wakes the connection to the leader, which then sends the queued results.
+    pub fn send_results(&self) {
         self.outbox_changed.notify_one();
     }
 

@@ -123,6 +123,7 @@ impl LeaderLink {
         loop {
             if let Err(broken) = self.connect_and_run().await {
                 anneal_telemetry::debug!(%broken, "connection to the leader lost");
+                self.engine.set_link_error(broken.to_string());
             }
             self.engine.with_outbox(Outbox::requeue_all);
             tokio::time::sleep(RECONNECT_DELAY).await;

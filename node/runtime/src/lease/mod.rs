@@ -5,6 +5,7 @@
 //! end, and `hub` the leader's end. None of these modules depends on the work that runs under a
 //! lease.
 
+pub(crate) mod alarm;
 pub mod clock;
 pub mod connector;
 pub mod engine;

@@ -2,8 +2,10 @@
 //! differences they find to the Raft log.
 
 mod active_checks;
+mod engines;
 mod overdue;
 mod persistent_checks;
+mod scan_results;
 mod vanished;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -29,11 +31,12 @@ use super::freshness::{Freshness, wall_ms};
 use super::notifications::UNSOLICITED;
 use super::page::{ReadPage, ReadTarget, page};
 use super::schedule::{READS_PER_TURN, ScanSchedule};
+use super::verification::Verifications;
 use super::{
     CheckMode, CheckRequest, DriftReport, DriftedResource, MaskedDifference, ReadFailure,
     RefreshSettings,
 };
-use crate::affinity::{home, plugin_of};
+use crate::affinity::plugin_of;
 use crate::budget::{BatchingBucket, PARTS_PER_TOKEN};
 use crate::lease::hub::{EngineHub, ReadResponse};
 
@@ -48,6 +51,9 @@ pub(super) const MAX_PENDING_READS: usize = 256;
 const THROTTLE_PAUSE_MS: u64 = 125;
 /// Maximum number of resource pages to scan before yielding to other work.
 const MAX_PAGES: usize = 16;
+/// Maximum number of consecutive turns for a stack whose reads need a plugin. If other stacks took
+/// turns in between, the plugin could be evicted and would have to start again.
+const MAX_PLUGIN_TURNS: usize = 16;
 /// How long to wait for an engine's response. Longer than the engine's own read timeout, except
 /// for plugins; see [`overdue::SlowRequest`].
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(40);
@@ -66,6 +72,8 @@ struct PendingRead {
     deadline: Instant,
     /// The check that is waiting for this read, or `None` for a background refresh.
     check: Option<u64>,
+    /// Whether a background scan requested the read. A survey may have set `check` since.
+    is_of_scan: bool,
     parts: usize,
     slow: Option<overdue::SlowRequest>,
 }
@@ -74,6 +82,9 @@ struct PendingRead {
 struct ActiveCheck {
     stack: StackId,
     mode: CheckMode,
+    started_ms: u64,
+    /// Whether an object was left out because it is changing or has failed.
+    is_partial: bool,
     cursor: Option<Text>,
     listed: bool,
     /// Whether the check is waiting for an engine that can read the next batch of resources. The
@@ -108,6 +119,9 @@ pub(super) struct DriftCoordinator {
     started_at: Instant,
     schedule: ScanSchedule<StackId, Text>,
     pub(super) freshness: Freshness,
+    verifications: Verifications,
+    /// How many turns in a row the scanning stack has had.
+    repeated_turns: usize,
     budget: BatchingBucket,
     /// Types whose providers batch concurrent reads.
     batched_types: BTreeSet<Text>,
@@ -140,6 +154,8 @@ impl DriftCoordinator {
             started_at: Instant::now(),
             schedule: ScanSchedule::default(),
             freshness: Freshness::default(),
+            verifications: Verifications::default(),
+            repeated_turns: 0,
             budget: BatchingBucket::new(settings.reads_per_second, THROTTLE_PAUSE_MS),
             batched_types: batched.map(|schema| schema.name.as_str().into()).collect(),
             pending: BTreeMap::new(),
@@ -168,6 +184,7 @@ impl DriftCoordinator {
             }
             self.propose().await?;
             self.complete_checks().await?;
+            wait = wait.min(self.propose_scan_results().await?);
             tokio::select! {
                 response = responses.recv() => match response {
                     Some(response) => self.handle_response(response),
@@ -207,6 +224,7 @@ impl DriftCoordinator {
             .filter(|stack| !now.contains_key(stack))
             .collect();
         for stack in gone {
+            self.verifications.remove(stack);
             self.schedule.remove(stack);
             self.freshness.remove(stack);
         }
@@ -236,6 +254,7 @@ impl DriftCoordinator {
                 Some((row.options.observe_interval_ms, row.revision))
             });
             let Some((interval_ms, revision)) = found else {
+                self.verifications.remove(stack);
                 self.schedule.remove(stack);
                 self.freshness.remove(stack);
                 continue;
@@ -285,15 +304,40 @@ impl DriftCoordinator {
             pages += 1;
             self.schedule
                 .record_progress(stack, page.last, page.ended, now_ms, rand::random());
+            let needs_plugin = |target: &ReadTarget| plugin_of(&target.type_name).is_some();
+            self.repeated_turns += 1;
+            if !page.ended
+                && self.repeated_turns < MAX_PLUGIN_TURNS
+                && page.targets.iter().any(needs_plugin)
+            {
+                self.schedule.repeat_turn(stack);
+            } else {
+                self.repeated_turns = 0;
+            }
             if after.is_none() {
                 self.freshness.start_scan(stack, wall_ms());
+                self.verifications.start_scan(stack, wall_ms());
+            }
+            let is_taken = |target: &ReadTarget| {
+                self.pending
+                    .get(&target.instance)
+                    .is_some_and(|read| !read.is_of_scan)
+            };
+            if page.is_partial || page.targets.iter().any(is_taken) {
+                self.verifications.skip_object(stack);
             }
             for (target, refused) in self.request_reads(page.targets, None) {
                 self.freshness.miss_object(stack);
-                anneal_telemetry::debug!(resource = %target.name, refused, "skipped refresh");
+                let failure = ReadFailure {
+                    resource: target.name,
+                    message: refused,
+                };
+                self.verifications.start_read(stack);
+                self.verifications.end_read(stack, Some(failure));
             }
             if page.ended {
                 self.freshness.end_scan(stack);
+                self.verifications.end_listing(stack);
             }
         }
     }
@@ -385,7 +429,11 @@ impl DriftCoordinator {
                     resource: target.name,
                     deadline: Instant::now() + RESPONSE_TIMEOUT,
                     check,
+                    is_of_scan: check.is_none(),
                 };
+                if pending.is_of_scan {
+                    self.verifications.start_read(pending.stack);
+                }
                 self.pending_parts += pending.parts;
                 self.pending.insert(target.instance, pending);
             }
@@ -398,34 +446,6 @@ impl DriftCoordinator {
         let pending = self.pending.remove(&instance)?;
         self.pending_parts -= pending.parts;
         Some(pending)
-    }
-
-    /// Picks an engine that can read `target`, in round-robin order. Batched reads of a stack,
-    /// and its reads through plugins, always go to the same engine.
-    fn pick_engine(&mut self, target: &ReadTarget) -> Option<EngineRef> {
-        let mut fitting: Vec<EngineRef> = self.replica.read(|machine| {
-            let policy = Policy::of_stack(machine, target.stack);
-            let offers = |row: &anneal_statemachine::row::EngineRow| {
-                row.offers(&target.type_name)
-                    && policy.allows_engine(&row.labels)
-                    && target.host.as_ref().is_none_or(|host| *host == row.host)
-            };
-            machine
-                .engines()
-                .filter(|found| offers(found.row))
-                .map(|found| found.engine)
-                .collect()
-        });
-        self.hub.retain_available(&mut fitting);
-        if target.batched || plugin_of(&target.type_name).is_some() {
-            return home(target.stack, fitting.into_iter());
-        }
-        let after = fitting
-            .iter()
-            .find(|engine| Some(**engine) > self.last_engine);
-        let engine = after.or(fitting.first()).copied();
-        self.last_engine = engine.or(self.last_engine);
-        engine
     }
 
     // Handling read responses
@@ -444,6 +464,7 @@ impl DriftCoordinator {
         let Some(pending) = self.remove_pending(instance) else {
             return;
         };
+        self.record_response(&pending, response.response.found.as_ref());
         let Some(found) = response.response.found else {
             return;
         };

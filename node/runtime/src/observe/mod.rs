@@ -1,8 +1,8 @@
 //! Drift detection: background refreshes and explicit checks of settled instances.
 //!
-//! Read requests bypass the log. Only differences are proposed, and the state machine decides
-//! whether they count as drift. The schedule is not persisted: a new leader starts each stack at a
-//! random point within its interval.
+//! Read requests bypass the log. Only differences and the results of whole scans are proposed, and
+//! the state machine decides what counts as drift. The schedule is not persisted: a new leader starts
+//! each stack at a random point within its interval.
 
 mod coordinator;
 mod freshness;
@@ -12,6 +12,7 @@ mod page;
 mod read;
 mod read_only;
 pub mod schedule;
+mod verification;
 
 use std::sync::Arc;
 

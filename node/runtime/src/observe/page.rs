@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::id::{InstanceId, ResourceId, StackId, Text};
+use anneal_statemachine::row::ObservedState;
 use anneal_statemachine::view::Phase;
 
 use crate::budget::PARTS_PER_TOKEN;
@@ -47,6 +48,8 @@ pub(super) struct ReadPage {
     pub(super) targets: Vec<ReadTarget>,
     pub(super) last: Option<Text>,
     pub(super) ended: bool,
+    /// Whether a readable object was left out because it is changing or has failed.
+    pub(super) is_partial: bool,
 }
 
 /// Returns the next page of instances to check for drift, starting after the resource name `after`.
@@ -66,6 +69,7 @@ pub(super) fn page(
         targets: Vec::new(),
         last: None,
         ended: true,
+        is_partial: false,
     };
     for (examined, id) in machine.resources_after(stack, after).enumerate() {
         if examined >= PAGE_SIZE || parts + PARTS_PER_TOKEN > max_parts {
@@ -76,10 +80,7 @@ pub(super) fn page(
             continue;
         };
         page.last = Some(resource.name.clone());
-        let Some(current) = resource
-            .current
-            .filter(|_| resource.phase == Some(Phase::Settled))
-        else {
+        let Some(current) = resource.current else {
             continue;
         };
         let traits = current.row.traits;
@@ -89,7 +90,10 @@ pub(super) fn page(
         let has_external_object = !traits.derived_id || traits.is_reference();
         let reads_data = resource.policy.is_some_and(|policy| policy.read_only);
         let is_readable = traits.can_probe && (has_external_object || reads_data);
-        if is_readable && current.row.assignment.is_none() {
+        let is_settled = resource.phase == Some(Phase::Settled) && current.row.assignment.is_none();
+        page.is_partial |=
+            is_readable && !is_settled && current.row.observed != ObservedState::Absent;
+        if is_readable && is_settled {
             let target = ReadTarget {
                 stack,
                 resource: id,

@@ -130,6 +130,13 @@ impl<S: Ord + Copy, R: Clone> ScanSchedule<S, R> {
         self.waiting.insert((scan.starts_at_ms, stack));
     }
 
+    /// Gives the next turn to the stack that just had one, if its scan has not ended.
+    pub fn repeat_turn(&mut self, stack: S) {
+        if self.scanning.back() == Some(&stack) {
+            self.scanning.rotate_right(1);
+        }
+    }
+
     /// Returns when the next drift scan starts: 0 if a scan is in progress, or `None` if no stacks
     /// are scheduled.
     pub fn next_at_ms(&self) -> Option<u64> {

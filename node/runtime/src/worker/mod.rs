@@ -19,12 +19,13 @@ use anneal_provider_core::{Registry, TypeSchema};
 use anneal_statemachine::{StateMachine, level::Feature};
 use anneal_worker::{
     provider::{WorkerCalls, WorkerProvider},
+    scope::WorkerScope,
     types,
 };
 use async_trait::async_trait;
 use tokio::{sync::mpsc, task::AbortHandle, time::timeout};
 use tokio_stream::{StreamExt, wrappers::ReceiverStream};
-use tonic::{Request, Response, Status, Streaming, service::RoutesBuilder};
+use tonic::{Extensions, Request, Response, Status, Streaming, service::RoutesBuilder};
 
 use crate::{
     engine::{Context, Part, start_engine},
@@ -44,6 +45,8 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 const DECLARE_TIMEOUT: Duration = Duration::from_secs(8);
 /// Limit on the number of workers connected to one member.
 const MAX_WORKERS: u64 = 1 << 12;
+/// Limit on the workers of one namespace on one member, so that other namespaces can still connect.
+const MAX_WORKERS_PER_NAMESPACE: usize = 1 << 8;
 /// Upper limit on the number of concurrent calls that a worker can offer to handle.
 const MAX_CAPACITY: u32 = 10_000;
 /// When a worker shuts down, how long to wait for its remaining results to reach the leader. If a
@@ -59,19 +62,37 @@ const MAX_MESSAGE_BYTES: usize = 64 << 20;
 
 type Session = Arc<Engine>;
 
+/// Returns the stacks that the caller of a request may serve, given the namespace in its `Hello`.
+pub type Authorize = fn(&Extensions, &str) -> Result<WorkerScope, Status>;
+
+/// A worker's validated `Hello`.
+struct Introduction {
+    hello: proto::Hello,
+    scope: WorkerScope,
+    /// The worker's types, under the names that the cluster stores.
+    declared: Vec<proto::Type>,
+}
+
 /// The gRPC service that workers connect to.
 #[derive(Clone)]
 pub(crate) struct WorkerService {
     context: Context,
     hub: CurrentHub,
-    sessions: Arc<Mutex<BTreeMap<u64, Session>>>,
+    authorize: Authorize,
+    sessions: Arc<Mutex<BTreeMap<u64, (Session, WorkerScope)>>>,
 }
 
 /// Adds the worker service to `routes`.
-pub fn mount(context: &Context, routes: &mut RoutesBuilder, hub: CurrentHub) -> Arc<dyn Part> {
+pub fn mount(
+    context: &Context,
+    routes: &mut RoutesBuilder,
+    hub: CurrentHub,
+    authorize: Authorize,
+) -> Arc<dyn Part> {
     let service = WorkerService {
         context: context.clone(),
         hub,
+        authorize,
         sessions: Arc::default(),
     };
     let server = WorkersServer::new(service.clone());
@@ -80,32 +101,53 @@ pub fn mount(context: &Context, routes: &mut RoutesBuilder, hub: CurrentHub) -> 
 }
 
 impl WorkerService {
-    fn sessions(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, Session>> {
+    fn sessions(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, (Session, WorkerScope)>> {
         self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn all(&self) -> Vec<Session> {
-        self.sessions().values().cloned().collect()
+        self.sessions()
+            .values()
+            .map(|(engine, _)| Arc::clone(engine))
+            .collect()
     }
 
-    /// Checks that the cluster's feature level supports worker types. Members of older releases
-    /// know only built-in types.
-    fn check_level(&self) -> Result<(), Status> {
-        let level = self.context.replica.read(StateMachine::feature_level);
-        match level < Feature::WorkerTypes.since() {
-            true => Err(Status::failed_precondition(
-                "the cluster's feature level is too low for workers; raise it with `anneal \
-                 cluster upgrade`",
-            )),
-            false => Ok(()),
+    /// Checks that all members support what the worker asks for.
+    fn check_level(&self, hello: &proto::Hello, scope: &WorkerScope) -> Result<(), Status> {
+        let (feature, subject) = if scope.limit().is_some() {
+            (
+                Feature::WorkerPolicies,
+                "workers with a role in only one namespace",
+            )
+        } else if hello.types.iter().any(|declared| declared.retry.is_some()) {
+            (Feature::WorkerPolicies, "retry policies")
+        } else {
+            (Feature::WorkerTypes, "workers")
+        };
+        if self.context.replica.read(StateMachine::feature_level) < feature.since() {
+            return Err(Status::failed_precondition(format!(
+                "the cluster's feature level is too low for {subject}; raise it with `anneal \
+                 cluster upgrade`"
+            )));
         }
+        Ok(())
     }
 
     /// Creates an engine for a worker, using the lowest free worker number.
-    fn allocate_engine(&self, hello: &proto::Hello) -> Result<(u64, Session), Status> {
+    fn allocate_engine(&self, worker: &Introduction) -> Result<(u64, Session), Status> {
+        let Introduction {
+            hello,
+            scope,
+            declared,
+        } = worker;
         let mut sessions = self.sessions();
+        let siblings = sessions
+            .values()
+            .filter(|(_, other)| other == scope)
+            .count();
+        let has_room = scope.limit().is_none() || siblings < MAX_WORKERS_PER_NAMESPACE;
         let free = (1..MAX_WORKERS).find(|number| !sessions.contains_key(number));
-        let number = free.ok_or_else(|| {
+        let number = free.filter(|_| has_room).ok_or_else(|| {
             Status::resource_exhausted(
                 "this member has reached its worker limit; connect to another member",
             )
@@ -115,11 +157,11 @@ impl WorkerService {
             member: number << WORKER_ID_SHIFT | self.context.replica.member_id(),
             address: String::new(),
             capacity: hello.capacity.clamp(1, MAX_CAPACITY),
-            offers: hello.types.iter().map(|known| known.name.clone()).collect(),
+            offers: declared.iter().map(|known| known.name.clone()).collect(),
             labels: hello.labels.iter().map(label).collect(),
-            types: types::encode_types(hello),
+            types: types::encode_types(declared),
         }));
-        sessions.insert(number, Arc::clone(&engine));
+        sessions.insert(number, (Arc::clone(&engine), scope.clone()));
         Ok((number, engine))
     }
 }
@@ -135,15 +177,28 @@ impl Workers for WorkerService {
         if *self.context.draining.borrow() {
             return Err(Status::unavailable("this member is shutting down"));
         }
-        let mut inbound = request.into_inner();
+        let (_, extensions, mut inbound) = request.into_parts();
         let hello = receive_hello(&mut inbound).await?;
+        let scope = (self.authorize)(&extensions, &hello.namespace)?;
         let schemas = types::schemas(&hello, &self.context.providers);
         let schemas = schemas.map_err(Status::invalid_argument)?;
-        self.check_level()?;
+        self.check_level(&hello, &scope)?;
+        let stored = self
+            .context
+            .replica
+            .read(|state| Arc::clone(state.declared_types()));
+        let declared = scope
+            .declarations(&hello, &stored)
+            .map_err(Status::invalid_argument)?;
         if hello.only_declares {
-            return self.declare(&hello).await;
+            return self.declare(&declared).await;
         }
-        let (number, engine) = self.allocate_engine(&hello)?;
+        let worker = Introduction {
+            hello,
+            scope,
+            declared,
+        };
+        let (number, engine) = self.allocate_engine(&worker)?;
         let (outbound, out) = mpsc::channel(MAX_QUEUED_MESSAGES);
         let (messages, unsent) = mpsc::channel(MAX_QUEUED_MESSAGES);
         let calls = Arc::new(WorkerCalls::new(messages.clone()));
@@ -152,7 +207,7 @@ impl Workers for WorkerService {
             number,
             engine: Arc::clone(&engine),
             calls: Arc::clone(&calls),
-            running: self.start(&hello, schemas, &engine, &calls)?,
+            running: self.start(&worker, schemas, &engine, &calls)?,
         };
         tokio::spawn(forward_messages(unsent, outbound));
         tokio::spawn(connection.run_stream(inbound, messages));
@@ -163,7 +218,7 @@ impl Workers for WorkerService {
 impl WorkerService {
     async fn declare(
         &self,
-        hello: &proto::Hello,
+        types: &[proto::Type],
     ) -> Result<Response<<Self as Workers>::ServeStream>, Status> {
         let (hub, host) = (self.hub.clone(), self.context.host.clone());
         let replica = self.context.replica.clone();
@@ -171,7 +226,7 @@ impl WorkerService {
         let declared = ClusterConnector::new(replica, hub, host, 0);
         timeout(
             DECLARE_TIMEOUT,
-            declared.declare(types::encode_types(hello)),
+            declared.declare(types::encode_types(types)),
         )
         .await
         .map_err(|_| Status::unavailable("no leader is known"))??;
@@ -180,6 +235,7 @@ impl WorkerService {
             message: Some(Message::Welcome(proto::Welcome {
                 cluster_id: id,
                 engine: 0,
+                honours_retry: true,
             })),
         };
         // This cannot fail, because the channel was just created and is empty.
@@ -189,7 +245,7 @@ impl WorkerService {
 
     fn start(
         &self,
-        hello: &proto::Hello,
+        Introduction { hello, scope, .. }: &Introduction,
         schemas: Vec<TypeSchema>,
         engine: &Session,
         calls: &Arc<WorkerCalls>,
@@ -199,6 +255,7 @@ impl WorkerService {
             schemas,
             reads.map(|known| known.name.clone()).collect(),
             Arc::clone(calls),
+            scope,
         );
         let mut registry = Registry::empty();
         let added = registry.add(Arc::new(types));
@@ -263,33 +320,34 @@ impl WorkerConnection {
         let mut drained = std::pin::pin!(wait_until_drained(&self.engine, FINAL_REPORT_TIMEOUT));
         loop {
             let outgoing = tokio::select! {
-                message = inbound.next() => match message {
-                    Some(Ok(FromWorker { message: Some(message) })) => {
-                        self.handle_message(message);
-                        continue;
-                    }
-                    Some(Ok(_)) => continue,
-                    Some(Err(_)) | None => return,
-                },
-                _ = incarnation.changed(), if !welcome_sent => {
-                    if incarnation.borrow_and_update().is_none() {
-                        continue;
-                    }
-                    welcome_sent = true;
-                    Message::Welcome(proto::Welcome {
-                        cluster_id: self.service.context.replica.addressee().cluster_id.clone(),
-                        engine: self.engine.profile.member,
-                    })
-                }
-                _ = lease.changed() => {
-                    let ends_in = lease.borrow_and_update().remaining();
-                    Message::Lease(proto::Lease {
-                        ends_in_ms: u64::try_from(ends_in.as_millis()).unwrap_or(u64::MAX),
-                    })
-                }
-                () = &mut drained => return,
-                () = stop.cancelled() => return,
-            };
+                           message = inbound.next() => match message {
+                               Some(Ok(FromWorker { message: Some(message) })) => {
+                                   self.handle_message(message);
+                                   continue;
+                               }
+                               Some(Ok(_)) => continue,
+                               Some(Err(_)) | None => return,
+                           },
+                           _ = incarnation.changed(), if !welcome_sent => {
+                               if incarnation.borrow_and_update().is_none() {
+                                   continue;
+                               }
+                               welcome_sent = true;
+                               Message::Welcome(proto::Welcome {
+                                   cluster_id: self.service.context.replica.addressee().cluster_id.clone(),
+                                   engine: self.engine.profile.member,
+            honours_retry: true,
+                               })
+                           }
+                           _ = lease.changed() => {
+                               let ends_in = lease.borrow_and_update().remaining();
+                               Message::Lease(proto::Lease {
+                                   ends_in_ms: u64::try_from(ends_in.as_millis()).unwrap_or(u64::MAX),
+                               })
+                           }
+                           () = &mut drained => return,
+                           () = stop.cancelled() => return,
+                       };
             if messages.send(outgoing).await.is_err() {
                 return;
             }

@@ -240,6 +240,7 @@ fn kind(kind: &CommandKind) -> Kind {
             writes,
             audit,
         } => Kind::WriteRecords(record::command(request.as_ref(), writes, audit.as_ref())),
+        CommandKind::RecordScans { scans } => Kind::RecordScans(super::scan::command(scans)),
         CommandKind::DeclareTypes { types } => Kind::DeclareTypes(proto::DeclareTypes {
             types: types.iter().map(declared_type).collect(),
         }),
@@ -385,6 +386,7 @@ fn read_kind(kind: Kind) -> Result<CommandKind, DecodeError> {
             target: note.about.into(),
         },
         Kind::WriteRecords(write) => record::read_command(write)?,
+        Kind::RecordScans(command) => super::scan::read_command(command),
         Kind::DeclareTypes(declare) => {
             let types = declare.types.into_iter();
             CommandKind::DeclareTypes {
@@ -425,6 +427,7 @@ fn register_engine(engine: &RegisterEngine) -> proto::RegisterEngine {
         offers: parts::texts(&engine.offers),
         labels: parts::labels(&engine.labels),
         follows: engine.previous_incarnation,
+        retry_policies: parts::retry_policies(&engine.retry_policies),
     }
 }
 
@@ -437,6 +440,7 @@ fn read_register_engine(engine: proto::RegisterEngine) -> RegisterEngine {
         offers: parts::read_texts(engine.offers),
         labels: parts::read_labels(engine.labels),
         previous_incarnation: engine.follows,
+        retry_policies: parts::read_retry_policies(engine.retry_policies),
     }
 }
 

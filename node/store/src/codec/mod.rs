@@ -19,6 +19,7 @@ mod record;
 mod report;
 mod request_outcome;
 mod row;
+mod scan;
 mod signal;
 mod stack;
 

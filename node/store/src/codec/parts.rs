@@ -5,7 +5,7 @@ use anneal_proto::log::v1 as proto;
 use anneal_statemachine::{
     command::{
         DeletionPolicy, DriftPolicy, ErrorClass, ExistingObject, Import, OnFailure, Placement,
-        Policy, Reference, ReplacementPolicy, Settings, StackOptions, TypeTraits,
+        Policy, Reference, ReplacementPolicy, RetryPolicy, Settings, StackOptions, TypeTraits,
     },
     digest::Digest,
     id::{EngineRef, RequestId, Text},
@@ -78,6 +78,30 @@ pub(super) fn read_labels<C: FromIterator<(Text, Text)>>(labels: Vec<proto::Labe
         .into_iter()
         .map(|label| (label.name.into(), label.value.into()))
         .collect()
+}
+
+pub(super) fn retry_policies(policies: &[(Text, RetryPolicy)]) -> Vec<proto::RetryPolicy> {
+    let encode = |(name, policy): &(Text, RetryPolicy)| proto::RetryPolicy {
+        r#type: text(name),
+        attempts: policy.attempts,
+        delay_ms: policy.delay_ms,
+        max_delay_ms: policy.max_delay_ms,
+    };
+    policies.iter().map(encode).collect()
+}
+
+pub(super) fn read_retry_policies<C: FromIterator<(Text, RetryPolicy)>>(
+    policies: Vec<proto::RetryPolicy>,
+) -> C {
+    let decode = |stored: proto::RetryPolicy| {
+        let policy = RetryPolicy {
+            attempts: stored.attempts,
+            delay_ms: stored.delay_ms,
+            max_delay_ms: stored.max_delay_ms,
+        };
+        (stored.r#type.into(), policy)
+    };
+    policies.into_iter().map(decode).collect()
 }
 
 pub(super) fn engine(engine: &EngineRef) -> proto::EngineRef {

@@ -323,6 +323,7 @@ fn engine(row: &EngineRow) -> proto::EngineRow {
         offers: parts::texts(&row.offers),
         labels: parts::labels(&row.labels),
         lease: lease.into(),
+        retry_policies: parts::retry_policies(&row.retry_policies),
     }
 }
 
@@ -345,6 +346,7 @@ fn read_engine(row: proto::EngineRow) -> Result<EngineRow, DecodeError> {
         offers: parts::read_texts(row.offers),
         labels: parts::read_labels(row.labels),
         lease,
+        retry_policies: parts::read_retry_policies(row.retry_policies),
     })
 }
 

@@ -5,6 +5,7 @@ use anneal_statemachine::{
     id::{ResourceId, Revision},
     row::{
         Deadline, PendingStep, SettleCursor, StackConsent, StackRow, StopReason, UnsettleCursor,
+        Verification,
     },
 };
 
@@ -60,6 +61,8 @@ pub(super) fn stack(row: &StackRow) -> proto::StackRow {
         last_action: row.last_action.as_ref().map(operation::last_action),
         abandoning: row.abandoning,
         permits: permit::stack_permits(row.permits),
+        verified_ms: row.verification.verified_ms,
+        unreadable: row.verification.unreadable,
         converged_at: row.consent.converged_at,
         planned_at: row.consent.planned_at,
         drifted_at: row.consent.drifted_at,
@@ -134,6 +137,10 @@ pub(super) fn read_stack(row: proto::StackRow) -> Result<StackRow, DecodeError> 
             .transpose()?,
         abandoning: row.abandoning,
         permits: permit::read_stack_permits(row.permits),
+        verification: Verification {
+            verified_ms: row.verified_ms,
+            unreadable: row.unreadable,
+        },
         consent: StackConsent {
             converged_at: row.converged_at,
             planned_at: row.planned_at,

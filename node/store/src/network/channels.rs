@@ -12,7 +12,7 @@ use std::{
 
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
-use tokio::net::TcpStream;
+use tokio::{net::TcpStream, runtime::Handle};
 use tokio_rustls::{TlsConnector, client::TlsStream};
 use tonic::{
     codegen::http::Uri,
@@ -50,6 +50,7 @@ pub enum Purpose {
 #[derive(Clone, Default)]
 pub struct Channels {
     tls: Option<Tls>,
+    runtime: Option<Handle>,
     open: Arc<Mutex<HashMap<(String, Purpose), Channel>>>,
 }
 
@@ -58,8 +59,15 @@ impl Channels {
     pub fn new(tls: Option<Tls>) -> Self {
         Self {
             tls,
-            open: Arc::default(),
+            ..Self::default()
         }
+    }
+
+    /// Runs the connections on `runtime`, instead of on the runtime that first uses each of them.
+    #[must_use]
+    pub fn on(self, runtime: Handle) -> Self {
+        let runtime = Some(runtime);
+        Self { runtime, ..self }
     }
 
     /// Returns the channel to `address` for the given purpose, creating the channel if needed.
@@ -76,6 +84,7 @@ impl Channels {
             return Ok(channel.clone());
         }
         let endpoint = endpoint(address)?;
+        let _runtime = self.runtime.as_ref().map(Handle::enter);
         let channel = match self.tls.clone() {
             None => endpoint.connect_lazy(),
             // Use a custom connector, because tonic's built-in TLS would not pick up reloaded

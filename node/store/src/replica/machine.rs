@@ -421,6 +421,7 @@ mod tests {
             offers: Vec::new(),
             labels: Vec::new(),
             previous_incarnation: None,
+            retry_policies: Vec::new(),
         };
         let command = codec::encode_command(&Command {
             stamp: Stamp {

@@ -44,7 +44,10 @@ use anneal_seal::Seals;
 use anneal_statemachine::StateMachine;
 use anneal_telemetry::{activity::Activity, alarms::Alarms};
 use openraft::alias::InstantOf;
-use tokio::sync::{broadcast, watch};
+use tokio::{
+    runtime::Handle,
+    sync::{broadcast, watch},
+};
 
 pub use compaction::LogLimits;
 pub use errors::{LeaderHint, MembershipError, ProposeError, ReadError};
@@ -84,6 +87,7 @@ pub struct Replica {
 struct ReplicaInner {
     addressee: Addressee,
     raft: RaftHandle,
+    runtime: Handle,
     shared: Arc<SharedState>,
     log: LogStore,
     channels: Channels,
@@ -236,6 +240,12 @@ impl Replica {
     pub fn progress(&self) -> (u64, u64) {
         let last = self.inner.log.last().map_or(0, |last| last.index);
         (last, *self.applied().borrow())
+    }
+
+    /// Returns the runtime on which Raft runs. Tasks on it must not block, start a process or
+    /// evaluate a template.
+    pub fn control_runtime(&self) -> &Handle {
+        &self.inner.runtime
     }
 
     pub fn raft(&self) -> &RaftHandle {

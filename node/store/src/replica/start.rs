@@ -248,6 +248,7 @@ impl Replica {
             inner: Arc::new(ReplicaInner {
                 addressee,
                 raft: raft.clone(),
+                runtime: tokio::runtime::Handle::current(),
                 shared: shared.clone(),
                 log,
                 channels,

@@ -103,6 +103,7 @@ pub(crate) fn register(member: u64, address: &str) -> CommandKind {
         offers: Vec::new(),
         labels: Vec::new(),
         previous_incarnation: None,
+        retry_policies: Vec::new(),
     })
 }
 

@@ -132,6 +132,7 @@ impl FairnessSimulation {
                 .collect(),
             labels: Vec::new(),
             previous_incarnation: None,
+            retry_policies: Vec::new(),
         }));
     }
 

@@ -50,6 +50,7 @@ fn kinds() -> Vec<(&'static str, CommandKind)> {
                 offers: vec!["Anneal::File".into(), "OS::Heat::None".into()],
                 labels: vec![("zone".into(), "b".into())],
                 previous_incarnation: None,
+                retry_policies: Vec::new(),
             }),
         ),
         (
@@ -62,6 +63,7 @@ fn kinds() -> Vec<(&'static str, CommandKind)> {
                 offers: vec!["Anneal::File".into()],
                 labels: Vec::new(),
                 previous_incarnation: Some(17),
+                retry_policies: Vec::new(),
             }),
         ),
         ("expire_engine", CommandKind::ExpireEngine(ENGINE)),

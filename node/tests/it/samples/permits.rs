@@ -1,14 +1,15 @@
-//! Sample commands and rows for the golden tests. The samples cover grants and applied plans.
+//! Sample commands and rows for the golden tests. The samples cover feature level 3.
 
 use anneal_statemachine::{
     command::{
         ActionResult, Change, CommandKind, ConfigurationSteps, Consent, ConsentScope, Difference,
         Directive, DriftObservation, ErrorClass, Failure, ObserveItem, Plan, PlanItem, PlannedStep,
-        ReportItem, StagePart, StepActions,
+        RegisterEngine, ReportItem, RetryPolicy, ScanResult, StagePart, StepActions,
     },
     id::{InstanceId, ResourceId, Revision, StackId, Token},
     row::{
-        ActionSet, Grant, GrantSource, Hold, PendingStep, RowKey, RowValue, StackPermits, StagedRow,
+        ActionSet, EngineRow, Grant, GrantSource, Hold, LeaseState, PendingStep, RowKey, RowValue,
+        StackPermits, StagedRow,
     },
 };
 
@@ -82,7 +83,32 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
         last_change: 70,
         observation: DriftObservation::NewAttributes,
     };
+    let scan = ScanResult {
+        stack: StackId(9),
+        started_ms: 1_700_000_000_002,
+        unreadable: 3,
+        reason: "token expired".into(),
+    };
+    let row = worker_row();
+    let worker = RegisterEngine {
+        member: 3,
+        host: row.host,
+        address: row.address,
+        capacity: row.capacity,
+        offers: row.offers.into(),
+        labels: Vec::new(),
+        previous_incarnation: None,
+        retry_policies: row.retry_policies.into(),
+    };
     vec![
+        (
+            "record_scans",
+            CommandKind::RecordScans { scans: vec![scan] },
+        ),
+        (
+            "register_worker_with_retry_policy",
+            CommandKind::RegisterEngine(worker),
+        ),
         ("change_with_permits", update),
         ("stage_part_with_plan", part),
         (
@@ -100,6 +126,30 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
             report(ActionResult::NeedsPermit { reason }),
         ),
     ]
+}
+
+fn worker_row() -> EngineRow {
+    let policy = RetryPolicy {
+        attempts: 7,
+        delay_ms: 100,
+        max_delay_ms: 900,
+    };
+    EngineRow {
+        incarnation: 300,
+        host: "worker billing".into(),
+        address: "".into(),
+        capacity: 16,
+        offers: ["web/shop::Invoice".into()].into(),
+        labels: Box::default(),
+        lease: LeaseState::Live,
+        retry_policies: [("web/shop::Invoice".into(), policy)].into(),
+    }
+}
+
+fn unverified_stack() -> Row {
+    let mut row = rows::stack(None, None);
+    (row.verification.verified_ms, row.verification.unreadable) = (1_700_000_000_002, 3);
+    (RowKey::Stack(StackId(9)), RowValue::Stack(row.into()))
 }
 
 fn resource(source: GrantSource, actions: ActionSet) -> Row {
@@ -196,6 +246,11 @@ pub(super) fn rows() -> Vec<Sample<Row>> {
         (
             "resource_rolled_back",
             resource(Rollback, ActionSet::UPDATE),
+        ),
+        ("stack_unverified", unverified_stack()),
+        (
+            "engine_with_retry_policy",
+            (RowKey::Engine(3), RowValue::Engine(worker_row().into())),
         ),
         ("instance_missing", instance(Hold::Missing)),
         ("instance_update_held", instance(update)),

@@ -379,6 +379,7 @@ fn engine(name: &'static str, lease: LeaseState) -> (&'static str, RowKey, RowVa
         offers: ["Anneal::File".into()].into(),
         labels: [("zone".into(), "b".into())].into(),
         lease,
+        retry_policies: Box::default(),
     };
     (name, RowKey::Engine(3), RowValue::Engine(row.into()))
 }
@@ -676,6 +677,7 @@ pub(super) fn stack(stop: Option<StopReason>, deadline: Option<Deadline>) -> Sta
         abandoning: false,
         snapshots: Vec::new(),
         permits: Default::default(),
+        verification: Default::default(),
         consent: Default::default(),
     }
 }

@@ -14,6 +14,7 @@ use super::{
     BackgroundProcess, GUARD_SUBCOMMAND, GuardReport, GuardRequest, LeaseRenewal, OUTPUT_MAX_BYTES,
     Termination,
 };
+use crate::blocking::blocking;
 use crate::call::CallContext;
 use crate::companion::{Companion, without_credentials};
 use crate::failure::{Failure, FailureClass};
@@ -116,7 +117,7 @@ pub async fn run(
         log_key,
         secrets,
         failure_marker: command.failure_marker,
-        sandbox: Sandbox::current().process()?,
+        sandbox: Sandbox::current().program()?,
     };
     let mut guard = Command::new(&companion.program);
     // The guard needs its own process group. For a command that runs as a namespace's Unix user,
@@ -125,20 +126,23 @@ pub async fn run(
     if request.sandbox.user.is_none() {
         guard.process_group(0);
     }
-    let mut guard = without_credentials(&mut guard)
+    without_credentials(&mut guard)
         .arg0("anneal-guard")
         .arg(GUARD_SUBCOMMAND)
         .arg(process_label(&request.environment))
         .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .map_err(|error| {
-            let message = format!(
-                "cannot start the command supervisor {}: {error}",
-                companion.program.display()
-            );
-            Failure::nothing_done(FailureClass::Transient, message)
-        })?;
+        .stdout(Stdio::piped());
+    let spawn = || match &request.sandbox.limits {
+        Some(limits) => limits.start_helper(|| guard.spawn()),
+        None => guard.spawn(),
+    };
+    let mut guard = blocking(spawn).map_err(|error| {
+        let message = format!(
+            "cannot start the command supervisor {}: {error}",
+            companion.program.display()
+        );
+        Failure::nothing_done(FailureClass::Transient, message)
+    })?;
     let pipe = guard.stdin.take().expect("stdin is piped");
     let output = guard.stdout.take().expect("stdout is piped");
     let mut report = Vec::new();

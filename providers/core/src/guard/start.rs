@@ -9,6 +9,7 @@ use std::process::{Command, ExitCode};
 use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 
 use crate::call::BootTime;
+use crate::sandbox::ProgramLimits;
 
 /// The exit code that shells use for a command that cannot be executed.
 pub(super) const CANNOT_RUN: u8 = 126;
@@ -19,14 +20,21 @@ pub(super) const LEASE_EXPIRED: &str = "the lease ended before the command began
 /// Builds the arguments for `guard-start`, a wrapper that executes `program` only if `lease_end`
 /// has not passed. The wrapper shares stderr with `program`, so it prefixes its own errors with
 /// `marker`.
-pub fn start_arguments(lease_end: BootTime, marker: &str, program: &[String]) -> Vec<OsString> {
+pub fn start_arguments(
+    lease_end: BootTime,
+    marker: &str,
+    limits: Option<ProgramLimits>,
+    program: &[String],
+) -> Vec<OsString> {
     let head = [
         super::START_SUBCOMMAND.to_owned(),
         std::process::id().to_string(),
         lease_end.boot_ms.to_string(),
         marker.to_owned(),
     ];
-    head.iter().chain(program).map(OsString::from).collect()
+    let head = head.map(OsString::from).into_iter();
+    let head = head.chain([ProgramLimits::to_argument(limits)]);
+    head.chain(program.iter().map(OsString::from)).collect()
 }
 
 /// Entry point of the `guard-start` subcommand, which checks the lease and then calls `exec` on the
@@ -40,7 +48,8 @@ pub fn start_main(arguments: &[OsString]) -> ExitCode {
 
 fn start(arguments: &[OsString]) -> Result<std::convert::Infallible, String> {
     let number = |index: usize| arguments.get(index)?.to_str()?.parse::<u64>().ok();
-    let (Some(parent), Some(boot_ms), Some(program)) = (number(0), number(1), arguments.get(3))
+    let (Some(parent), Some(boot_ms), [_, _, _, limits, program, rest @ ..]) =
+        (number(0), number(1), arguments)
     else {
         return Err("missing arguments".to_owned());
     };
@@ -51,9 +60,12 @@ fn start(arguments: &[OsString]) -> Result<std::convert::Infallible, String> {
     if parent_now.map(i64::from) != i64::try_from(parent).ok() {
         return Err("the process that supervises the command has exited".to_owned());
     }
+    let limited = ProgramLimits::from_argument(limits)
+        .and_then(|limits| limits.map_or(Ok(()), |limits| limits.apply()));
+    limited.map_err(|error| format!("cannot apply the namespace's limits: {error}"))?;
     if (BootTime { boot_ms }).has_passed() {
         return Err(LEASE_EXPIRED.to_owned());
     }
-    let error = Command::new(program).args(&arguments[4..]).exec();
+    let error = Command::new(program).args(rest).exec();
     Err(format!("cannot run {}: {error}", program.to_string_lossy()))
 }

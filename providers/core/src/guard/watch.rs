@@ -164,6 +164,10 @@ fn run_guarded(
             return not_started(format!("cannot run {program}{place}: {error}"));
         }
     };
+    if request.sandbox.limits.is_some() {
+        // The command is running, so it must be watched even at a low priority.
+        let _ = crate::sandbox::regain_cpus();
+    }
     let group = Pid::from_child(&command);
     let (output, errors) = (Tail::default(), Tail::default());
     let mut mask = SecretMask::new(&request.sandbox.secrets);
@@ -266,16 +270,18 @@ fn spawn_command(
         command.current_dir(base.join(directory));
     }
     let deadline = lease_end.min(request.not_after);
-    let child = command
+    command
         .arg0("anneal-guard-start")
-        .args(start_arguments(deadline, marker, &program.arguments))
         .envs(request.environment.iter().cloned())
         .envs(program.variables)
         .process_group(0)
         .stdin(Stdio::null())
         .stdout(stdout.1)
-        .stderr(stderr.1)
-        .spawn()?;
+        .stderr(stderr.1);
+    let child = sandbox.spawn_limited(|limits| {
+        let arguments = start_arguments(deadline, marker, limits, &program.arguments);
+        command.args(arguments).spawn()
+    })?;
     Ok((child, (stdout.0, stderr.0)))
 }
 
@@ -306,7 +312,7 @@ fn take_lock(
 /// before any side effect.
 fn check_runnable(request: &GuardRequest) -> Result<(), String> {
     let program = request.program.first().ok_or("no program specified")?;
-    if request.sandbox != ProcessSandbox::default() {
+    if request.sandbox.process != ProcessSandbox::default() {
         // A sandboxed command has other permissions and another `PATH` than this process, so the
         // checks below could be wrong. Leave it to the `guard-start` wrapper to report a missing
         // program or directory.

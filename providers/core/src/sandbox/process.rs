@@ -1,6 +1,7 @@
 //! Starts programs as the Unix user that is configured for a namespace.
 
 use std::collections::BTreeMap;
+use std::ops::Deref;
 use std::os::unix::fs::fchown;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
@@ -11,6 +12,8 @@ use rustix::process::{setsid, umask};
 use rustix::thread::set_no_new_privs;
 use serde::{Deserialize, Serialize};
 
+use super::cgroup::CgroupVisit;
+use super::limits::{ProcessLimits, ProgramLimits};
 use super::user::UnixUser;
 
 /// The value of `PATH` for programs that do not inherit the member's environment.
@@ -88,6 +91,49 @@ impl ProcessSandbox {
             set_no_new_privs(true)?;
         }
         Ok(())
+    }
+}
+
+/// A [`ProcessSandbox`] with the limits of the namespace's policy.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ProgramSandbox {
+    /// The user and the environment.
+    #[serde(flatten)]
+    pub process: ProcessSandbox,
+    /// `None` if the namespace has no policy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limits: Option<ProcessLimits>,
+}
+
+impl ProgramSandbox {
+    /// See [`ProcessLimits::enter`]. Does nothing if the namespace has no policy.
+    pub fn enter_limits(&self) -> io::Result<(Option<ProgramLimits>, Option<CgroupVisit>)> {
+        let Some(limits) = &self.limits else {
+            return Ok((None, None));
+        };
+        let (limits, visit) = limits.enter(self.user.is_some())?;
+        Ok((Some(limits), visit))
+    }
+
+    /// Calls `spawn` so that the process that it starts is in the namespace's cgroup, if any. That
+    /// process must apply the limits that `spawn` receives.
+    pub fn spawn_limited<T>(
+        &self,
+        spawn: impl FnOnce(Option<ProgramLimits>) -> io::Result<T>,
+    ) -> io::Result<T> {
+        let (limits, visit) = self.enter_limits()?;
+        let spawned = spawn(limits);
+        // The program may be running, so a failure to leave must not be reported as a failed start.
+        let _ = visit.map(CgroupVisit::leave);
+        spawned
+    }
+}
+
+impl Deref for ProgramSandbox {
+    type Target = ProcessSandbox;
+
+    fn deref(&self) -> &ProcessSandbox {
+        &self.process
     }
 }
 

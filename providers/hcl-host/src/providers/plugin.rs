@@ -8,7 +8,7 @@ use anneal_hcl_value::schema::{FunctionSchema, Schema};
 use anneal_hcl_value::{Type, Value};
 use anneal_terraform::install::{ProviderPackage, Requirement, SelectedProvider, resolve};
 use anneal_terraform::wire::Empty;
-use anneal_terraform::{ChildPlugin, SchemaCache, SchemaKind, schema_key};
+use anneal_terraform::{ChildPlugin, PluginLease, SchemaCache, SchemaKind, schema_key};
 use tokio::sync::OnceCell;
 
 use super::install::{PluginOptions, Sources, explain};
@@ -36,6 +36,8 @@ pub(super) struct Plugin {
     choosing: tokio::sync::Mutex<()>,
     /// All processes that have completed their handshake.
     started: Mutex<Vec<Arc<Session>>>,
+    /// Keep the processes from being evicted until the plan ends.
+    leases: Mutex<Vec<PluginLease>>,
 }
 
 impl Plugin {
@@ -55,6 +57,7 @@ impl Plugin {
             first: Lazy::new(),
             choosing: tokio::sync::Mutex::default(),
             started: Mutex::default(),
+            leases: Mutex::default(),
         }
     }
 
@@ -126,10 +129,16 @@ impl Plugin {
     async fn acquire(&self, config: Option<&Value>) -> Result<Arc<Session>, String> {
         let package = self.package().await?;
         let origin = Origin::new(&package.sha256, &self.options)?;
-        let session = match self.processes.take(&origin, config) {
-            Some(session) => session,
-            None => Arc::new(Session::new(self.start(package, &origin).await?, origin)),
+        let (session, lease) = match self.processes.take(&origin, config) {
+            Some((session, lease)) => (session, Some(lease)),
+            None => {
+                let mut process = self.start(package, &origin).await?;
+                // Planning needs no writable host directory. The plugin is then not reused.
+                let lease = process.join_pool(&self.options.host_dir).ok();
+                (Arc::new(Session::new(process, origin)), lease)
+            }
         };
+        lock(&self.leases).extend(lease);
         lock(&self.started).push(Arc::clone(&session));
         Ok(session)
     }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::Value;
-use anneal_terraform::PluginSandbox;
+use anneal_terraform::{PluginLease, PluginSandbox};
 use futures_util::future::join_all;
 use tokio::runtime::Runtime;
 
@@ -148,7 +148,11 @@ impl Processes {
     /// Takes an idle plugin process out of the pool for reuse. The process must match `origin`, and
     /// be running and not expired. If `config` is given, the process must also accept that provider
     /// configuration.
-    pub(super) fn take(&self, origin: &Origin, config: Option<&Value>) -> Option<Arc<Session>> {
+    pub(super) fn take(
+        &self,
+        origin: &Origin,
+        config: Option<&Value>,
+    ) -> Option<(Arc<Session>, PluginLease)> {
         let mut idle = lock(&self.idle);
         let position = idle.iter().rposition(|(session, expiry)| {
             session.origin == *origin
@@ -156,7 +160,9 @@ impl Processes {
                 && session.process.is_running()
                 && config.is_none_or(|config| session.accepts(config))
         })?;
-        Some(idle.remove(position).0)
+        let (session, _) = idle.remove(position);
+        let lease = session.process.lease()?;
+        Some((session, lease))
     }
 
     /// Keeps the reusable processes of a finished plan, and stops the others. Blocks.

@@ -32,7 +32,7 @@ use anneal_provider_core::host_lock::HostLock;
 use anneal_provider_core::log_file::LogFile;
 use anneal_provider_core::process_id::ProcessId;
 use anneal_provider_core::read_values::digest;
-use anneal_provider_core::sandbox::ProcessSandbox;
+use anneal_provider_core::sandbox::ProgramSandbox;
 
 const CONFIG_FILE: &str = "order.json";
 const SETTINGS_FILE: &str = "terms.json";
@@ -68,7 +68,7 @@ pub(super) struct SupervisorInput {
     #[serde(default)]
     pub(super) log_key: Option<WriteKey>,
     #[serde(default)]
-    pub(super) sandbox: ProcessSandbox,
+    pub(super) sandbox: ProgramSandbox,
 }
 
 impl ProcessConfig {

@@ -14,11 +14,12 @@ use super::listener::{PortOwner, find_port_owner};
 use super::origin::ProcessOrigin;
 use super::record::{ProcessConfig, ProcessRecord, SupervisorInput, SupervisorState};
 use super::{LAUNCH_SUBCOMMAND, PROCESS_LOG_TAIL_BYTES, ProcessSpec};
+use anneal_provider_core::blocking::blocking;
 use anneal_provider_core::call::CallContext;
 use anneal_provider_core::companion::{Companion, without_credentials};
 use anneal_provider_core::failure::{Failure, FailureClass};
 use anneal_provider_core::process_id::{ProcessId, tagged_processes};
-use anneal_provider_core::sandbox::{ProcessSandbox, Sandbox};
+use anneal_provider_core::sandbox::{ProgramSandbox, Sandbox};
 use anneal_provider_core::script::process_label;
 use anneal_provider_core::wait::ensure_active;
 
@@ -43,7 +44,7 @@ pub(super) async fn start(
     record: &ProcessRecord,
     spec: &ProcessSpec,
 ) -> Result<SupervisorState, Failure> {
-    let sandbox = Sandbox::current().process()?;
+    let sandbox = Sandbox::current().program()?;
     let write_failed = |error: std::io::Error| {
         let message = format!("cannot write to {}: {error}", record.dir.display());
         Failure::nothing_done(FailureClass::Transient, message)
@@ -98,10 +99,10 @@ async fn launch(
     ctx: &CallContext,
     record: &ProcessRecord,
     config: &ProcessConfig,
-    sandbox: ProcessSandbox,
+    sandbox: ProgramSandbox,
 ) -> io::Result<Output> {
     let mut launched = Command::new(&companion.program);
-    let mut launched = without_credentials(&mut launched)
+    without_credentials(&mut launched)
         .arg(LAUNCH_SUBCOMMAND)
         .arg(&record.dir)
         .arg(ctx.ends_at().boot_ms.to_string())
@@ -110,8 +111,8 @@ async fn launch(
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .process_group(0)
-        .kill_on_drop(false)
-        .spawn()?;
+        .kill_on_drop(false);
+    let mut launched = blocking(|| launched.spawn())?;
     let mut pipe = launched.stdin.take().expect("stdin is piped");
     let start = serde_json::to_vec(&SupervisorInput {
         order: config.clone(),

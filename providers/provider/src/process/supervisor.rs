@@ -27,7 +27,7 @@ use anneal_provider_core::log_file::{LogWriter, for_each_chunk};
 use anneal_provider_core::process_id::{
     INSTANCE_VARIABLE, ProcessId, RECORD_VARIABLE, record_name, runs_in_group,
 };
-use anneal_provider_core::sandbox::{ProcessSandbox, SecretMask};
+use anneal_provider_core::sandbox::{ProgramSandbox, SecretMask};
 use anneal_provider_core::script::hide_script;
 
 /// The hidden subcommand that spawns a detached supervisor and exits.
@@ -157,7 +157,7 @@ fn read_input(record: &ProcessRecord) -> io::Result<SupervisorInput> {
         return Ok(SupervisorInput {
             order: config,
             log_key,
-            sandbox: ProcessSandbox::default(),
+            sandbox: ProgramSandbox::default(),
         });
     }
     serde_json::from_slice(&start).map_err(|_| {
@@ -304,7 +304,7 @@ impl RunningProcess {
     fn start(
         record: &ProcessRecord,
         config: &ProcessConfig,
-        sandbox: &ProcessSandbox,
+        sandbox: &ProgramSandbox,
         log: &LogWriter,
         start_until: BootTime,
     ) -> io::Result<Self> {
@@ -314,7 +314,6 @@ impl RunningProcess {
         sandbox.configure(command.as_std_mut());
         command
             .arg0("anneal-start")
-            .args(start_arguments(start_until, "", &program.arguments))
             .envs(config.environment.iter().map(|(name, value)| (name, value)))
             .envs(program.variables)
             .env(INSTANCE_VARIABLE, &config.instance_id)
@@ -332,7 +331,11 @@ impl RunningProcess {
             .stdin(Stdio::null())
             .stdout(printed.try_clone()?)
             .stderr(printed);
-        let process = command.spawn().map_err(|error| {
+        let process = sandbox.spawn_limited(|limits| {
+            let arguments = start_arguments(start_until, "", limits, &program.arguments);
+            command.args(arguments).spawn()
+        });
+        let process = process.map_err(|error| {
             io::Error::new(
                 error.kind(),
                 format!("cannot run {}: {error}", config.program[0]),

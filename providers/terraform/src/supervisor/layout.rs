@@ -45,7 +45,7 @@ impl SupervisorDir {
         }
     }
 
-    pub(super) fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         let name = self.dir.file_name().and_then(|name| name.to_str());
         name.unwrap_or_default()
     }

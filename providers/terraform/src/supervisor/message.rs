@@ -82,6 +82,9 @@ pub(crate) struct StartResponse {
     /// A user-facing description of the start failure.
     #[prost(string, tag = "3")]
     pub(crate) message: String,
+    /// The supervisor's process id, or 0 from the supervisor of an earlier release.
+    #[prost(uint32, tag = "4")]
+    pub(crate) pid: u32,
 }
 
 #[derive(Clone, PartialEq, Message)]

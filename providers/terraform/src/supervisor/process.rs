@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use anneal_provider_core::ProcessSandbox;
+use anneal_provider_core::{ProcessLimits, ProgramSandbox};
 use bytes::Bytes;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
@@ -115,6 +115,12 @@ pub(crate) fn start_main(arguments: &[OsString]) -> ExitCode {
     ExitCode::FAILURE
 }
 
+/// Returns the descriptor through which a plugin reaches the directory for its socket, if any.
+pub(crate) fn socket_dir_descriptor() -> Option<std::os::fd::RawFd> {
+    let path = std::env::var(SOCKET_DIR_VARIABLE).ok()?;
+    path.strip_prefix("/proc/self/fd/")?.parse().ok()
+}
+
 /// Enters the sandbox and returns the command that runs the plugin. The sandbox may clear the
 /// environment, so the plugin protocol's variables from [`command`] are set again.
 fn sandboxed_command(executable: &Path, directory: &Path) -> io::Result<Command> {
@@ -148,6 +154,7 @@ fn is_foreign_executable(executable: &Path) -> bool {
 /// A plugin process that has completed its handshake. The process may have exited since.
 pub(crate) struct PluginProcess {
     pub(crate) version: u32,
+    pub(crate) pid: u32,
     name: String,
     pub(crate) channel: Channel,
     printed: PluginOutput,
@@ -160,7 +167,7 @@ impl PluginProcess {
     pub(super) async fn start(
         spec: &PluginSpec,
         sockets: &Path,
-        sandbox: Option<&ProcessSandbox>,
+        sandbox: Option<&ProgramSandbox>,
     ) -> Result<Self, StartError> {
         Self::spawn(
             spec,
@@ -174,7 +181,7 @@ impl PluginProcess {
     pub(crate) async fn spawn(
         spec: &PluginSpec,
         mut command: tokio::process::Command,
-        sandbox: Option<&ProcessSandbox>,
+        sandbox: Option<&ProgramSandbox>,
     ) -> Result<Self, StartError> {
         let name = &spec.name;
         let spawn_error = |error: io::Error| {
@@ -195,6 +202,7 @@ impl PluginProcess {
             tokio::spawn(capture_pipe(stderr, printed.clone()));
         }
         let stdout = child.stdout.take().expect("stdout is piped");
+        let pid = child.id().unwrap_or_default();
         let child = MonitoredChild::new(child);
         let connected = tokio::time::timeout(
             spec.start,
@@ -213,13 +221,18 @@ impl PluginProcess {
         match connected {
             Ok((version, channel)) => Ok(Self {
                 version,
+                pid,
                 name: name.clone(),
                 channel,
                 printed,
                 child,
             }),
-            Err(error) => {
+            Err(mut error) => {
                 child.kill().await;
+                let limits = sandbox.and_then(|sandbox| sandbox.limits.as_ref());
+                if let Some(hint) = limits.and_then(ProcessLimits::hint) {
+                    error.message = format!("{hint}. {}", error.message);
+                }
                 Err(error)
             }
         }

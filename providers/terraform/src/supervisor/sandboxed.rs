@@ -10,7 +10,7 @@ use std::os::unix::fs::lchown;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use anneal_provider_core::ProcessSandbox;
+use anneal_provider_core::ProgramSandbox;
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{Gid, Uid};
 use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
@@ -18,13 +18,14 @@ use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 /// The variable that names the directory for the plugin's socket.
 pub(super) const SOCKET_DIR_VARIABLE: &str = "PLUGIN_UNIX_SOCKET_DIR";
 
-/// Reads a [`ProcessSandbox`] from stdin, gives up all privileges, and returns the command for the
+/// Reads a [`ProgramSandbox`] from stdin, gives up all privileges, and returns the command for the
 /// plugin. The process must have a single thread.
 pub(super) fn enter(executable: &Path, directory: &Path) -> io::Result<Command> {
     // Replace the parser's error with a fixed message, because the original could quote a secret.
-    let sandbox: ProcessSandbox = serde_json::from_reader(io::stdin().lock())
+    let sandbox: ProgramSandbox = serde_json::from_reader(io::stdin().lock())
         .map_err(|_| io::Error::other("internal error: the sandbox settings are malformed"))?;
     sandbox.restrict_children()?;
+    let (limits, _) = sandbox.enter_limits()?;
     let mut command = Command::new(executable);
     if let Some(user) = &sandbox.user {
         let sockets = std::env::var_os(SOCKET_DIR_VARIABLE).ok_or(io::ErrorKind::InvalidInput)?;
@@ -49,6 +50,8 @@ pub(super) fn enter(executable: &Path, directory: &Path) -> io::Result<Command> 
             command = Command::new(format!("/proc/self/fd/{}", file.into_raw_fd()));
         }
     }
+    // Switching to a user who is at the process limit would make `exec` fail, so limit afterwards.
+    limits.map_or(Ok(()), |limits| limits.apply())?;
     std::env::set_current_dir(directory).map_err(|error| {
         io::Error::other(format!("cannot enter {}: {error}", directory.display()))
     })?;

@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use anneal_provider_core::ProcessSandbox;
+use anneal_provider_core::ProgramSandbox;
 use bytes::Bytes;
 use prost::Message;
 use rustix::process::{Pid, test_kill_process};
@@ -182,7 +182,7 @@ struct Supervisor {
     requests_schemas: AtomicBool,
     /// The plugin's user and secrets, as sent by the first engine to connect. The value never
     /// changes, because each distinct sandbox has its own supervisor.
-    sandbox: OnceLock<ProcessSandbox>,
+    sandbox: OnceLock<ProgramSandbox>,
     /// The directory in which the plugin creates its socket.
     sockets: ShortPath,
     /// The plugin process that receives new calls.
@@ -418,12 +418,14 @@ impl Supervisor {
         Ok(match self.process(Access::Read).await {
             Ok(process) => StartResponse {
                 version: process.plugin.process.version,
+                pid: std::process::id(),
                 ..StartResponse::default()
             },
             Err(error) => StartResponse {
                 version: 0,
                 problem: error.problem.into(),
                 message: error.message,
+                pid: std::process::id(),
             },
         })
     }

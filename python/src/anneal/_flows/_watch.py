@@ -85,7 +85,7 @@ class Completion:
             return None
         if snapshot.revision > self._revision:
             self._follow_revisions(snapshot.revision)
-        if snapshot.status == "failed":
+        if snapshot.status == "failed" and not self._awaits_restarted_worker():
             raise self.failure(snapshot)
         if snapshot.status == "converged":
             if self.is_rolled_back:
@@ -115,6 +115,11 @@ class Completion:
             if not self.is_rolled_back and not self._is_attached:
                 raise AnnealError(f"flow {self.stack.name} was changed concurrently by another client")
         self._revision = latest
+
+    def _awaits_restarted_worker(self) -> bool:
+        """Return whether the stack is stuck only because a crashed worker has not returned yet."""
+        latest = next((event for event in self.stack.recent_events() if event.resource), None)
+        return latest is not None and (latest.kind, latest.code) == ("retrying", "worker_lost") and self._step_failure() is None
 
     def _is_cancelled(self) -> bool:
         """Distinguish a cancellation from a pause, after which an operator is expected to resume the flow."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import hashlib
 import json
@@ -101,9 +102,25 @@ class Executor:
                 # The arguments are unchanged and the object has drifted, so run the step again.
                 answer.made.CopyFrom(self._encode(step, call, step.call(step.function, ctx, arguments)))
         except BaseException as error:  # noqa: BLE001 - any exception is reported as the step's failure
-            return self._failed(step, ctx, call, error)
+            failed = self._failed(step, ctx, call, error)
+            if not self._read_after_failure(step, ctx, call, failed, answer):
+                return failed
         self.errors.pop((call.stack, call.resource), None)
         return Outcome(answer, step)
+
+    def _read_after_failure(self, step: Step[Any], ctx: Context, call: Any, failed: Outcome, answer: Any) -> bool:
+        """Return whether `read` finds the object of a failed create. The cluster does not probe after a policy's last attempt."""
+        is_in_doubt = call.action == CREATE and failed.answer.failure.effect == EFFECT_UNKNOWN
+        if not (step.retry_policy and step.read and is_in_doubt) or self.is_shutting_down:
+            return False
+        probe = work.Call()
+        probe.CopyFrom(call)
+        probe.lost = CREATE
+        with contextlib.suppress(Exception):
+            if self._read(step, _cleanup_context(call, ctx), probe, answer) and answer.HasField("made"):
+                _log.warning("%s: `read` found the object, although the step raised %s", call.resource, failed.answer.failure.message)
+                return True
+        return False
 
     def _failed(self, step: Step[Any], ctx: Context, call: Any, error: BaseException) -> Outcome:
         if not isinstance(error, Pending):

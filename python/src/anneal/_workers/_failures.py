@@ -22,7 +22,9 @@ _MAX_MESSAGE_LENGTH = 4_000
 def to_failure(step: Step[Any] | None, call: Any, error: BaseException, partial_result: Any = None) -> Any:
     """Describe an exception: whether to retry the call, and whether the call may have had an effect."""
     retryable = (Retry, ConnectionError, TimeoutError, *(step.retry if step else ()))
-    failure = work.Failure(message=_message(error), **{"class": TRANSIENT if isinstance(error, retryable) else PERMANENT})
+    never = (Fail, step.retry_policy.never) if step and step.retry_policy and not isinstance(error, Interrupted) else ()
+    is_retried = isinstance(error, retryable) and not isinstance(error, never)
+    failure = work.Failure(message=_message(error), **{"class": TRANSIENT if is_retried else PERMANENT})
     if isinstance(error, Retry) and error.after:
         failure.retry_after_ms = max(int(error.after * 1000), 0)
     if isinstance(error, Pending):

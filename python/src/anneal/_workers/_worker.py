@@ -64,7 +64,8 @@ class Worker:
             if stream.stopped.is_set() and stream is self._streams[-1]:
                 raise Fail(f"failed to start the worker: {stream.rejection or 'the worker is closed'}")
             if time.monotonic() > deadline:
-                raise Fail(f"failed to start the worker: no member at {', '.join(self._cluster.endpoints)} accepted the connection")
+                reason = f": {stream.last_error}" if stream.last_error else ""
+                raise Fail(f"failed to start the worker: no member at {', '.join(self._cluster.endpoints)} accepted the connection{reason}")
         return self
 
     @property
@@ -153,7 +154,7 @@ class Worker:
         return REGISTRY.get(step.type, step) if self._follows_registry else step
 
     def _hello(self, capacity: int) -> Any:
-        hello = work.Hello(name=f"{label()}@{socket.gethostname()}", capacity=capacity)
+        hello = work.Hello(name=f"{label()}@{socket.gethostname()}", capacity=capacity, namespace=self._cluster.namespace)
         for name, value in self._labels.items():
             hello.labels.add(name=name, value=value)
         hello.types.extend(type_declarations(self._steps))

@@ -44,6 +44,7 @@ class WorkerStream:
         # Used instead of `Thread.join`: after a signal interrupts a join, Python treats the thread as finished.
         self.stopped = threading.Event()
         self.rejection: str | None = None
+        self.last_error: str | None = None
         self._cluster = cluster
         self._execute = execute
         self._threads = DaemonPool(max(hello.capacity, 1))
@@ -109,6 +110,7 @@ class WorkerStream:
         except grpc.RpcError as error:
             if error.code() in _REJECTION_CODES:
                 self.rejection = error.details() or error.code().name
+            self.last_error = error.details()
             _log.debug("lost the connection to the member: %s", error.details())
         finally:
             self.registered.clear()
@@ -129,6 +131,7 @@ class WorkerStream:
     def _handle_message(self, message: Any) -> None:
         kind = message.WhichOneof("message")
         if kind == "welcome":
+            _check_retry_support(self.hello, message.welcome)
             self.registered.set()
         elif kind == "call":
             call, outbox = message.call, self._outbox
@@ -163,4 +166,11 @@ def _progress(call: Any, outbox: Outbox, text: str) -> None:
 
 def declare(cluster: Cluster, types: list[Any]) -> None:
     """Register resource types with the cluster without offering to run them."""
-    cluster.call_bidirectional(_METHOD, [work.FromWorker(hello=work.Hello(name="types", only_declares=True, types=types))])
+    hello = work.Hello(name="types", only_declares=True, types=types, namespace=cluster.namespace)
+    for response in cluster.call_bidirectional(_METHOD, [work.FromWorker(hello=hello)]):
+        _check_retry_support(hello, response.welcome)
+
+
+def _check_retry_support(hello: Any, welcome: Any) -> None:
+    if not welcome.honours_retry and any(declared.HasField("retry") for declared in hello.types):
+        raise ClusterError("the cluster does not support retry policies: upgrade all members")

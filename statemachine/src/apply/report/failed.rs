@@ -197,6 +197,22 @@ impl ApplyContext<'_> {
         }
     }
 
+    /// Returns whose failed attempt it is if the worker that runs the instance's action is lost.
+    /// Returns `None` for a built-in type, whose actions cannot be what stopped a member.
+    pub(crate) fn subject_of_worker_call(&self, id: InstanceId) -> Option<RetrySubject> {
+        let row = &self.state.instance(id).row;
+        let assignment = row.assignment.as_deref()?;
+        if !self.state.is_worker_call(id) {
+            return None;
+        }
+        match assignment.action {
+            Action::Probe | Action::Delete => Some(RetrySubject::Instance(id)),
+            Action::Create | Action::Update => self
+                .targets_desired_state(id, assignment)
+                .then_some(RetrySubject::Resource(row.resource)),
+        }
+    }
+
     /// Adds a failed create or update to the retry state of the resource `owner`.
     fn count_apply_failure(&mut self, owner: ResourceId, failure: FailedAttempt) {
         self.count_failure(RetrySubject::Resource(owner), failure);

@@ -20,7 +20,18 @@ impl ApplyContext<'_> {
         assignment: &AssignmentRow,
         result: ProbeResult,
     ) {
-        self.clear_retry_state(RetrySubject::Instance(id));
+        // Finding the object again must not reset the attempts of a delete that keeps being lost.
+        let lost = self.state.instance(id).row.effect.as_ref();
+        let repeats_delete = self.state.has(Feature::WorkerPolicies)
+            && lost.is_some_and(|effect| effect.action == Action::Delete)
+            && matches!(
+                result,
+                ProbeResult::MatchesTarget(_) | ProbeResult::Differs(_)
+            )
+            && !self.state.wanted(id);
+        if !repeats_delete {
+            self.clear_retry_state(RetrySubject::Instance(id));
+        }
         match result {
             ProbeResult::Absent => self.on_probed_absent(id, assignment),
             ProbeResult::MatchesTarget(done) => self.on_probed_present(id, assignment, done, true),

@@ -10,6 +10,7 @@ mod consent;
 mod runner;
 mod scope;
 mod script;
+mod workers;
 
 use runner::ScenarioRunner;
 use std::fs;

@@ -73,9 +73,12 @@ impl ScenarioRunner {
                     // incarnation.
                     previous_incarnation: option("after")
                         .map(|i| i.parse().expect("the incarnation should be a number")),
+                    retry_policies: Vec::new(),
                 };
                 self.apply(CommandKind::RegisterEngine(engine))
             }
+            "worker" => super::workers::worker(self, &words[1..]),
+            "scanned" => super::workers::scanned(self, self.stack(), &words[1..]),
             "expire" => {
                 let engine = self.engine(words[1]);
                 self.apply(CommandKind::ExpireEngine(engine))

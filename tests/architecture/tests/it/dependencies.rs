@@ -98,7 +98,7 @@ const RULES: &[Rule] = &[
     ("anneal-openstack", &["anneal-provider-core"]),
     (
         "anneal-terraform",
-        &["anneal-hcl-value", "anneal-provider-core"],
+        &["anneal-hcl-value", "anneal-memory", "anneal-provider-core"],
     ),
     (
         "anneal-configuration",
@@ -186,6 +186,7 @@ const RULES: &[Rule] = &[
         "anneal-resource",
         &[
             "anneal-definition",
+            "anneal-memory",
             "anneal-policy",
             "anneal-proto",
             "anneal-provider-core",

@@ -18,7 +18,7 @@ const WORD_LISTS: &str = include_str!("wording.txt");
 
 /// Paths that are not checked, because they hold files and stored messages from earlier releases
 /// that must not change.
-const EXCLUDED_PATHS: [&str; 2] = ["tests/released", "statemachine/src/message/stored"];
+const EXCLUDED_PATHS: [&str; 2] = ["tests/released", "common/message/src/stored"];
 
 const SCRIPT_EXTENSIONS: [&str; 3] = ["py", "js", "sh"];
 

@@ -132,7 +132,13 @@ impl Cluster {
     fn remove(&self, member: usize) {
         let anneal = self.anneal();
         anneal.ok(&["cluster", "remove", self.members[member].address()]);
-        anneal.ok(&["engine", "forget", &format!("host-{member}")]);
+        let shown = anneal
+            .ok(&["engine", "forget", &format!("host-{member}")])
+            .err;
+        assert!(
+            shown.contains(&format!("Host host-{member} has")),
+            "{shown}"
+        );
     }
 
     /// Runs `anneal VERB --yes` for a change that is expected to be blocked. Asserts that the CLI

@@ -205,6 +205,7 @@ impl Sim {
         let present = self.reference().engines.get(&engine.member).copied();
         let register = RegisterEngine {
             previous_incarnation: Some(present.map_or(0, |present| present.incarnation)),
+            retry_policies: Vec::new(),
             member: engine.member,
             host: engine.host.as_str().into(),
             address: "127.0.0.1:7400".into(),

@@ -7,7 +7,7 @@ use std::{borrow::Cow, fmt, pin::Pin, sync::Arc, time::Duration};
 
 use super::{
     super::run::Run, Failure, builds, clock, copies, credentials, disasters, disks, drift, lies,
-    members, network, openstack, operator, points, processes,
+    members, network, openstack, operator, points, processes, teams,
 };
 
 /// Describes what the harness observed to confirm that a fault took effect.
@@ -114,6 +114,7 @@ pub fn all() -> Vec<FaultKind> {
         openstack::kinds(),
         operator::kinds(),
         lies::kinds(),
+        teams::kinds(),
         disasters::kinds(),
     ]
     .concat()

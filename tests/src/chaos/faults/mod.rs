@@ -18,6 +18,7 @@ mod openstack;
 mod operator;
 mod points;
 mod processes;
+mod teams;
 
 use std::time::Duration;
 

@@ -2,6 +2,7 @@
 
 mod changes;
 mod entry_points;
+mod limits;
 mod scheduling;
 
 use std::time::Duration;

@@ -95,17 +95,16 @@ fn secret_sets_a_parameter_of_its_namespace_and_is_never_stored_in_plain_text() 
 }
 
 #[test]
-fn changed_secret_or_user_makes_open_reviews_stale() {
+fn changed_user_makes_open_reviews_stale_but_an_unrelated_secret_does_not() {
     let cluster = Cluster::start_secure(Vec::new(), 1, &[]);
     let anneal = cluster.anneal();
     fs::write(cluster.dir().join("db.yaml"), TEMPLATE).unwrap();
     let set_account = |value| assert!(set(&cluster, "ACCOUNT", value).status.success());
     let run = |line: &str| drop(anneal.ok(&Vec::from_iter(line.split(' '))));
-    let changes: [(&dyn Fn(), &str); 7] = [
-        (&|| set_account("test"), "stale"),
+    let changes: [(&dyn Fn(), &str); 6] = [
         (&|| set_account("test"), "pending"),
-        (&|| set_account("production"), "stale"),
-        (&|| run("secret delete ACCOUNT"), "stale"),
+        (&|| set_account("production"), "pending"),
+        (&|| run("secret delete ACCOUNT"), "pending"),
         (&|| run("namespace set default --user 61301"), "stale"),
         (&|| run("namespace set default --max-stacks 9"), "pending"),
         (&|| run("namespace unset default"), "stale"),
@@ -115,6 +114,62 @@ fn changed_secret_or_user_makes_open_reviews_stale() {
         change();
         let review = anneal.json(&["review", "show", review.unwrap()["id"].as_str().unwrap()]);
         assert_eq!(review.unwrap()["state"], expected);
+    }
+}
+
+#[test]
+fn only_a_secret_that_feeds_the_plan_voids_its_approval() {
+    let cluster = Cluster::start_secure(Vec::new(), 1, &[]);
+    let anneal = cluster.anneal();
+    fs::write(cluster.dir().join("db.yaml"), TEMPLATE).unwrap();
+    fs::create_dir(cluster.dir().join("app")).unwrap();
+    let source = "variable \"password\" { sensitive = true }\n\
+                  resource \"terraform_data\" \"db\" { input = var.password }\n";
+    fs::write(cluster.dir().join("app/main.tf"), source).unwrap();
+    let token = anneal
+        .ok(&["token", "create", "ann", "--role", "operator"])
+        .out;
+    fs::write(cluster.dir().join("ann.token"), token).unwrap();
+    let set_all = |json: &str| {
+        let output = set(&cluster, "--json", json);
+        assert!(output.status.success(), "{output:?}");
+    };
+    set_all(r#"{"PARAM_password": "first", "TF_VAR_password": "first", "KEY": "first"}"#);
+    // One invalid value keeps the other from being stored.
+    assert_fails(
+        &set(&cluster, "--json", r#"{"A": "a", "B": ""}"#),
+        "is empty",
+    );
+    assert!(
+        !anneal
+            .json(&["secret", "list"])
+            .unwrap()
+            .to_string()
+            .contains("\"A\"")
+    );
+
+    for (source, feeding) in [("db.yaml", "PARAM_password"), ("app", "TF_VAR_password")] {
+        for (changed, is_applied) in [(feeding, false), ("KEY", true)] {
+            let review = anneal
+                .json(&[
+                    "plan",
+                    source,
+                    "--request-review",
+                    "--token-file",
+                    "ann.token",
+                ])
+                .unwrap();
+            let id = review["id"].as_str().unwrap();
+            anneal.ok(&["review", "approve", id, "--yes"]);
+            set_all(&format!(r#"{{"{changed}": "for-{source}"}}"#));
+            let output = anneal.run(&["review", "apply", id]);
+            assert_eq!(output.code == 0, is_applied, "{changed}: {output:?}");
+            assert_eq!(
+                output.err.contains("stale"),
+                !is_applied,
+                "{changed}: {output:?}"
+            );
+        }
     }
 }
 

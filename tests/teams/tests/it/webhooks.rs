@@ -66,6 +66,69 @@ fn wait_for_state(cluster: &Cluster, name: &str, condition: impl Fn(&Value) -> b
 }
 
 #[test]
+fn failing_drift_checks_appear_everywhere_until_they_recover() {
+    let cluster = Cluster::start(1, &[]);
+    let receiver = Receiver::start(200);
+    add(&cluster, "all", &receiver.url);
+    let (object, expired) = (cluster.dir().join("object"), cluster.dir().join("expired"));
+    let read = format!(
+        "test -e {expired:?} && {{ echo token expired >&2; exit 3; }}; sleep 0.5; test -e {object:?}"
+    );
+    let lost = cluster.dir().join("lost");
+    let properties = json!({"create": format!("touch {object:?}"), "read": read});
+    write_template(
+        &cluster,
+        "shop",
+        &json!({
+            "bucket": {"type": "Anneal::Command", "properties": properties},
+            "lost": {"type": "Anneal::Command", "properties": {"create": format!("touch {lost:?}"), "read": format!("test -e {lost:?}")}},
+        }),
+    );
+    run(
+        &cluster,
+        "up shop.yaml --observe-interval 1s --drift report",
+    );
+    // Finding a missing object starts a survey, which takes over the slow read of `bucket`.
+    fs::remove_file(&lost).unwrap();
+    receiver.wait_for("stack.drifted", "shop");
+    let wait_for_unreadable = |count: u64| {
+        eventually("the stack shows the result of its scans", TIMEOUT, || {
+            let stack = cluster.anneal().json(&words("stack show shop"))?;
+            let verified_ms = stack["verified_ms"].as_u64();
+            (stack["unreadable"] == count)
+                .then_some(verified_ms)
+                .ok_or(stack.to_string())
+        })
+    };
+    let metrics = || {
+        let url = format!("http://{}/metrics", cluster.endpoints());
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        runtime.block_on(async { reqwest::get(url).await.unwrap().text().await.unwrap() })
+    };
+
+    fs::write(&expired, "").unwrap();
+    let before = wait_for_unreadable(1);
+    for (line, expected) in [
+        ("stack list", "drift checks cannot read 1 object"),
+        ("stack show shop", "drift checks cannot read 1 object"),
+        ("stack events shop", "token expired"),
+    ] {
+        assert!(run(&cluster, line).contains(expected), "{line}");
+    }
+    assert!(metrics().contains("anneal_stacks_unverified 1"));
+    assert!(
+        !receiver
+            .wait_for("stack.unverified", "shop")
+            .to_string()
+            .contains("token expired")
+    );
+
+    fs::remove_file(&expired).unwrap();
+    assert!(wait_for_unreadable(0) > before);
+    assert!(metrics().contains("anneal_stacks_unverified 0"));
+}
+
+#[test]
 fn every_event_is_delivered_signed_and_without_secrets() {
     let cluster = Cluster::start(3, &[]);
     create_stack(&cluster, "earlier");

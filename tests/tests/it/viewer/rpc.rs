@@ -35,7 +35,7 @@ const DENIED: &[(&str, &str)] = &[
     (
         "anneal.v1.Cluster",
         "Promote Demote Remove TransferLeader ForgetHost Upgrade Backup ClearAlarm Drain Undrain \
-         Pause Resume",
+         Pause Resume PreviewForgetHost",
     ),
     (
         "anneal.v1.Access",
@@ -43,7 +43,7 @@ const DENIED: &[(&str, &str)] = &[
     ),
     ("anneal.v1.Namespaces", "SetPolicy UnsetPolicy"),
     ("anneal.v1.Reviews", "Create Approve Reject Apply"),
-    ("anneal.v1.Secrets", "Set Delete"),
+    ("anneal.v1.Secrets", "Set SetMany Delete"),
     ("anneal.v1.Webhooks", "Add Remove Test"),
     ("anneal.worker.v1.Workers", "Serve"),
     (
@@ -154,6 +154,9 @@ fn asks_for_secrets(request: &Value) -> bool {
 /// type has them, are set to empty messages. The member needs them to determine the request's
 /// namespace.
 fn minimal_request(method: &MethodDescriptor) -> Value {
+    if method.name() == "Serve" {
+        return json!({"hello": {"namespace": "default"}});
+    }
     let is_message = |name: &&str| {
         let field = method.input().get_field_by_name(name);
         field.is_some_and(|field| field.kind().as_message().is_some())

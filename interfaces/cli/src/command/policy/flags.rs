@@ -4,6 +4,8 @@ use anneal_client::v1::NamespacePolicy;
 use anneal_client::v1::namespace_policy::{AllowList, Approval};
 use clap::{Args, ValueEnum};
 
+use crate::size;
+
 #[derive(Debug, Args)]
 pub(super) struct PolicyFlags {
     /// Reset the allow-lists and host access, so that stacks cannot touch a member's host
@@ -50,6 +52,22 @@ pub(super) struct PolicyFlags {
     #[arg(long, value_name = "N")]
     max_concurrent_actions: Option<u64>,
 
+    /// Maximum memory of a plan, and of commands and plugins on each host, such as 2GiB
+    #[arg(long, value_name = "SIZE", value_parser = size::parse)]
+    max_memory: Option<usize>,
+
+    /// Maximum number of CPUs for commands and plugins on each host
+    #[arg(long, value_name = "N")]
+    max_cpus: Option<u32>,
+
+    /// Maximum number of processes and threads on each host
+    #[arg(long, value_name = "N")]
+    max_processes: Option<u64>,
+
+    /// Maximum size of the stored stacks, and of the uploaded files on each host
+    #[arg(long, value_name = "SIZE", value_parser = size::parse)]
+    max_storage: Option<usize>,
+
     /// Run actions only on engines with the label pool=NAME
     #[arg(long, value_name = "NAME")]
     pool: Option<String>,
@@ -88,6 +106,10 @@ enum OptionalRule {
     MaxStacks,
     MaxResources,
     MaxConcurrentActions,
+    MaxMemory,
+    MaxCpus,
+    MaxProcesses,
+    MaxStorage,
     Pool,
     User,
 }
@@ -102,6 +124,10 @@ impl PolicyFlags {
                 OptionalRule::MaxStacks => policy.max_stacks = None,
                 OptionalRule::MaxResources => policy.max_resources = None,
                 OptionalRule::MaxConcurrentActions => policy.max_concurrent_actions = None,
+                OptionalRule::MaxMemory => policy.max_memory_bytes = None,
+                OptionalRule::MaxCpus => policy.max_cpus = None,
+                OptionalRule::MaxProcesses => policy.max_processes = None,
+                OptionalRule::MaxStorage => policy.max_storage_bytes = None,
                 OptionalRule::Pool => policy.pool = None,
                 OptionalRule::User => policy.user = None,
             }
@@ -126,6 +152,16 @@ impl PolicyFlags {
             max_concurrent_actions: self
                 .max_concurrent_actions
                 .or(policy.max_concurrent_actions),
+            max_memory_bytes: self
+                .max_memory
+                .map(|bytes| bytes as u64)
+                .or(policy.max_memory_bytes),
+            max_cpus: self.max_cpus.or(policy.max_cpus),
+            max_processes: self.max_processes.or(policy.max_processes),
+            max_storage_bytes: self
+                .max_storage
+                .map(|bytes| bytes as u64)
+                .or(policy.max_storage_bytes),
             pool: self.pool.clone().or(policy.pool),
             user: self.user.clone().or(policy.user),
             approval: approval.map_or(policy.approval, i32::from),

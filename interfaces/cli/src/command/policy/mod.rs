@@ -14,7 +14,7 @@ use crate::cli::RequestTimeout;
 use crate::client_error::failure;
 use crate::context::CliContext;
 use crate::embedded::Purpose;
-use crate::exit::Outcome;
+use crate::exit::{Failure, Outcome};
 
 /// Subcommands of `anneal namespace`.
 #[derive(Debug, Subcommand)]
@@ -33,15 +33,19 @@ pub(crate) enum Namespace {
     Show(ShowArgs),
     /// List the namespaces that have a policy or a stack
     List(RequestTimeout),
-    /// Remove the policy of a namespace, which lifts all restrictions
+    /// Remove the policy of a namespace, which then has the default policy, if any
     Unset(NamespaceName),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct NamespaceName {
     /// Name of the namespace
-    #[arg(value_parser = NonEmptyStringValueParser::new())]
-    name: String,
+    #[arg(value_parser = NonEmptyStringValueParser::new(), required_unless_present = "default")]
+    name: Option<String>,
+
+    /// Select the default policy, which applies to every namespace that has no policy
+    #[arg(long, conflicts_with = "name")]
+    default: bool,
 
     #[command(flatten)]
     limit: RequestTimeout,
@@ -65,8 +69,21 @@ pub(crate) struct ShowArgs {
     /// Name of the namespace. Defaults to the current namespace
     name: Option<String>,
 
+    /// Show the default policy
+    #[arg(long, conflicts_with = "name")]
+    default: bool,
+
     #[command(flatten)]
     limit: RequestTimeout,
+}
+
+/// The name that selects the default policy in the API.
+pub(super) const DEFAULT_POLICY: &str = "*";
+
+impl NamespaceName {
+    fn name(&self) -> &str {
+        self.name.as_deref().unwrap_or(DEFAULT_POLICY)
+    }
 }
 
 impl Namespace {
@@ -84,7 +101,11 @@ impl Namespace {
         ctx.with_session(Purpose::RequestOnly, async |client| match &self {
             Self::Set(args) => set(ctx, client, args).await,
             Self::Show(args) => {
-                let info = client.get_namespace(args.name.as_deref().unwrap_or(ctx.namespace()));
+                let name = args
+                    .name
+                    .as_deref()
+                    .or(args.default.then_some(DEFAULT_POLICY));
+                let info = client.get_namespace(name.unwrap_or(ctx.namespace()));
                 render::namespace(ctx.format(), &info.await.map_err(failure)?)
             }
             Self::List(_) => {
@@ -92,7 +113,9 @@ impl Namespace {
                 render::list(ctx.format(), namespaces.map_err(failure)?)
             }
             Self::Unset(target) => {
-                let reply = client.unset_policy(&RequestId::fresh(), &target.name).await;
+                let reply = client
+                    .unset_policy(&RequestId::fresh(), target.name())
+                    .await;
                 render::change(ctx.format(), reply.map_err(failure)?, "Policy removed.")
             }
         })
@@ -101,16 +124,47 @@ impl Namespace {
 }
 
 async fn set(ctx: &CliContext, client: &Client, args: &SetArgs) -> Outcome {
-    let current = client.get_namespace(&args.target.name).await;
+    let current = client.get_namespace(args.target.name()).await;
     let current = current.map_err(failure)?;
+    let policy = args.flags.apply_to(current.policy.unwrap_or_default());
+    let has_host_limits = |policy: &v1::NamespacePolicy| {
+        let limits = [
+            policy.max_memory_bytes,
+            policy.max_processes,
+            policy.max_storage_bytes,
+        ];
+        limits != [None; 3] || policy.max_cpus.is_some()
+    };
+    let wants_host_limits = has_host_limits(&policy);
     let request = v1::SetPolicyRequest {
         namespace: current.name,
-        policy: Some(args.flags.apply_to(current.policy.unwrap_or_default())),
+        policy: Some(policy),
+        replaces_host_limits: true,
         preset: args.flags.preset.clone().unwrap_or_default(),
         expected_version: Some(current.version),
         dry_run: args.dry_run,
         ..Default::default()
     };
+    if wants_host_limits {
+        // An older member would store the policy without these limits.
+        let trial = v1::SetPolicyRequest {
+            dry_run: true,
+            ..request.clone()
+        };
+        let trial = client
+            .set_policy(&RequestId::fresh(), trial)
+            .await
+            .map_err(failure)?;
+        if !trial
+            .namespace
+            .and_then(|info| info.policy)
+            .is_some_and(|policy| has_host_limits(&policy))
+        {
+            let message =
+                "the cluster does not support limits on memory, CPUs, processes or storage";
+            return Err(Failure::with_hint(message, "upgrade all members"));
+        }
+    }
     let reply = client.set_policy(&RequestId::fresh(), request).await;
     let headline = match args.dry_run {
         true => "Dry run: this policy was not stored.",

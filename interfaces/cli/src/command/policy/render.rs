@@ -59,7 +59,12 @@ pub(super) fn list(format: OutputFormat, namespaces: Vec<NamespaceInfo>) -> Outc
         let policy = info.policy.clone().unwrap_or_default();
         vec![
             info.name.clone(),
-            info.policy.as_ref().map_or("none", |_| "set").to_owned(),
+            match &info.policy {
+                None => "none",
+                Some(_) if info.uses_default => "default",
+                Some(_) => "set",
+            }
+            .to_owned(),
             usage(info.stacks, policy.max_stacks),
             usage(info.resources, policy.max_resources),
             policy.pool.as_deref().unwrap_or("-").to_owned(),
@@ -79,7 +84,11 @@ fn write_rules(out: &mut Out, info: &NamespaceInfo) -> Outcome {
         Some(list) if list.patterns.is_empty() => "none".to_owned(),
         Some(list) => list.patterns.join(" "),
     };
-    let suffix = info.policy.as_ref().map_or(" (no policy)", |_| "");
+    let suffix = match &info.policy {
+        None => " (no policy)",
+        Some(_) if info.uses_default => " (default policy)",
+        Some(_) => "",
+    };
     let actions = usage(info.running_actions, policy.max_concurrent_actions);
     let rows: [(&str, &str); 11] = [
         ("namespace", &format!("{}{suffix}", info.name)),
@@ -94,7 +103,28 @@ fn write_rules(out: &mut Out, info: &NamespaceInfo) -> Outcome {
         ("user", policy.user.as_deref().unwrap_or("the member's own")),
         ("approval", &approval(&policy)),
     ];
-    (rows.iter()).try_for_each(|(label, value)| out.line(&format!("{label:<17}{value}")))
+    let mib = |bytes: u64| format!("{} MiB", bytes.div_ceil(1 << 20));
+    let used = info
+        .storage_bytes
+        .map(|bytes| format!("{} of ", mib(bytes)))
+        .unwrap_or_default();
+    let limits = [
+        ("memory", policy.max_memory_bytes.map(mib)),
+        ("CPUs", policy.max_cpus.map(|cpus| cpus.to_string())),
+        (
+            "processes",
+            policy.max_processes.map(|count| count.to_string()),
+        ),
+        (
+            "storage",
+            policy.max_storage_bytes.map(|bytes| used + &mib(bytes)),
+        ),
+    ];
+    let limits = limits
+        .iter()
+        .filter_map(|(label, value)| Some((*label, value.as_deref()?)));
+    let mut rows = rows.into_iter().chain(limits);
+    rows.try_for_each(|(label, value)| out.line(&format!("{label:<17}{value}")))
 }
 
 fn usage(count: u64, limit: Option<u64>) -> String {
@@ -123,6 +153,10 @@ fn to_json(info: &NamespaceInfo) -> Value {
             "max_stacks": policy.max_stacks,
             "max_resources": policy.max_resources,
             "max_concurrent_actions": policy.max_concurrent_actions,
+            "max_memory_bytes": policy.max_memory_bytes,
+            "max_cpus": policy.max_cpus,
+            "max_processes": policy.max_processes,
+            "max_storage_bytes": policy.max_storage_bytes,
             "pool": policy.pool,
             "user": policy.user,
             "require_approval": approval(policy),
@@ -131,6 +165,8 @@ fn to_json(info: &NamespaceInfo) -> Value {
     json!({
         "name": info.name,
         "policy": policy,
+        "uses_default": info.uses_default,
+        "storage_bytes": info.storage_bytes,
         "version": info.version,
         "stacks": info.stacks,
         "resources": info.resources,

@@ -741,6 +741,23 @@ impl Cluster for Canned {
         }))
     }
 
+    async fn preview_forget_host(
+        &self,
+        _request: Request<v1::ForgetHostRequest>,
+    ) -> RpcResult<v1::ForgetHostPreview> {
+        let object = |resource: &str, is_recreated| v1::forget_host_preview::Object {
+            namespace: "default".into(),
+            stack: "shop".into(),
+            resource: resource.into(),
+            r#type: "Anneal::Local::File".into(),
+            is_recreated,
+        };
+        Ok(Response::new(v1::ForgetHostPreview {
+            objects: vec![object("page", true), object("old_page", false)],
+            total: 3,
+        }))
+    }
+
     async fn forget_host(
         &self,
         _request: Request<v1::ForgetHostRequest>,

@@ -125,6 +125,10 @@ impl ResourceCompiler<'_, '_> {
                 return None;
             }
         };
+        self.charged(
+            budget::check_resources(found.members.names.len()),
+            composite.entry,
+        )?;
         self.override_members(&mut found, composite, expanded)?;
         self.report_warnings(&found, composite);
         if !found.state.is_null() {

@@ -33,7 +33,7 @@ pub(super) struct Impact {
     pub(super) warnings: Vec<PolicyWarning>,
     /// The stacks to pause before the policy is stored. Each has a change in progress that would
     /// fail under the new policy and then be rolled back.
-    to_pause: Vec<Text>,
+    to_pause: Vec<(Text, Text)>,
 }
 
 pub(super) async fn assess(
@@ -46,19 +46,22 @@ pub(super) async fn assess(
     let warnings = &mut impact.warnings;
     warnings.extend(missing_user(&policy, rules));
     warnings.extend(changed_user(before, policy.user.as_deref()));
+    warnings.extend(unenforceable_process_limit(&policy));
     warnings.extend(exceeded_limits(&policy, before));
     warnings.extend(api.replica.read(|state| empty_pool(state, &policy)));
-    let (replica, registry) = (api.replica.clone(), api.registry.clone());
+    let (replica, registry, rules) = (api.replica.clone(), api.registry.clone(), rules.clone());
     // Scan on a separate thread instead of in the namespace's job queue, where the namespace's own
     // submissions could block this request.
     let scan = tokio::task::spawn_blocking(move || {
-        let compliance = Compliance {
-            policy: &policy,
-            replica: &replica,
-            registry: &registry,
-        };
-        for stack in replica.read(|it| Vec::from_iter(it.stacks_after(policy.namespace(), ""))) {
-            impact.add_stack(compliance, stack)?;
+        for namespace in replica.read(|state| affected_namespaces(state, policy.namespace())) {
+            let compliance = Compliance {
+                policy: &Policy::new(&namespace, rules.clone()),
+                replica: &replica,
+                registry: &registry,
+            };
+            for stack in replica.read(|state| Vec::from_iter(state.stacks_after(&namespace, ""))) {
+                impact.add_stack(compliance, stack)?;
+            }
         }
         let omitted = impact.warnings.len().saturating_sub(MAX_WARNINGS);
         if omitted > 0 {
@@ -70,6 +73,17 @@ pub(super) async fn assess(
     });
     let aborted = |error: tokio::task::JoinError| Err(SubmitError::Internal(error.to_string()));
     scan.await.unwrap_or_else(aborted).map_err(to_status)
+}
+
+/// Returns the namespaces to which the policy with the given name applies.
+fn affected_namespaces(state: &StateMachine, name: &str) -> Vec<Text> {
+    if name != Policy::DEFAULT {
+        return vec![name.into()];
+    }
+    let namespaces = state
+        .namespaces()
+        .filter(|name| Policy::own(state, name).is_none());
+    namespaces.cloned().collect()
 }
 
 impl Impact {
@@ -102,7 +116,8 @@ impl Impact {
             if rolls_back && stack.status != view::Status::Converged && !stack.row.paused {
                 message +=
                     "; the stack is also paused, to prevent a rollback of its unfinished change";
-                self.to_pause.push(name.clone());
+                self.to_pause
+                    .push((stack.row.namespace.clone(), name.clone()));
             }
             self.warnings.push(warning(rule, name, message));
         });
@@ -112,11 +127,11 @@ impl Impact {
     /// Pauses the stacks that would roll back under the new policy. Must run before the policy is
     /// stored, because a rollback can delete objects, and setting a policy must never cause a
     /// deletion.
-    pub(super) async fn pause_stacks(&self, api: &Api, namespace: &str) -> Result<(), Status> {
-        for name in &self.to_pause {
+    pub(super) async fn pause_stacks(&self, api: &Api) -> Result<(), Status> {
+        for (namespace, name) in &self.to_pause {
             let context = ChangeContext {
                 request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
-                namespace: namespace.to_owned(),
+                namespace: namespace.to_string(),
                 name: name.to_string(),
                 base: None,
                 by: None,
@@ -146,10 +161,29 @@ fn missing_user(policy: &Policy, rules: &v1::NamespacePolicy) -> Option<PolicyWa
         || (rules.providers.as_ref()).is_none_or(|it| it.patterns.iter().any(allows_plugin))
         || (rules.provisioners.as_ref())
             .is_none_or(|it| it.patterns.iter().any(allows_provisioner));
-    let message = "the policy allows commands, files or plugins, which have the Anneal server's \
-         OS privileges and so can bypass the policy: add --user to use a separate OS \
-         user";
-    (runs_programs && policy.user.is_none()).then(|| warning("user", "", message.to_owned()))
+    let advice = if policy.namespace() == Policy::DEFAULT {
+        "allow them only for single namespaces, together with --user"
+    } else {
+        "add --user to use a separate OS user"
+    };
+    let message = format!(
+        "the policy allows commands, files or plugins, which have the Anneal server's OS \
+         privileges and so can bypass the policy: {advice}"
+    );
+    (runs_programs && policy.user.is_none()).then(|| warning("user", "", message))
+}
+
+fn unenforceable_process_limit(policy: &Policy) -> Option<PolicyWarning> {
+    let message = "without --user, programs fail on every member that has no delegated cgroup";
+    (policy.max_processes.is_some() && policy.user.is_none())
+        .then(|| warning("max-processes", "", message.to_owned()))
+}
+
+pub(super) fn removed_default(before: &v1::NamespaceInfo) -> Option<PolicyWarning> {
+    let message = "the operators of every namespace without a policy can now run commands as the OS \
+                   user of the cluster members, which is often root";
+    (before.name == Policy::DEFAULT && before.policy.is_some())
+        .then(|| warning("user", "", message.to_owned()))
 }
 
 pub(super) fn changed_user(

@@ -7,7 +7,7 @@ use anneal_proto::stored::v1::Head;
 use anneal_provider_core::is_hosted;
 use anneal_statemachine::row::DesiredRow;
 use anneal_template::{Fragment, evaluate_partial, folder_of};
-use anneal_worker::types::declared_schemas;
+use anneal_worker::scope::visible_schemas;
 use serde_json::Value;
 
 use super::{
@@ -68,8 +68,16 @@ impl Redactor {
     fn load_external_types(&self) {
         let scanner = &mut self.loaded.borrow_mut().scanner;
         scanner.external_types.get_or_insert_with(|| {
-            let declared = self.replica.read(|state| state.declared_types().clone());
-            ExternalTypes::new(declared_schemas(&declared))
+            let (declared, namespace) = self.replica.read(|state| {
+                let namespace = state
+                    .stack(self.stack)
+                    .map(|stack| stack.row.namespace.clone());
+                (
+                    state.declared_types().clone(),
+                    namespace.unwrap_or_default(),
+                )
+            });
+            ExternalTypes::new(visible_schemas(&declared, &namespace).into_iter())
         });
     }
 

@@ -22,10 +22,11 @@ use crate::{
 
 /// Event kinds whose text never contains an error message, an id or user input. The text of any
 /// other kind is assumed to need redaction.
-const ROUTINE_EVENTS: [&str; 19] = [
+const ROUTINE_EVENTS: [&str; 20] = [
     "at_hook",
     "begun",
     "cancelled",
+    "check_recovered",
     "checking",
     "converged",
     "created",

@@ -54,7 +54,7 @@ impl Api {
         // Only log a failure. The review then stays in the `applying` state, and a repeated apply
         // is deduplicated by its request id.
         if let Err(error) = self.update_review(&mut entry, None).await {
-            anneal_telemetry::debug!(id = %entry.review.id, %error, "cannot close the review");
+            anneal_telemetry::warn!(id = %entry.review.id, %error, "cannot close the review");
         }
         self.clean_up_reviews(&entry.review.namespace).await;
         result

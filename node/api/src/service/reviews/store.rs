@@ -65,8 +65,11 @@ impl Entry {
         let review = stored.review.take()?;
         let stack = state.stack_named(&review.namespace, &review.stack);
         let base = stack.and_then(|id| Some((id.0, state.stack(id)?.row.revision.0)));
+        // A changed secret is not checked here. If it feeds the plan's values, the plan that the
+        // apply computes differs from the reviewed plan.
+        let identity = credentials::last_identity_change(state, &review.namespace);
         let has_moved = base.unwrap_or_default() != (stored.stack_id, stored.base_revision)
-            || credentials_version(state, &review.namespace) != stored.credentials_version;
+            || identity.is_some_and(|change| change.version > stored.credentials_version);
         let mut entry = Self {
             review,
             stored,
@@ -257,7 +260,7 @@ impl Api {
         if !writes.is_empty()
             && let Err(error) = self.write_reviews(writes, None).await
         {
-            anneal_telemetry::debug!(%namespace, %error, "cannot clean up closed reviews");
+            anneal_telemetry::warn!(%namespace, %error, "cannot clean up closed reviews");
         }
     }
 

@@ -2,6 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use tokio::time::timeout;
+
 use super::*;
 
 const MIB: u64 = 1 << 20;

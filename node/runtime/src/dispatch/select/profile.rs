@@ -1,9 +1,9 @@
 //! The scheduling properties of a resource type.
 
 use anneal_provider_core::TypeSchema;
-use anneal_statemachine::id::Text;
+use anneal_statemachine::{id::Text, row::split_scoped_type};
 
-use super::DEFAULT_CALL_TIMEOUT_MS;
+use super::{DEFAULT_CALL_TIMEOUT_MS, Selector};
 use crate::dispatch::load::LoadKind;
 
 #[derive(Clone, Copy, Debug)]
@@ -16,6 +16,25 @@ pub(super) struct TypeProfile {
     /// Whether the type's last provider call exceeded `SLOW_CALL`. If so, its updates are assigned
     /// individually instead of in chunks.
     pub(super) is_slow: bool,
+}
+
+impl Selector {
+    /// Registers a type declared by a worker.
+    pub fn declare(&mut self, schema: &TypeSchema) {
+        self.rates.declare(&schema.name, schema.limits);
+        let (name, mut profile) = type_profile(schema);
+        // Assign this type's updates individually, never as a sequence. If an engine dies, every
+        // update in its sequence is probed, even if the update never started. The worker may then
+        // wrongly report the object as up to date, and the update would be lost.
+        profile.forms_chains = false;
+        if let Some((_, type_name)) = split_scoped_type(&name) {
+            self.scoped_names
+                .entry(type_name.into())
+                .or_default()
+                .insert(name.clone());
+        }
+        self.profiles.insert(name, profile);
+    }
 }
 
 pub(super) fn type_profile(schema: &TypeSchema) -> (Text, TypeProfile) {

@@ -1,11 +1,16 @@
 //! Evaluates the property values of a provider request and collects the secrets among them.
 
+use std::sync::Arc;
+
 use anneal_definition::EvaluateError;
+use anneal_resource::ceilings::within_ceilings;
 use anneal_resource::config::hidden_texts;
 use anneal_resource::parameters::read_parameters;
 use anneal_resource::secrets::{Secrets, texts_at, texts_of};
+use anneal_resource::storage::StorageGate;
 use anneal_resource::values::{ResolvedValues, StoredValue, UnreadableValue, canonical};
 use anneal_statemachine::command::ActionResult;
+use anneal_statemachine::row::Action;
 use anneal_store::replica::Rows;
 
 use super::{MAX_PROPERTIES_BYTES, ProviderRequest};
@@ -59,7 +64,8 @@ impl ProviderRequest {
                 DeclineReason::UnexpectedInputs.to_string(),
             )));
         }
-        let evaluated = match self.evaluator.evaluate(&self.definition.body, &values) {
+        let evaluate = || self.evaluator.evaluate(&self.definition.body, &values);
+        let evaluated = match within_ceilings(self.snapshot.sandbox.memory_limit(), evaluate) {
             Ok(evaluated) => evaluated,
             Err(error @ (EvaluateError::NotKnown(_) | EvaluateError::StackIdNotKnown)) => {
                 return Ok(Some(outcome::declined(error.to_string())));
@@ -87,6 +93,30 @@ impl ProviderRequest {
             self.properties = properties;
         }
         Ok(None)
+    }
+
+    /// Fails a create or update whose evaluated properties cannot be stored.
+    pub(super) fn check_storage(
+        &self,
+        gate: &Arc<StorageGate>,
+        rows: &Rows<'_>,
+    ) -> std::io::Result<Option<ActionResult>> {
+        let assignment = &self.snapshot.assignment;
+        let evaluated = self.used.as_ref().and_then(|used| used.properties.as_ref());
+        let (Action::Create | Action::Update, Some(evaluated)) = (assignment.action, evaluated)
+        else {
+            return Ok(None);
+        };
+        let mut growth = evaluated.len().saturating_sub(self.definition.body.len());
+        if growth > 0 && assignment.action == Action::Update {
+            let stored = rows
+                .properties(assignment.instance)?
+                .map_or(0, |stored| stored.len());
+            growth = growth.min(evaluated.len().saturating_sub(stored));
+        }
+        let quota = (&*self.snapshot.namespace, self.snapshot.max_storage_bytes);
+        let admitted = gate.admit(quota, assignment.action == Action::Create, growth as u64);
+        Ok(admitted.err().map(outcome::transient_failure))
     }
 
     /// Collects the secrets in the stored properties. Probes and deletes pass these properties to

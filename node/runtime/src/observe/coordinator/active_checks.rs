@@ -28,6 +28,8 @@ impl DriftCoordinator {
         let check = ActiveCheck {
             stack,
             mode,
+            started_ms: crate::observe::freshness::wall_ms(),
+            is_partial: false,
             cursor: None,
             listed: false,
             waiting_for_engine: false,
@@ -89,6 +91,7 @@ impl DriftCoordinator {
         };
         check.cursor = page.last.or(after);
         check.listed = page.ended;
+        check.is_partial |= page.is_partial;
         check.pending_reads += pending - refused.len();
         check
             .report
@@ -113,6 +116,15 @@ impl DriftCoordinator {
             let Some(check) = self.checks.remove(&id) else {
                 continue;
             };
+            if check.mode == CheckMode::Commit
+                && !matches!(check.requester, CheckRequester::Peers(_))
+                && !(check.is_partial && check.report.failures.is_empty())
+            {
+                let failures = &check.report.failures;
+                self.verifications
+                    .end_check(check.stack, check.started_ms, failures);
+                self.propose_scan_results().await?;
+            }
             match check.requester {
                 // Ignore a send error, which means that the caller no longer waits for the report.
                 CheckRequester::Caller(reply) => drop(reply.send(check.report)),

@@ -43,12 +43,14 @@ impl DriftCoordinator {
             let Some(pending) = self.remove_pending(instance) else {
                 continue;
             };
+            let message = "the engine did not respond";
             self.freshness.remove(pending.stack);
+            self.end_scan_read(&pending, Some(message));
             if let Some(check) = pending.check.and_then(|id| self.checks.get_mut(&id)) {
                 check.pending_reads -= 1;
                 check.report.failures.push(ReadFailure {
                     resource: pending.resource,
-                    message: "the engine did not respond".into(),
+                    message: message.into(),
                 });
             }
         }

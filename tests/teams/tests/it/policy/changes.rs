@@ -26,10 +26,10 @@ fn served() -> Project {
 }
 
 #[test]
-fn token_for_a_namespace_without_a_policy_causes_a_warning_on_a_shared_cluster() {
+fn token_for_a_namespace_without_a_policy_causes_a_warning() {
     let project = served();
     let warns = |flags: &str| run(&project, &format!("token create {flags}")).contains("warning");
-    assert!(!warns("--role operator --namespace wbe"));
+    assert!(warns("--role operator --namespace web"));
     run(&project, "namespace set web --preset restricted");
     assert!(warns("--role operator --namespace wbe") && warns("--role operator"));
     assert!(!warns("--role operator --namespace web") && !warns("--role viewer"));

@@ -104,12 +104,16 @@ kinds! {
     Checked = "checked",
     /// A snapshot of the stack was taken.
     SnapshotTaken = "snapshot_taken",
+    /// Drift checks cannot read some of the stack's objects.
+    CheckFailing = "check_failing",
+    /// Drift checks can read all of the stack's objects again.
+    CheckRecovered = "check_recovered",
 }
 
 impl EventKind {
     /// Returns whether an event of this kind can mark the start or end of an operation on a whole
     /// stack, such as an update.
-    pub(crate) fn carries_stack_action(self) -> bool {
+    pub fn carries_stack_action(self) -> bool {
         use EventKind::{
             Checked, Checking, Converged, Deleted, Revised, SnapshotTaken, Stuck, Unchanged,
         };
@@ -120,7 +124,7 @@ impl EventKind {
     }
 
     /// Returns whether an event of this kind can end an action on an instance.
-    pub(crate) fn ends_instance_action(self) -> bool {
+    pub fn ends_instance_action(self) -> bool {
         use EventKind::{AwaitsSignal, Created, Failed, InstanceDeleted, Updated};
         matches!(
             self,
@@ -129,7 +133,7 @@ impl EventKind {
     }
 
     /// Returns whether an event of this kind causes the running stack operation to fail.
-    pub(crate) fn may_fail_stack_action(self) -> bool {
+    pub fn may_fail_stack_action(self) -> bool {
         matches!(self, EventKind::Halted | EventKind::Cancelled)
     }
 }

@@ -6,8 +6,7 @@
 
 mod patterns;
 
-use super::Message;
-use crate::event_kind::EventKind;
+use crate::{EventKind, Message};
 use patterns::{PATTERNS, Pattern};
 
 /// Prefix for external text that would otherwise be decoded as one of Anneal's own messages.
@@ -15,7 +14,7 @@ const ESCAPE: char = '\u{1}';
 
 /// Encodes a message for an event of type `kind`. For a failed attempt, pass [`EventKind::Failed`].
 ///
-/// Set `escapes` if the cluster has [`crate::level::Feature::ExternalTextIsEscaped`]. Without
+/// Set `escapes` if the cluster has the feature `ExternalTextIsEscaped`. Without
 /// escaping, external text that looks like one of Anneal's own messages is later decoded as that
 /// message.
 ///
@@ -23,7 +22,7 @@ const ESCAPE: char = '\u{1}';
 ///
 /// Panics if the message has no stored form. Wait reasons and statuses are always computed, so they
 /// have none.
-pub(crate) fn encode(kind: EventKind, message: &Message, escapes: bool) -> String {
+pub fn encode(kind: EventKind, message: &Message, escapes: bool) -> String {
     match message {
         Message::External { text } if escapes && is_ambiguous(kind, text) => {
             format!("{ESCAPE}{text}")
@@ -63,11 +62,21 @@ pub fn restricted_update() -> String {
 /// Returns whether events of this kind can contain text from a provider or an engine.
 fn has_external(kind: EventKind) -> bool {
     use EventKind::{
-        Checked, Declined, Drifted, Failed, Looked, OnHold, Replacing, Retrying, Unknown,
+        CheckFailing, Checked, Declined, Drifted, Failed, Looked, OnHold, Replacing, Retrying,
+        Unknown,
     };
     matches!(
         kind,
-        Checked | Declined | Drifted | Failed | Looked | OnHold | Replacing | Retrying | Unknown
+        CheckFailing
+            | Checked
+            | Declined
+            | Drifted
+            | Failed
+            | Looked
+            | OnHold
+            | Replacing
+            | Retrying
+            | Unknown
     )
 }
 
@@ -133,7 +142,7 @@ fn capture<'f, 't>(form: &'f str, text: &'t str) -> Option<Vec<(&'f str, &'t str
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::message::PHYSICAL_ID;
+    use crate::PHYSICAL_ID;
 
     /// Builds a sample message for `pattern`, using `text` for every string argument and 7 for
     /// every number.
@@ -165,7 +174,7 @@ mod tests {
             format!("{kind}\t{}\t{stored}", message.code())
         };
         // This file is append-only. Never change an existing line.
-        let golden = include_str!("../../tests/stored_messages.txt");
+        let golden = include_str!("../tests/stored_messages.txt");
         let lines: Vec<String> = samples("x").map(line).collect();
         assert_eq!(lines, Vec::from_iter(golden.lines()));
     }

@@ -142,4 +142,6 @@ pub(super) const PATTERNS: &[Pattern] = &[
     pattern(&[ApprovalRequired], "deletion_protected", "protected"),
     pattern(&[Forgotten], "missing_replaced", "missing, and replaced"),
     pattern(&[Forgotten], "missing_replaced", "missing, and replaced: {physical_id}"),
+    pattern(&[CheckRecovered], "check_recovered", "readable"),
+    pattern(&[Failed, Retrying], "worker_lost", "worker lost"),
 ];

@@ -1,0 +1,101 @@
+//! Keeps uploads within the namespace's quota and the free space of the disk.
+
+use std::fs::{self, File, TryLockError};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use anneal_planner::machine::DiskSpace;
+use anneal_planner::submit::SubmitError;
+use anneal_policy::Policy;
+
+use super::storage::{LOCK, PLAN, Storage};
+use super::{WorkingDirectories, disk_error, tree};
+
+/// Growth that a nearly full disk still accepts, because the edit may be one that deletes resources.
+const SMALL_UPLOAD_BYTES: u64 = 256 << 10;
+
+/// An upload that is about to be written to a stack's directory.
+pub(super) struct Demand<'a> {
+    pub(super) namespace: &'a str,
+    pub(super) storage: &'a Storage,
+    pub(super) bytes: u64,
+    /// Whether the upload is for a destroy, which may use the last free space.
+    pub(super) is_destroy: bool,
+}
+
+/// Checks that an upload fits. First removes the `plan/` copies of idle stacks if space is short:
+/// each plan rebuilds its copy, which is kept only to make that faster.
+pub(super) fn make_room(
+    host_directory: &Path,
+    directories: &WorkingDirectories,
+    policy: &Policy,
+    demand: &Demand<'_>,
+) -> Result<(), SubmitError> {
+    fs::create_dir_all(host_directory).map_err(disk_error)?;
+    // The plan and the apply each keep a copy, which replaces the stack's previous copy.
+    let replaced = size_of(&demand.storage.0).map_err(disk_error)?;
+    let growth = (2 * demand.bytes).saturating_sub(replaced);
+    if policy.max_storage_bytes.is_some() && !demand.is_destroy {
+        let stacks = directories
+            .stacks_of(demand.namespace)
+            .map_err(disk_error)?;
+        let check = || {
+            let used = stacks.iter().map(|stack| size_of(stack));
+            let used = used.sum::<io::Result<u64>>().map_err(disk_error)?;
+            Ok::<_, SubmitError>(policy.check_storage(used + growth))
+        };
+        if check()?.is_err() {
+            remove_idle_copies(&stacks, demand.storage).map_err(disk_error)?;
+            check()??;
+        }
+    }
+    let space = || {
+        Ok::<_, SubmitError>(
+            DiskSpace::at(host_directory)
+                .map_err(disk_error)?
+                .after(growth),
+        )
+    };
+    if growth > 0 && space()?.is_tight() {
+        let stacks = directories.all_stacks().map_err(disk_error)?;
+        remove_idle_copies(&stacks, demand.storage).map_err(disk_error)?;
+        if space()?.is_nearly_full() && !demand.is_destroy && growth > SMALL_UPLOAD_BYTES {
+            return Err(SubmitError::DiskFull(host_directory.to_owned()));
+        }
+    }
+    Ok(())
+}
+
+fn remove_idle_copies(stacks: &[PathBuf], except: &Storage) -> io::Result<()> {
+    for storage in stacks.iter().filter(|path| **path != except.0) {
+        let storage = Storage(storage.clone());
+        let Some(lock) = tree::if_exists(File::open(storage.path(LOCK)))? else {
+            continue;
+        };
+        match lock.try_lock() {
+            Ok(()) if storage.is_lock_file(&lock)? => tree::remove(&storage.path(PLAN))?,
+            Ok(()) | Err(TryLockError::WouldBlock) => {}
+            Err(TryLockError::Error(error)) => return Err(error),
+        }
+    }
+    Ok(())
+}
+
+/// Returns the total length of the files under `top`, without following symbolic links.
+fn size_of(top: &Path) -> io::Result<u64> {
+    let (mut bytes, mut pending) = (0, vec![top.to_owned()]);
+    while let Some(directory) = pending.pop() {
+        for entry in tree::if_exists(fs::read_dir(directory))?
+            .into_iter()
+            .flatten()
+        {
+            let entry = entry?;
+            match tree::if_exists(entry.metadata())? {
+                Some(metadata) if metadata.is_dir() => pending.push(entry.path()),
+                Some(metadata) => bytes += metadata.len(),
+                None => {}
+            }
+        }
+    }
+    Ok(bytes)
+}

@@ -1,0 +1,72 @@
+//! Proposes the results of finished scans, so that every member can show them.
+
+use std::time::Duration;
+
+use anneal_proto::engine::v1::observation_answer::Found;
+use anneal_statemachine::{command::CommandKind, level::Feature};
+use anneal_store::replica::ProposeError;
+
+use super::{DriftCoordinator, MAX_ENTRY_ITEMS, PendingRead};
+use crate::observe::ReadFailure;
+
+impl DriftCoordinator {
+    /// Counts a response towards the verification of its stack.
+    pub(super) fn record_response(&mut self, read: &PendingRead, found: Option<&Found>) {
+        if let Some(Found::PassedOver(_)) = found {
+            if let Some(check) = read.check.and_then(|id| self.checks.get_mut(&id)) {
+                check.is_partial = true;
+            }
+            if read.is_of_scan {
+                self.verifications.skip_object(read.stack);
+            }
+        }
+        let error = match found {
+            Some(Found::Failed(failed)) => Some(failed.reason.as_str()),
+            Some(_) => None,
+            None => Some("the engine sent an empty response"),
+        };
+        self.end_scan_read(read, error);
+    }
+
+    /// Counts the end of a read towards its background scan, if it belongs to one.
+    pub(super) fn end_scan_read(&mut self, read: &PendingRead, error: Option<&str>) {
+        if read.is_of_scan {
+            let failure = error.map(|message| ReadFailure {
+                resource: read.resource.clone(),
+                message: message.to_owned(),
+            });
+            self.verifications.end_read(read.stack, failure);
+        }
+    }
+
+    /// Returns the time until more results may be due.
+    pub(super) async fn propose_scan_results(&mut self) -> Result<Duration, ProposeError> {
+        let (now_ms, replica) = (self.now_ms(), &self.replica);
+        let due = self.verifications.take_due(now_ms, |stack| {
+            replica.read(|state| {
+                state
+                    .stack(stack)
+                    .map_or(0, |view| view.row.verification.unreadable)
+            })
+        });
+        let is_supported = replica.level().get() >= Feature::Verification.since();
+        for scan in due
+            .iter()
+            .filter(|scan| scan.unreadable > 0 && !is_supported)
+        {
+            anneal_telemetry::warn!(stack = %scan.stack, reason = %scan.reason, "drift checks are failing");
+        }
+        for scans in due.chunks(MAX_ENTRY_ITEMS).filter(|_| is_supported) {
+            let command = CommandKind::RecordScans {
+                scans: scans.to_vec(),
+            };
+            replica
+                .propose_until_applied(&self.leadership, command)
+                .await?;
+        }
+        let due_ms = self.verifications.batch_due_ms();
+        Ok(due_ms.map_or(Duration::MAX, |due_ms| {
+            Duration::from_millis(due_ms.saturating_sub(now_ms))
+        }))
+    }
+}
