@@ -91,7 +91,7 @@ pub(super) async fn start(
             configurations.with_late_inputs(Arc::clone(&late_inputs)),
         ));
     let revisions: Arc<dyn AutoReviser> = Arc::new(Revisions(submitter.clone()));
-    let mut runtime = runtime_context(context);
+    let mut runtime = runtime_context(context, &submitter);
     let evaluator = Arc::new(ConfigurationInputs(late_inputs));
     let late = late::mount(&context.replica, evaluator, &mut runtime.providers, routes);
     let (engine, handles) = engine::start(&runtime, routes, Some(revisions))?;
@@ -122,10 +122,14 @@ impl LateEvaluator for ConfigurationInputs {
     }
 }
 
-fn runtime_context(context: &Context) -> engine::Context {
+fn runtime_context(context: &Context, submitter: &Submitter) -> engine::Context {
     let config = &context.config;
     engine::Context {
-        storage: engine::StorageGate::new(context.replica.clone(), context.config.data_dir.clone()),
+        storage: engine::StorageGate::new(
+            context.replica.clone(),
+            config.data_dir.clone(),
+            Arc::clone(&submitter.storage),
+        ),
         evaluator: context.frontend.clone(),
         replica: context.replica.clone(),
         providers: context.providers.clone(),

@@ -102,6 +102,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn panic_raises_an_alarm_without_its_message() {
+        let alarms = Alarms::default();
+        alarms.raise_on_panic();
+        assert!(std::thread::spawn(|| panic!("swordfish")).join().is_err());
+        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
+        while alarms.all().is_empty() && std::time::Instant::now() < deadline {
+            std::thread::yield_now();
+        }
+        let alarm = &alarms.all()[0];
+        assert_eq!(alarm.name, "task_panicked");
+        assert!(!alarm.text.contains("swordfish"), "{}", alarm.text);
+    }
+
+    #[test]
     fn active_alarm_keeps_its_start_time() {
         let alarms = Alarms::default();
         alarms.raise("disk_low", "3 GiB are free".into());

@@ -1,12 +1,14 @@
 //! `anneal secret` manages the write-only credentials of a namespace.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::fmt;
 use std::io::{self, IsTerminal, Read};
 use std::time::Duration;
 
 use anneal_client::{RequestId, v1};
 use clap::{Args, Subcommand};
 use console::Term;
+use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::json;
 
 use crate::cli::{OutputFormat, RequestTimeout};
@@ -109,18 +111,47 @@ async fn set(ctx: &CliContext, name: &str) -> Outcome {
     .await
 }
 
+/// The entries of a JSON object. A map would silently keep only the last value of a repeated name.
+#[derive(Default)]
+struct Entries(Vec<(String, String)>);
+
+impl<'de> Visitor<'de> for Entries {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object of strings")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
+        while let Some(entry) = map.next_entry()? {
+            self.0.push(entry);
+        }
+        Ok(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for Entries {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Self::default())
+    }
+}
+
 async fn set_many(ctx: &CliContext) -> Outcome {
     let input = io::read_to_string(io::stdin().take(MAX_INPUT_BYTES))
         .map_err(|error| Failure::Usage(format!("cannot read the secrets: {error}")))?;
     // The parser's own message could quote a value.
-    let secrets: BTreeMap<String, String> =
+    let Entries(secrets) =
         serde_json::from_str(input.trim_start_matches('\u{feff}')).map_err(|error| {
             let (line, column) = (error.line(), error.column());
             Failure::Usage(format!(
                 "expected a JSON object of strings (line {line}, column {column})"
             ))
         })?;
-    let secrets = Vec::from_iter(secrets);
+    let mut names = BTreeSet::new();
+    if let Some((name, _)) = secrets.iter().find(|(name, _)| !names.insert(name)) {
+        let name = text::one_line(name);
+        return Err(Failure::Usage(format!("secret {name} is given twice")));
+    }
     ctx.with_session(Purpose::RequestOnly, async |client| {
         let reply = client
             .set_secrets(&RequestId::fresh(), ctx.namespace(), &secrets)

@@ -41,9 +41,13 @@ impl Submitter {
             .data_dir
             .as_deref()
             .filter(|_| added > 0 && !is_bookkeeping)
-            && DiskSpace::at(directory).is_ok_and(|space| space.after(added).is_nearly_full())
         {
-            return Err(SubmitError::DiskFull(directory.to_owned()));
+            let space = DiskSpace::at(directory).map_err(|error| {
+                SubmitError::Internal(format!("cannot measure the free disk space: {error}"))
+            })?;
+            if space.after(added).is_nearly_full() {
+                return Err(SubmitError::DiskFull(directory.to_owned()));
+            }
         }
         let admission = self.admission(&context.namespace);
         let Some(admission) = admission.filter(|_| !is_bookkeeping) else {

@@ -32,7 +32,7 @@ const AGE_PER_DURATION: u32 = 20;
 pub struct StorageGate {
     replica: Replica,
     data_dir: PathBuf,
-    meter: StorageMeter,
+    meter: Arc<StorageMeter>,
     namespaces: Mutex<BTreeMap<String, Estimate>>,
     /// Bytes that were admitted since the given time, and may not have reached the disk yet.
     unwritten: Mutex<(Instant, u64)>,
@@ -42,16 +42,18 @@ pub struct StorageGate {
 #[derive(Default)]
 struct Estimate {
     bytes: u64,
+    /// Why the last measurement failed.
+    error: Option<String>,
     is_measuring: bool,
     valid_until: Option<Instant>,
 }
 
 impl StorageGate {
-    pub fn new(replica: Replica, data_dir: PathBuf) -> Arc<Self> {
+    pub fn new(replica: Replica, data_dir: PathBuf, meter: Arc<StorageMeter>) -> Arc<Self> {
         Arc::new(Self {
             replica,
             data_dir,
-            meter: StorageMeter::default(),
+            meter,
             namespaces: Mutex::default(),
             unwritten: Mutex::new((Instant::now(), 0)),
         })
@@ -105,6 +107,9 @@ impl StorageGate {
             );
             tokio::task::spawn_blocking(move || gate.measure(&namespace, before));
         }
+        if let Some(error) = &estimate.error {
+            return Err(format!("cannot measure the namespace's storage: {error}"));
+        }
         let checked = policy.check_storage(estimate.bytes + bytes);
         checked.map_err(|violation| violation.to_string())?;
         estimate.bytes += bytes;
@@ -114,15 +119,12 @@ impl StorageGate {
     /// Replaces the part of the estimate that was known `before` the measurement.
     fn measure(&self, namespace: &str, before: u64) {
         let started = Instant::now();
-        // A member that cannot read its rows is about to stop.
-        let measured = self
-            .meter
-            .measure(&self.replica, namespace)
-            .unwrap_or(before);
+        let measured = self.meter.measure(&self.replica, namespace);
         let mut namespaces = lock(&self.namespaces);
         let estimate = namespaces.entry(namespace.to_owned()).or_default();
         *estimate = Estimate {
-            bytes: estimate.bytes - before + measured,
+            bytes: estimate.bytes - before + measured.as_ref().unwrap_or(&before),
+            error: measured.err().map(|error| error.to_string()),
             is_measuring: false,
             valid_until: Some(Instant::now() + MIN_AGE.max(started.elapsed() * AGE_PER_DURATION)),
         };
@@ -133,8 +135,9 @@ impl StorageGate {
         if unwritten.0.elapsed() > MIN_AGE {
             *unwritten = (Instant::now(), 0);
         }
-        let space = DiskSpace::at(&self.data_dir);
-        if space.is_ok_and(|space| space.after(unwritten.1 + bytes).is_nearly_full()) {
+        let space = DiskSpace::at(&self.data_dir)
+            .map_err(|error| format!("cannot measure a member's free disk space: {error}"))?;
+        if space.after(unwritten.1 + bytes).is_nearly_full() {
             return Err("the evaluated properties do not fit on a member's nearly full disk: free some space, \
                         or delete resources".to_owned());
         }

@@ -247,8 +247,7 @@ pub(crate) fn check_and_snapshot(
     };
     Ok(ActionSnapshot {
         namespace: stack.row.namespace.clone(),
-        max_storage_bytes: anneal_policy::Policy::of(machine, &stack.row.namespace)
-            .max_storage_bytes,
+        max_storage_bytes: policy.max_storage_bytes,
         sandbox: anneal_resource::sandbox::of_namespace(machine, &stack.row.namespace),
         stack_name: stack.row.name.clone(),
         trace: machine.trace(assignment.stack).cloned(),

@@ -147,6 +147,7 @@ fn run_guarded(
             "cannot track the command's child processes: {error}"
         ));
     }
+    let lease_end = newest_lease_end(inbox, lease_end)?;
     if lease_end.has_passed() {
         return Some(GuardReport::LeaseOver { before: true });
     }
@@ -236,6 +237,22 @@ fn run_guarded(
         error_tail: errors.masked_text(ERROR_TAIL_BYTES, &mask),
         left: background,
     })
+}
+
+/// Applies the renewals that arrived while this process started, which can take longer than a lease
+/// on a busy host. Returns `None` if the engine is gone.
+fn newest_lease_end(inbox: &Receiver<GuardEvent>, mut lease_end: BootTime) -> Option<BootTime> {
+    loop {
+        // The thread that reads the renewals may not have run yet.
+        let patience = POLL_INTERVAL * u32::from(lease_end.has_passed());
+        match inbox.recv_timeout(patience) {
+            Ok(GuardEvent::Renewed(end)) => lease_end = end,
+            Ok(GuardEvent::EngineGone) | Err(RecvTimeoutError::Disconnected) => return None,
+            Ok(GuardEvent::CommandEnded) | Err(RecvTimeoutError::Timeout) => {
+                return Some(lease_end);
+            }
+        }
+    }
 }
 
 /// Returns `true` if `command` has already exited with an error. Does not reap the process.

@@ -57,7 +57,7 @@ impl ProcessLimits {
         thread::scope(|scope| {
             let starter = thread::Builder::new().spawn_scoped(scope, || {
                 let _runtime = runtime.enter();
-                yield_cpus(cpus)?;
+                yield_cpus(cpus, getpriority_process(None)? + NICENESS)?;
                 spawn()
             })?;
             starter.join().unwrap_or_else(|panic| resume_unwind(panic))
@@ -110,7 +110,7 @@ impl ProgramLimits {
         // The address space is no measure of memory: Go and Java reserve far more than they use.
         lower(Resource::Data, self.memory_bytes)?;
         lower(Resource::Nproc, self.processes)?;
-        yield_cpus(self.cpus)?;
+        yield_cpus(self.cpus, NICENESS)?;
         if self.has_own_session {
             // Where the kernel schedules sessions as groups, only the group's priority counts.
             let _ = fs::write("/proc/self/autogroup", NICENESS.to_string());
@@ -140,15 +140,13 @@ fn lower(resource: Resource, limit: Option<u64>) -> io::Result<()> {
     Ok(setrlimit(resource, lowered)?)
 }
 
-/// Lowers the priority of this thread, and restricts it to `cpus` CPUs.
-fn yield_cpus(cpus: Option<u32>) -> io::Result<()> {
+/// Lowers the priority of this thread to at most `niceness`, and restricts it to `cpus` CPUs.
+fn yield_cpus(cpus: Option<u32>, niceness: i32) -> io::Result<()> {
     if let Some(cpus) = cpus {
         keep_last_cpus(cpus as usize)?;
     }
-    Ok(setpriority_process(
-        None,
-        getpriority_process(None)?.max(NICENESS),
-    )?)
+    let niceness = getpriority_process(None)?.max(niceness);
+    Ok(setpriority_process(None, niceness)?)
 }
 
 /// Gives the threads of a helper process the CPUs of its parent again, and also the priority if the

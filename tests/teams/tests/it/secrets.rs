@@ -140,6 +140,10 @@ fn only_a_secret_that_feeds_the_plan_voids_its_approval() {
         &set(&cluster, "--json", r#"{"A": "a", "B": ""}"#),
         "is empty",
     );
+    assert_fails(
+        &set(&cluster, "--json", r#"{"A": "a", "A": "b"}"#),
+        "A is given twice",
+    );
     assert!(
         !anneal
             .json(&["secret", "list"])
