@@ -23,6 +23,9 @@ const STARTING_BYTES: u64 = 128 << 20;
 const STARTING_TIME: Duration = Duration::from_secs(10);
 /// Maximum number of idle plugins, however small they are.
 const MAX_IDLE: usize = 16;
+/// Idle plugins leave one part in this many of the budget free. A plugin in use can grow to twice
+/// its size, and an evicted plugin needs a moment to exit.
+const HEADROOM_DIVISOR: u64 = 4;
 /// How long a call waits for other calls to make room.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -187,14 +190,15 @@ impl Pool {
         let mut bytes: u64 = occupants.iter().map(|occupant| occupant.bytes).sum();
         occupants.retain(|occupant| occupant.idle_since.is_some());
         occupants.sort_by_key(|occupant| occupant.idle_since);
-        let fits = |bytes: u64| bytes == 0 || bytes + STARTING_BYTES <= self.budget;
+        let fits = |bytes: u64, limit: u64| bytes == 0 || bytes + STARTING_BYTES <= limit;
+        let idle_limit = self.budget - self.budget / HEADROOM_DIVISOR;
         for (position, idle) in occupants.iter().enumerate() {
             let is_needless = idle.process.is_none() || occupants.len() - position >= MAX_IDLE;
-            if (is_needless || !fits(bytes)) && evict(idle)? {
+            if (is_needless || !fits(bytes, idle_limit)) && evict(idle)? {
                 bytes -= idle.bytes;
             }
         }
-        Ok(fits(bytes))
+        Ok(fits(bytes, self.budget))
     }
 }
 
@@ -317,6 +321,15 @@ mod tests {
         assert_eq!(idle.child.wait().unwrap().signal(), Some(15));
         assert!(idle.entry.lease().is_none());
         assert!(busy.entry.lease().is_some());
+    }
+
+    #[test]
+    fn idle_plugin_gives_way_before_the_budget_is_reached() {
+        let directory = tempfile::tempdir().unwrap();
+        let pool = pool(directory.path(), STARTING_BYTES * 5 / 4);
+        let (idle, _) = start(&pool, "idle").unwrap();
+        let _new = start(&pool, "new").unwrap();
+        assert!(idle.entry.lease().is_none());
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use anneal_test_support::{Anneal, free_address};
+use anneal_test_support::{Anneal, TEST_TIMEOUT, eventually, free_address};
 use serde_json::json;
 
 use super::issuer::{FakeIssuer, now};
@@ -25,6 +25,12 @@ async fn every_entry_point_accepts_only_valid_tokens_with_a_matching_rule() {
         false,
         &(corp.config("corp") + &ci.config("ci") + MORE_RULES),
     );
+    eventually("the warning about `operator/web`", TEST_TIMEOUT, || {
+        let log = fixture.cluster.members[0].log();
+        let is_warning =
+            |line: &str| line.contains("without a policy") && line.contains("operator/web");
+        log.lines().any(is_warning).then_some(()).ok_or(log)
+    });
     let corp_url = corp.state().url.clone();
     let signed_as = |algorithm| corp.state().sign(algorithm, &json!({}));
     let job =
