@@ -47,7 +47,7 @@ COST_release = A release build takes about 20 minutes on two cores.
 DEMO = $(if $(wildcard $(CARGO_TARGET_DIR)/release/anneal),release,demo)
 DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features)
 
-.PHONY: help setup build install test test-python test-sso test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-hcl test-hcl-edits test-providers test-hcl-round-trip test-hcl-openstack test-hcl-expressions bench-hcl bench-beside-heat debug-binary check verify fix demo demo-aws demo-openstack cluster bench bench-compare bench-groups bench-modules bench-drift bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-beside-graphs bench-teams bench-plugins bench-openstack openstack-cloud audit chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball wheel container package-test clean
+.PHONY: help setup build install test test-python test-sso test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-heat-imports test-hcl test-hcl-edits test-providers test-hcl-round-trip test-hcl-openstack test-hcl-expressions bench-hcl bench-beside-heat debug-binary check verify fix demo demo-aws demo-openstack cluster bench bench-compare bench-groups bench-modules bench-drift bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-beside-graphs bench-teams bench-plugins bench-openstack openstack-cloud audit chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball wheel container package-test clean
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -136,6 +136,9 @@ test-heat-move: openstack-cloud debug-binary $(CALLERS_VENV)/ready ## Move live 
 test-heat-updates: openstack-cloud debug-binary ## Compare updates with real Heat; source an administrator's openrc first (ONLY=pattern selects cases)
 	@PYTHONPATH=tests/heat python3 -B -m differential compare --anneal "$(DEBUG_BINARY)" --only "$$ONLY" \
 		--cache "$(CARGO_TARGET_DIR)/heat-differential"
+
+test-heat-imports: openstack-cloud debug-binary ## Move objects with edge values from real Heat, and require empty plans; source an administrator's openrc first (ONLY=pattern)
+	@PYTHONPATH=tests/heat python3 -B -m differential import --anneal "$(DEBUG_BINARY)" --only "$$ONLY"
 
 HCL_FLAGS = $(if $(REGISTRY),--registry "$(REGISTRY)") \
 	--moto "$$(command -v moto_server || scripts/moto.sh "$(CARGO_TARGET_DIR)/demo-aws/moto")"

@@ -213,6 +213,20 @@ impl Client {
         Ok(reply.engines)
     }
 
+    /// Changes the settings that `wanted` specifies, and returns all settings of the cluster.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the cluster is unavailable or the caller is not an administrator.
+    pub async fn configure_cluster(
+        &self,
+        wanted: v1::ClusterConfiguration,
+    ) -> Result<v1::ClusterConfiguration, Error> {
+        // Repeating the call has no further effect.
+        self.read(|channel| async move { cluster_stub(channel).configure(wanted).await })
+            .await
+    }
+
     /// Lists the objects that [`Self::forget_host`] would give up.
     ///
     /// # Errors

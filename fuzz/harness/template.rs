@@ -99,6 +99,7 @@ fn compile_and_evaluate(documents: &[SourceText<'_>]) -> bool {
             types: [("T".to_owned(), any)].into(),
         },
         limits: &limits(),
+        uuid_tag: None,
     });
     let Ok(compiled) = compiled else {
         return false;

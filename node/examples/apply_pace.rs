@@ -216,6 +216,7 @@ fn change_command(request: RequestId, change: Change) -> ChangeStack {
         name: "large".into(),
         author: None,
         change,
+        credentials: None,
     }
 }
 

@@ -27,6 +27,7 @@ message_codes! {
     APPROVALS_PENDING = "approvals_pending",
     DELETED_BEFORE_REPLACEMENT = "deleted_before_replacement",
 
+    DELETION_BLOCKED = "deletion_blocked",
     FAILED = "failed",
     HOOK_CLEARED = "hook_cleared",
     HOOK_REACHED = "hook_reached",

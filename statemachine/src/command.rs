@@ -379,6 +379,8 @@ pub struct Settings {
     /// When a resource reaches or leaves its desired state, its dependents are notified. This is
     /// the maximum number of such notifications per log entry. Must be at least 1.
     pub tells_per_entry: u32,
+    /// Whether new stacks from the Heat API only report drift, instead of repairing it.
+    pub heat_reports_drift: bool,
 }
 
 /// Returns how much of the [`Settings::items_per_entry`] budget one resource change uses: 1, plus 1
@@ -414,6 +416,7 @@ impl Default for Settings {
             // counts, not durations, because replicas would disagree on elapsed time.
             items_per_entry: 500,
             tells_per_entry: 2_500,
+            heat_reports_drift: true,
         }
     }
 }

@@ -32,6 +32,7 @@ impl Settings {
             conflict_attempts: CONFLICT,
             items_per_entry: ITEMS,
             tells_per_entry: NOTIFICATIONS,
+            heat_reports_drift: false,
         }
     }
 

@@ -175,6 +175,9 @@ pub enum Feature {
     WorkerPolicies,
     /// All members enforce the default policy, and limits on memory, CPUs, processes and storage.
     HostLimits,
+    /// Enables `ChangeStack::credentials`, `StackOptions::uuid_tag` and changing
+    /// `Settings::heat_reports_drift`.
+    HeatTenants,
 }
 
 impl Feature {
@@ -230,7 +233,11 @@ impl Feature {
             | Self::Namespaces
             | Self::FlowWaits
             | Self::NamedGroupMembers => 2,
-            Self::Permits | Self::HostLimits | Self::Verification | Self::WorkerPolicies => 3,
+            Self::Permits
+            | Self::HostLimits
+            | Self::Verification
+            | Self::WorkerPolicies
+            | Self::HeatTenants => 3,
         }
     }
 }
@@ -394,6 +401,11 @@ impl CommandKind {
         }
         if level < Feature::ConsentRequired.since() {
             downgrade_consent(&mut self);
+        }
+        if level < Feature::HeatTenants.since()
+            && let CommandKind::ChangeStack(change) = &mut self
+        {
+            change.credentials = None;
         }
         if level < Feature::RevisionAuthors.since() {
             match &mut self {

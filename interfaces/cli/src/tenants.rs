@@ -11,7 +11,7 @@ use anneal_node::access::external_user::{ExternalIdentity, Grant, Identities, Ro
 use anneal_openstack::{Keystone, TokenIdentity};
 use anneal_template::Delegated;
 use async_trait::async_trait;
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// Keystone role that can grant administrative access to all projects.
 const ADMIN_ROLE: &str = "admin";
@@ -41,12 +41,32 @@ impl Identities for KeystoneIdentities {
     }
 
     async fn hand_on(&self, token: &str) -> Result<Delegated, String> {
-        let trust = self.0.trust(token).await?;
-        Ok(Delegated {
-            source: "openstack".to_owned(),
-            config: json!({ "trust": trust }),
-        })
+        Ok(delegated(json!({ "trust": self.0.trust(token).await? })))
     }
+
+    async fn credentials(
+        &self,
+        token: &str,
+        stored: Option<&Delegated>,
+    ) -> Result<Delegated, String> {
+        let stored = stored.map_or(&Value::Null, |stored| &stored.config);
+        self.0.credentials(token, stored).await.map(delegated)
+    }
+
+    async fn foreign_credentials(
+        &self,
+        token: &str,
+        project: &str,
+        stored: &Delegated,
+    ) -> Result<Delegated, String> {
+        let credentials = self.0.foreign_credentials(token, project, &stored.config);
+        credentials.await.map(delegated)
+    }
+}
+
+fn delegated(config: Value) -> Delegated {
+    let source = "openstack".to_owned();
+    Delegated { source, config }
 }
 
 fn to_identity(holder: &TokenIdentity) -> ExternalIdentity {

@@ -142,8 +142,12 @@ impl Call {
             Ok(stack) => return Ok(HeatStack::new(self.uids, stack.into_inner())),
             Err(status) => ApiError::for_stack(identifier)(status),
         };
-        match not_found.status {
-            StatusCode::NOT_FOUND => self.find_nested_by_name(identifier).await?.ok_or(not_found),
+        match (not_found.status, identifier.parse()) {
+            // In a stack from an earlier release, `OS::stack_id` is the numeric id.
+            (StatusCode::NOT_FOUND, Ok(id @ 1..)) => self.stack_by_id(identifier, (id, 0)).await,
+            (StatusCode::NOT_FOUND, _) => {
+                self.find_nested_by_name(identifier).await?.ok_or(not_found)
+            }
             _ => Err(not_found),
         }
     }

@@ -323,6 +323,7 @@ mod tests {
             delegated: None,
             catalog: &catalog,
             limits: &Limits::default(),
+            uuid_tag: None,
         };
         let problems = compile(&input).expect_err("the template should be rejected");
         let wire = |problem: &anneal_template::Problem| Problem {

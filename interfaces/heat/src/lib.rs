@@ -29,7 +29,6 @@ mod signal;
 mod software;
 mod stack;
 mod types;
-mod uid;
 mod validate;
 
 use std::{convert::Infallible, sync::Arc};
@@ -45,6 +44,8 @@ use bytes::Bytes;
 use http_body::Body as HttpBody;
 use tonic::{Status, body::Body};
 use tower::Service;
+
+use anneal_template::stack_uuid as uid;
 
 use crate::{body::LargeBodies, failure::ApiError, member::Services, uid::UuidCodec};
 

@@ -6,6 +6,7 @@
 use std::{collections::BTreeSet, ops::Deref};
 
 use anneal_proto::v1;
+pub(crate) use anneal_template::stack_uuid::{fnv1a, path_id};
 use axum::http::StatusCode;
 
 use crate::{
@@ -191,17 +192,6 @@ fn nested_stack_name(parent: &str, local_name: &str, path: &str) -> String {
     // Keep the last `MAX_NAME_LENGTH - 3` characters, which leaves room for `begin` and the dash.
     let end: String = name.chars().skip(excess + 4).collect();
     format!("{begin}-{end}")
-}
-
-/// Hashes a path or resource name into a 48-bit number for use in a UUID. The low 47 bits come from
-/// FNV-1a. The top bit is always set, because 0 is reserved for the root stack.
-pub(crate) fn path_id(path: &str) -> u64 {
-    (fnv1a(path) >> 17) | 1 << 47
-}
-
-pub(crate) fn fnv1a(path: &str) -> u64 {
-    let step = |digest: u64, byte| (digest ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-    path.bytes().fold(0xcbf2_9ce4_8422_2325, step)
 }
 
 fn name_suffix(path: &str) -> String {

@@ -54,7 +54,8 @@ pub(crate) async fn list(call: Call) -> ApiResult {
                 continue;
             }
             if with_detail {
-                rendered.insert("attributes".to_owned(), own_attributes(&resource).into());
+                let attributes = shown_attributes(own_attributes(&resource));
+                rendered.insert("attributes".to_owned(), attributes.into());
             }
             resources.push(Value::from(rendered));
         }
@@ -94,6 +95,15 @@ fn own_attributes(resource: &v1::Resource) -> JsonObject {
     attributes.collect()
 }
 
+/// Returns what Heat reports as a resource's `attributes`: the fields of the cloud object, which are
+/// in the attribute `show`, or else all other attributes.
+fn shown_attributes(mut attributes: JsonObject) -> JsonObject {
+    match attributes.shift_remove("show") {
+        Some(Value::Object(fields)) => fields,
+        _ => attributes,
+    }
+}
+
 fn matches_filters(
     call: &Call,
     stack: &HeatStack,
@@ -123,6 +133,9 @@ pub(crate) async fn show(call: Call) -> ApiResult {
     let resource = requested_resource(&call, &stack).await?;
     let mut rendered = render_resource(&call, &stack, &resource);
     let mut attributes = all_attributes(&call, &stack, &resource).await?;
+    if !resource.nests {
+        attributes = shown_attributes(attributes);
+    }
     for name in call.query_values("with_attr") {
         if !attributes.contains_key(name) {
             let value = nested_attribute(&call, &stack, &resource, name).await?;

@@ -50,6 +50,10 @@ pub(crate) struct MoveState {
     pub(crate) adopted_id: Option<u64>,
     /// Contents of the additional environment files to submit when Anneal adopts the stack.
     pub(crate) environments: Vec<String>,
+    /// Whether Anneal adopts the stack with drift repair. On the way from Heat, the repair applies
+    /// the accepted changes, and is then turned off.
+    #[serde(default)]
+    pub(crate) repairs_drift: bool,
     /// The reason why Heat failed to adopt the stack.
     pub(crate) failure: String,
 }
@@ -66,6 +70,7 @@ impl MoveState {
             request_id: None,
             adopted_id: None,
             environments: Vec::new(),
+            repairs_drift: false,
             failure: String::new(),
         }
     }

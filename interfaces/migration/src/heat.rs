@@ -1,5 +1,6 @@
 //! A client for the parts of Heat's REST API that are needed to migrate a stack.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -19,6 +20,9 @@ const PAGE_SIZE: usize = 100;
 /// strings that can be shown to the operator.
 #[async_trait]
 pub trait Cloud: Send + Sync {
+    /// Returns the id of the project.
+    fn project(&self) -> &str;
+
     /// Sends a request to Heat, and returns the status and the body of the response. `path` is
     /// relative to the project's endpoint.
     async fn request(
@@ -41,6 +45,9 @@ pub(crate) struct HeatStack {
     /// The last action and its status, such as `CREATE_COMPLETE`.
     pub(crate) stack_status: String,
     pub(crate) stack_status_reason: Option<String>,
+    /// The id of the owning project. Heat includes it only when it lists the stacks of all
+    /// projects, as it does for an administrator.
+    project: Option<String>,
 }
 
 impl HeatStack {
@@ -113,6 +120,16 @@ impl Heat<'_> {
     /// Lists the project's root stacks, including hidden stacks. `filter` is empty or a query
     /// string that starts with `&`.
     pub(crate) async fn stacks(&self, filter: &str) -> Result<Vec<HeatStack>, Error> {
+        let mut stacks = self.visible_stacks(filter).await?;
+        stacks.retain(|stack| self.owner(stack) == self.0.project());
+        Ok(stacks)
+    }
+
+    fn owner<'s>(&'s self, stack: &'s HeatStack) -> &'s str {
+        stack.project.as_deref().unwrap_or(self.0.project())
+    }
+
+    async fn visible_stacks(&self, filter: &str) -> Result<Vec<HeatStack>, Error> {
         let mut all: Vec<HeatStack> = Vec::new();
         loop {
             let marker = all.last().map(|last| format!("&marker={}", last.id));
@@ -147,7 +164,15 @@ impl Heat<'_> {
     }
 
     pub(crate) async fn export(&self, name: &str, id: &str) -> Result<Value, Error> {
-        checked_export(self.part(name, id, "export").await?)
+        let export = checked_export(self.part(name, id, "export").await?)?;
+        let project = self.0.project();
+        match export["project_id"].as_str() {
+            Some(owner) if owner != project => Err(Error::refused(
+                format!("stack {name} belongs to project {owner}, not to project {project}"),
+                "log in to the stack's project",
+            )),
+            _ => Ok(export),
+        }
     }
 
     /// Asks Heat to abandon a stack, and returns the stack export from Heat's response. Does not
@@ -197,6 +222,21 @@ impl Heat<'_> {
             )),
         }
     }
+}
+
+/// Returns the names of the stacks that Heat shows to the user, by project. An administrator sees
+/// the stacks of all projects.
+///
+/// # Errors
+///
+/// Returns an error if the stacks cannot be listed.
+pub async fn stacks_by_project(cloud: &dyn Cloud) -> Result<BTreeMap<String, Vec<String>>, Error> {
+    let (heat, mut projects) = (Heat(cloud), BTreeMap::<String, Vec<String>>::new());
+    for stack in heat.visible_stacks("").await? {
+        let names = projects.entry(heat.owner(&stack).to_owned()).or_default();
+        names.push(stack.stack_name);
+    }
+    Ok(projects)
 }
 
 fn parse<'a, T: Deserialize<'a>>(value: &'a Value) -> Result<T, Error> {

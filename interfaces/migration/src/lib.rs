@@ -25,6 +25,6 @@ mod plan;
 mod software;
 
 pub use error::Error;
-pub use heat::Cloud;
+pub use heat::{Cloud, stacks_by_project};
 pub use migration::Migration;
 pub use plan::{Plan, Progress};

@@ -17,6 +17,11 @@ use crate::plan::{Plan, Progress};
 /// the stack's objects can be adopted.
 const REQUIRED_FEATURE_LEVEL: u32 = 2;
 
+/// Returns whether `text` has the form of the ids that Keystone generates.
+fn is_project_id(text: &str) -> bool {
+    text.len() == 32 && text.bytes().all(|digit| digit.is_ascii_hexdigit())
+}
+
 /// Moves stacks between a project in Heat and a namespace in Anneal.
 pub struct Migration<'a> {
     heat: Heat<'a>,
@@ -44,6 +49,16 @@ impl<'a> Migration<'a> {
         namespace: &str,
         directory: &Path,
     ) -> Result<Self, Error> {
+        let project = cloud.project();
+        if is_project_id(namespace) && namespace != project {
+            return Err(Error::refused(
+                format!(
+                    "namespace {namespace} belongs to another project, whose members would control \
+                     the objects of project {project}"
+                ),
+                format!("pass --namespace {project}, or log in to project {namespace}"),
+            ));
+        }
         let status = client.cluster_status(false).await?;
         if status.feature_level < REQUIRED_FEATURE_LEVEL {
             return Err(Error::refused(

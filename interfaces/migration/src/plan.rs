@@ -45,7 +45,9 @@ impl Plan {
         }
     }
 
-    pub(crate) fn blocked(name: &str, reason: String) -> Self {
+    /// Returns the plan of a stack that cannot be moved.
+    #[must_use]
+    pub fn blocked(name: &str, reason: String) -> Self {
         Self {
             blockers: vec![reason],
             ..Self::new(name, Progress::NotStarted)

@@ -12,6 +12,8 @@ use crate::definition::ParameterValues;
 pub const NAME: &str = "$provider.delegated";
 /// Key of the credentials in a provider's configuration.
 pub const KEY: &str = "delegated";
+/// Key in [`Delegated::config`] of the caller's own token, which expires.
+pub const TOKEN_KEY: &str = "token";
 
 /// Credentials delegated by the user who submitted a stack. Providers use them to manage the
 /// stack's resources.
@@ -32,6 +34,11 @@ impl Delegated {
     #[doc(hidden)]
     pub fn kept(values: &ParameterValues) -> Option<Self> {
         Self::from_parameters(values)
+    }
+
+    /// Returns whether the credentials expire with the caller's login.
+    pub fn is_temporary(&self) -> bool {
+        self.config.get(TOKEN_KEY).is_some()
     }
 
     /// Returns a provider configuration that contains only these credentials.

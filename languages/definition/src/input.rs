@@ -26,6 +26,9 @@ pub struct Input<'a> {
     pub stack_name: &'a str,
     /// Namespace of the stack (`OS::project_id`).
     pub namespace: &'a str,
+    /// The [cluster's part](crate::stack_uuid::UuidCodec::tag) of the stack's UUID
+    /// (`OS::stack_id`). If `None`, `OS::stack_id` is the numeric id of the root stack.
+    pub uuid_tag: Option<u32>,
     /// The template.
     pub template: SourceText<'a>,
     /// Environments, in order of increasing precedence.
@@ -54,6 +57,8 @@ pub struct PatchInput<'a> {
     pub stack_name: &'a str,
     /// Namespace of the stack (`OS::project_id`).
     pub namespace: &'a str,
+    /// See [`Input`].
+    pub uuid_tag: Option<u32>,
     /// The stored stack.
     pub view: &'a dyn StackView,
     /// The patch document: any of `resources`, `remove`, `moved`, `parameters`, `outputs`.

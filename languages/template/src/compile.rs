@@ -128,6 +128,7 @@ fn compile_into(
     let scope = Scope {
         stack_name: input.stack_name,
         namespace: input.namespace,
+        uuid_tag: input.uuid_tag,
         parameters: &parameters,
         files: input.files,
         limits: input.limits,

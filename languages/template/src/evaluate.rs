@@ -8,7 +8,7 @@ use anneal_definition::{
 };
 use serde_json::{Map, Value as Json};
 
-use crate::function::{self, Function};
+use crate::function::{self, Function, stack_id};
 
 /// Runs an evaluation and charges its work to the budget.
 fn metered<T>(job: impl FnOnce() -> Result<T, EvaluateError>) -> Result<T, EvaluateError> {
@@ -181,7 +181,7 @@ impl<'a> Evaluation<'a> {
         }
         match function {
             Function::StackId => match self.lookup.stack_id() {
-                Some(id) => Ok(Value::Text(id)),
+                Some(id) => Ok(Value::Text(stack_id::evaluate(&arguments, id))),
                 None => self.unknown(EvaluateError::StackIdNotKnown),
             },
             Function::GetResource => match &arguments {

@@ -67,7 +67,7 @@ pub use anneal_definition::{
     text_constraints,
 };
 
-pub use anneal_definition::{ProblemCode, ProblemMessage};
+pub use anneal_definition::{ProblemCode, ProblemMessage, stack_uuid};
 pub use coerce::coerce_evaluated;
 pub use compile::nested::{
     NestedLookup, adopt_group, carry_scaling_state, is_composite_type, longest_pause_ms,

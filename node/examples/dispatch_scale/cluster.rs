@@ -281,6 +281,7 @@ impl Cluster {
             name: format!("s{}", self.index).into(),
             author: None,
             change: Change::Create { difference },
+            credentials: None,
         }));
         while self.machine.wants_advance() {
             self.apply(CommandKind::Advance);

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use anneal_definition::{
-    Delegated, ParameterValues,
+    Delegated, ParameterValues, delegated,
     provider::{DIRECTORY_KEY, PLUGIN_KEY, ProviderConfig, RESERVED_KEYS},
 };
 use anneal_provider_core::{PLUGIN_SCOPE_KEY, TypeSchema};
@@ -63,6 +63,18 @@ impl ResolvedConfig {
             config: Arc::new(config.as_config()),
             secrets: Vec::new(),
         })
+    }
+
+    /// Replaces the stack's delegated credentials with `caller`, an encoded [`Delegated`].
+    #[must_use]
+    pub fn for_caller(mut self, caller: Option<&str>) -> Self {
+        let caller = caller.and_then(|json| serde_json::from_str::<Delegated>(json).ok());
+        if let Some(caller) = caller.filter(|_| self.config.get(delegated::KEY).is_some()) {
+            self.secrets
+                .extend(texts_of(&caller.config[delegated::TOKEN_KEY]));
+            Arc::make_mut(&mut self.config)[delegated::KEY] = caller.config;
+        }
+        self
     }
 
     /// Completes a template's provider configuration with the secrets stored in `parameters`.

@@ -14,6 +14,7 @@ pub mod external_read;
 pub mod ignore;
 pub mod imports;
 pub mod mask;
+pub mod options;
 pub mod parameters;
 pub mod planned_result;
 pub mod sandbox;

@@ -321,6 +321,7 @@ async fn imported_object_is_replaced_if_a_plan_permits_it() {
             base: Revision(1),
             difference,
         },
+        credentials: None,
     });
     member.replica().commit(plan).await.unwrap();
     until_converged(&member, stack).await;

@@ -143,6 +143,7 @@ async fn rollback_keeps_current_credential() {
         name: "web".into(),
         base: None,
         by: None,
+        credentials: None,
     };
     let submitter = Submitter::new(member.replica().clone(), compiler);
     let back = submitter

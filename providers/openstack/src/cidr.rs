@@ -21,6 +21,33 @@ pub(crate) fn network_of(prefix: &str) -> String {
     }
 }
 
+/// Returns the addresses that `prefixes` cover, as sorted ranges of IPv6 numbers that do not touch.
+/// Returns `None` if a prefix is invalid.
+pub(crate) fn address_ranges<'a>(
+    prefixes: impl Iterator<Item = &'a str>,
+) -> Option<Vec<(u128, u128)>> {
+    let range = |prefix: &str| {
+        let network = network_of(prefix);
+        let (address, length) = network.split_once('/')?;
+        let (first, bits) = match address.parse().ok()? {
+            std::net::IpAddr::V4(address) => (address.to_ipv6_mapped().to_bits(), 96),
+            std::net::IpAddr::V6(address) => (address.to_bits(), 0),
+        };
+        let hosts = u128::MAX.checked_shr(bits + length.parse::<u32>().ok()?);
+        Some((first, first | hosts.unwrap_or_default()))
+    };
+    let mut ranges = prefixes.map(range).collect::<Option<Vec<_>>>()?;
+    ranges.sort_unstable();
+    ranges.dedup_by(|next, merged| {
+        let touches = next.0 <= merged.1.saturating_add(1);
+        if touches {
+            merged.1 = merged.1.max(next.1);
+        }
+        touches
+    });
+    Some(ranges)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

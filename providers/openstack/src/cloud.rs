@@ -10,6 +10,7 @@ pub(crate) mod auth;
 pub(crate) mod batch;
 pub(crate) mod catalog;
 pub(crate) mod config;
+pub(crate) mod delegation;
 pub(crate) mod exchange;
 pub(crate) mod filter;
 pub(crate) mod find;
@@ -20,6 +21,7 @@ pub(crate) mod servers;
 pub(crate) mod service;
 pub(crate) mod session;
 pub(crate) mod transport;
+pub(crate) mod validation;
 pub(crate) mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +34,7 @@ use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
 use crate::cloud::config::CloudEntry;
+use crate::cloud::delegation::Delegation;
 use crate::cloud::exchange::ReadBackoff;
 use crate::cloud::find::NameCache;
 use crate::cloud::limiter::WriteLimiter;
@@ -52,6 +55,9 @@ pub(crate) struct Cloud {
     /// A human-readable description of the session's OpenStack project and configured region. Shown
     /// in messages, and saved with each object in `ObjectRecord::place`.
     pub(crate) place: String,
+    /// The project that owns the objects. Differs from the session's project only while an
+    /// administrator deletes or checks another project's stack.
+    pub(crate) owner: Option<String>,
     pub(crate) former_endpoints: FormerEndpoints,
     pub(crate) backoff: ReadBackoff,
     pub(crate) write_limiter: WriteLimiter,
@@ -63,10 +69,13 @@ pub(crate) struct Cloud {
 
 impl Cloud {
     async fn connect(credentials: Credentials) -> Result<Self, Failure> {
+        let foreign = Delegation::of_config(&credentials.config).for_project;
         let session = Session::open(credentials).await?;
-        let project = session.catalog.project.as_deref();
+        let foreign = foreign.filter(|_| session.catalog.is_admin);
+        let owner = foreign.or_else(|| session.catalog.project.clone());
         Ok(Self {
-            place: description(project, session.configured_region.as_deref()),
+            place: description(owner.as_deref(), session.configured_region.as_deref()),
+            owner,
             session: Box::new(Box::new(session)),
             former_endpoints: FormerEndpoints::default(),
             backoff: ReadBackoff::default(),

@@ -50,6 +50,9 @@ pub(crate) struct Location {
     /// Id of the user who owns the object. Only key pairs belong to a user.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) user: Option<String>,
+    /// The trust through which `user` created the object, which other users cannot reach.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) trust: Option<String>,
 }
 
 impl Location {
@@ -57,11 +60,12 @@ impl Location {
     pub(crate) fn of_session(cloud: &Cloud, service: Service) -> Result<Self, Failure> {
         let deployment = cloud.session.deployment(service)?;
         Ok(Self {
-            project: cloud.project_id(),
+            project: cloud.owner.clone(),
             region: deployment.region.clone(),
             endpoints: deployment.endpoints.clone(),
             admin: Some(cloud.session.catalog.is_admin),
             user: None,
+            trust: None,
         })
     }
 

@@ -8,6 +8,7 @@ mod link;
 mod port;
 mod route;
 mod router;
+mod rule;
 mod security_group;
 mod segments;
 mod table;

@@ -6,11 +6,13 @@
 use std::sync::Arc;
 
 use anneal_provider_core::{
-    Applied, CallContext, Failure, FailureEffect, ObjectState, Observed, Prior, PropertyPath,
-    Reference, TypeSchema,
+    Applied, CallContext, Failure, FailureClass, FailureEffect, ObjectState, Observed, Prior,
+    PropertyPath, Reference, TypeSchema,
 };
+use serde_json::Value;
 
-use crate::cloud::Clouds;
+use crate::cloud::delegation::{self, Delegation};
+use crate::cloud::{Cloud, Clouds};
 use crate::flow::Flow;
 use crate::location::{self, Location, Mismatch};
 use crate::nova::KeyPair;
@@ -38,11 +40,24 @@ impl<'a> Operation<'a> {
         (kind, schema): (&'a dyn ResourceType, &'a TypeSchema),
         prior: Prior<'a>,
     ) -> Result<Self, Failure> {
-        let cloud = clouds.cloud(&ctx.config).await?;
+        let mut cloud = clouds.cloud(&ctx.config).await?;
         let mut location = Location::of_session(&cloud, kind.descriptor().collection.service)?;
         let key_pair =
             (schema.name == KeyPair::TYPE_NAME).then(|| KeyPair::from_prior(&cloud, prior));
-        location.user = key_pair.as_ref().and_then(KeyPair::owner);
+        if let Some(key_pair) = &key_pair {
+            location.user = key_pair.owner();
+            let stored = Location::stored(prior.private).and_then(|stored| stored.trust);
+            let own = Delegation::of_config(&ctx.config);
+            if location.user == cloud.session.catalog.user {
+                location.trust = own.trust.filter(|_| own.token.is_none()).or(stored);
+            } else if let Some(trust) = stored {
+                location.trust = Some(trust.clone());
+                // Reads have no fencing token, and assume that a hidden key pair is unchanged.
+                if ctx.fencing_token != 0 {
+                    cloud = as_owner(clouds, &ctx.config, cloud, trust).await?;
+                }
+            }
+        }
         Ok(Self {
             clouds,
             call: Call { cloud, ctx, schema },
@@ -103,7 +118,14 @@ impl<'a> Operation<'a> {
     /// Returns whether the object no longer belongs to this instance. If so, reports the reason as
     /// a warning.
     pub(crate) async fn is_foreign(&self) -> Result<bool, Failure> {
-        let objection = ownership::objection(&self.call, self.kind(), self.prior).await?;
+        let mut objection = ownership::objection(&self.call, self.kind(), self.prior).await?;
+        // A Keystone user cannot give the stack other credentials, so waiting would not help.
+        if let (Some(key_pair), Some(id)) = (&self.key_pair, self.prior.physical_id)
+            && objection.is_none()
+            && self.call.ctx.config.get(delegation::KEY).is_some()
+        {
+            objection = key_pair.unreachable_reason(&self.call, id).await?;
+        }
         if let Some(reason) = &objection {
             let id = self.prior.physical_id.unwrap_or_default();
             let remark =
@@ -152,5 +174,24 @@ impl<'a> Operation<'a> {
             self.annotate(&mut found.made);
         }
         observed
+    }
+}
+
+/// Returns a session of the user who created a key pair through `trust`. Returns `own` if that user
+/// has left, or if the stack now uses another project.
+async fn as_owner(
+    clouds: &Clouds,
+    config: &Value,
+    own: Arc<Cloud>,
+    trust: String,
+) -> Result<Arc<Cloud>, Failure> {
+    if config.get(delegation::KEY).is_none() || own.session.catalog.is_admin {
+        return Ok(own);
+    }
+    let config = Delegation::of_trust(trust).replace_in(config);
+    match clouds.cloud(&config).await {
+        Ok(cloud) if cloud.owner == own.owner => Ok(cloud),
+        Err(failure) if failure.class != FailureClass::Permanent => Err(failure),
+        _ => Ok(own),
     }
 }

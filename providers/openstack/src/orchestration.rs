@@ -33,6 +33,49 @@ impl Orchestration {
         self.0.project_id()
     }
 
+    /// Logs in to another project with the same credentials.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the user has no role in the project, or the credentials have a fixed
+    /// scope.
+    pub async fn connect_to(project: &str) -> Result<Self, Failure> {
+        let config = json!({ "project_id": project });
+        let session = Clouds::default().cloud(&config).await.map(Self)?;
+        if session.project_id().as_deref() != Some(project) {
+            return Err(Failure::refused(
+                "the credentials are bound to another project",
+            ));
+        }
+        Ok(session)
+    }
+
+    /// Returns whether the session has the `admin` role.
+    #[must_use]
+    pub fn is_admin(&self) -> bool {
+        self.0.session.catalog.is_admin
+    }
+
+    /// Returns the session's Keystone token.
+    #[must_use]
+    pub fn token(&self) -> String {
+        String::from_utf8_lossy(self.0.session.connection().token.as_bytes()).into_owned()
+    }
+
+    /// Lists the IDs of the projects in which the user has a role.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if Keystone does not list the projects.
+    pub async fn projects(&self) -> Result<Vec<String>, Failure> {
+        let request = ServiceRequest::get(Service::Identity, "auth/projects");
+        let body = self.0.exchange(request).await?.into_body()?;
+        let projects = body["projects"].as_array().into_iter().flatten();
+        Ok(projects
+            .filter_map(|project| Some(project["id"].as_str()?.to_owned()))
+            .collect())
+    }
+
     /// Sends a request to Heat, and returns the status and the body of the response. `path` is
     /// relative to the project's endpoint.
     ///

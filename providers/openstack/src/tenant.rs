@@ -2,26 +2,24 @@
 //! that delegate their roles.
 //!
 //! Requests to Keystone use the caller's own token, so Anneal needs no privileged account for them.
+//! Only the validation of a trust's token needs the `service` role.
 
 use std::collections::HashMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
-use http::{HeaderValue, Method, StatusCode};
-use reqwest::{Client, Url};
+use http::{Method, StatusCode};
+use reqwest::Url;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::OnceCell;
 
-use crate::cloud::auth::{self, LoginError, SUBJECT_HEADER, TOKEN_HEADER};
+use crate::cloud::auth::{self, LoginError};
 use crate::cloud::config::settings::Settings;
 use crate::cloud::config::{CloudEntry, Environment};
-use crate::cloud::login::Rejection;
-use crate::cloud::{error_chain, transport};
+use crate::cloud::delegation::Delegation;
+use crate::cloud::validation::{Validator, error_message};
 
-/// Timeout of a request to Keystone. A user's request to Anneal is blocked until Keystone responds
-/// or this timeout expires.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long Keystone's responses are cached. A revoked token is accepted for at most this long.
 const CACHE_TTL: Duration = Duration::from_secs(60);
 /// Maximum number of entries per cache. Unauthenticated callers can present arbitrarily many
@@ -36,15 +34,9 @@ type TtlCache<K, V> = Mutex<HashMap<K, (Instant, V)>>;
 pub struct Keystone {
     /// Credentials of the trustee, the user to whom callers delegate their roles.
     pub(crate) trustee: CloudEntry,
-    /// Login settings of the trustee, in its default region. The trustee is the account that acts
-    /// on behalf of users through Keystone trusts.
-    settings: Settings,
+    validator: Validator,
     url: Url,
-    /// A client without a token. Each request carries its own token.
-    http: OnceCell<Client>,
     trustee_id: OnceCell<String>,
-    /// The last rejection of the trustee's password.
-    trustee_rejection: Mutex<Option<Rejection>>,
     identities: TtlCache<[u8; 32], Option<TokenIdentity>>,
     trusts: TtlCache<[u8; 32], String>,
 }
@@ -65,6 +57,35 @@ pub struct TokenIdentity {
     pub may_administer: bool,
     /// The token's expiry time.
     pub expires: SystemTime,
+}
+
+impl TokenIdentity {
+    fn is_admin(&self) -> bool {
+        let mut roles = self.roles.iter();
+        roles.any(|(name, _)| name.eq_ignore_ascii_case("admin"))
+    }
+}
+
+/// Why a caller has no trust.
+enum TrustError {
+    /// Keystone does not let this login manage trusts.
+    Forbidden(String),
+    Failed(String),
+}
+
+impl TrustError {
+    fn of_response(status: StatusCode, body: &Value) -> Self {
+        match status {
+            StatusCode::FORBIDDEN => Self::Forbidden(error_message(status, body)),
+            _ => Self::Failed(error_message(status, body)),
+        }
+    }
+}
+
+impl From<String> for TrustError {
+    fn from(reason: String) -> Self {
+        Self::Failed(reason)
+    }
 }
 
 impl std::fmt::Debug for Keystone {
@@ -108,10 +129,8 @@ impl Keystone {
         Ok(Self {
             url: auth::keystone_url(&settings)?,
             trustee,
-            settings,
-            http: OnceCell::new(),
+            validator: Validator::new(settings, Arc::default()),
             trustee_id: OnceCell::new(),
-            trustee_rejection: Mutex::default(),
             identities: TtlCache::default(),
             trusts: TtlCache::default(),
         })
@@ -133,13 +152,8 @@ impl Keystone {
         if let Some(known) = cache_get(&self.identities, &key) {
             return Ok(known);
         }
-        let path = "auth/tokens?nocatalog=1";
-        let (status, body) = self.send(Method::GET, path, token, None).await?;
-        let holder = match status {
-            StatusCode::OK => parse_token(&body["token"]),
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND => None,
-            _ => return Err(error_message(status, &body)),
-        };
+        let description = self.validator.describe(token, "?nocatalog=1").await?;
+        let holder = description.as_ref().and_then(parse_token);
         cache_insert(&self.identities, key, holder.clone());
         Ok(holder)
     }
@@ -158,8 +172,86 @@ impl Keystone {
     ///
     /// Returns an error if Keystone rejects the request or is unreachable.
     pub async fn trust(&self, token: &str) -> Result<String, String> {
+        let trust = self.trust_of(token, &self.holder(token).await?).await;
+        trust.map_err(|(TrustError::Forbidden(reason) | TrustError::Failed(reason))| reason)
+    }
+
+    /// Returns the credentials with which a stack acts for the token's user, as the `delegated`
+    /// entry of a provider configuration. `stored` is the stack's current entry, or null.
+    ///
+    /// A trust's token or an application credential cannot create a trust. As in Heat, the change
+    /// then uses the token, and later work uses the stack's trust. An administrator's trust is not
+    /// kept for a caller who is no administrator.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the token is invalid or Keystone is unreachable.
+    pub async fn credentials(&self, token: &str, stored: &Value) -> Result<Value, String> {
+        let holder = self.holder(token).await?;
+        match self.trust_of(token, &holder).await {
+            Ok(trust) => return Ok(json!(Delegation::of_trust(trust))),
+            Err(TrustError::Failed(reason)) => return Err(reason),
+            Err(TrustError::Forbidden(_)) => {}
+        }
+        let mut delegation = Delegation::of_token(token, holder.expires);
+        if let Some((trust, trustor)) = self.working_trust(stored).await?
+            && trustor.project == holder.project
+            && (holder.is_admin() || !trustor.is_admin())
+        {
+            let has_roles = trustor.roles.iter().all(|role| holder.roles.contains(role));
+            if trustor.user_id == holder.user_id && has_roles {
+                delegation = Delegation::default();
+            }
+            delegation.trust = Some(trust);
+        }
+        Ok(json!(delegation))
+    }
+
+    /// Like [`Self::credentials`], for an administrator who deletes or checks a stack of another
+    /// `project`. Prefers the stack's trust, which also reaches the project's object store.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the token is invalid or Keystone is unreachable.
+    pub async fn foreign_credentials(
+        &self,
+        token: &str,
+        project: &str,
+        stored: &Value,
+    ) -> Result<Value, String> {
+        Ok(json!(match self.working_trust(stored).await? {
+            Some((trust, _)) => Delegation::of_trust(trust),
+            None => Delegation {
+                for_project: Some(project.to_owned()),
+                ..Delegation::of_token(token, self.holder(token).await?.expires)
+            },
+        }))
+    }
+
+    async fn holder(&self, token: &str) -> Result<TokenIdentity, String> {
         let holder = self.validate_token(token).await?;
-        let holder = holder.ok_or("the token is invalid or has expired")?;
+        holder.ok_or_else(|| "the token is invalid or has expired".to_owned())
+    }
+
+    /// Returns the trust in `stored` and what the trust grants, if Keystone still accepts the trust.
+    async fn working_trust(
+        &self,
+        stored: &Value,
+    ) -> Result<Option<(String, TokenIdentity)>, String> {
+        let Some(trust) = Delegation::from_json(stored).trust else {
+            return Ok(None);
+        };
+        let settings = self.trustee.through_trust(&trust, None)?;
+        // Prove the service user's password first, so that a rejection concerns the trust.
+        self.find_trustee().await?;
+        match auth::connect(&settings).await {
+            Ok(login) => Ok(parse_token(&login.description).map(|trustor| (trust, trustor))),
+            Err(LoginError::Rejected(_)) => Ok(None),
+            Err(LoginError::Invalid(reason) | LoginError::Unavailable(reason)) => Err(reason),
+        }
+    }
+
+    async fn trust_of(&self, token: &str, holder: &TokenIdentity) -> Result<String, TrustError> {
         let mut roles: Vec<&str> = holder.roles.iter().map(|(_, id)| &**id).collect();
         roles.sort_unstable();
         let key = format!("{} {} {}", holder.user_id, holder.project, roles.join(" "));
@@ -171,9 +263,9 @@ impl Keystone {
             .trustee_id
             .get_or_try_init(|| self.find_trustee())
             .await?;
-        let trust = match self.find_trust(token, &holder, trustee, &roles).await? {
+        let trust = match self.find_trust(token, holder, trustee, &roles).await? {
             Some(trust) => trust,
-            None => self.create_trust(token, &holder, trustee, &roles).await?,
+            None => self.create_trust(token, holder, trustee, &roles).await?,
         };
         cache_insert(&self.trusts, key, trust.clone());
         Ok(trust)
@@ -186,11 +278,11 @@ impl Keystone {
         holder: &TokenIdentity,
         trustee: &str,
         roles: &[&str],
-    ) -> Result<Option<String>, String> {
+    ) -> Result<Option<String>, TrustError> {
         let path = format!("OS-TRUST/trusts?trustor_user_id={}", holder.user_id);
-        let (status, body) = self.send(Method::GET, &path, token, None).await?;
+        let (status, body) = self.validator.send(Method::GET, &path, token, None).await?;
         if status != StatusCode::OK {
-            return Err(error_message(status, &body));
+            return Err(TrustError::of_response(status, &body));
         }
         let fits = |trust: &&Value| {
             trust["trustee_user_id"] == trustee
@@ -205,7 +297,7 @@ impl Keystone {
             .take(MAX_INSPECTED_TRUSTS)
         {
             let path = format!("OS-TRUST/trusts/{id}");
-            let (status, body) = self.send(Method::GET, &path, token, None).await?;
+            let (status, body) = self.validator.send(Method::GET, &path, token, None).await?;
             let role_ids = body["trust"]["roles"].as_array().into_iter().flatten();
             let mut role_ids: Vec<&str> = role_ids.filter_map(|role| role["id"].as_str()).collect();
             role_ids.sort_unstable();
@@ -222,7 +314,7 @@ impl Keystone {
         holder: &TokenIdentity,
         trustee: &str,
         roles: &[&str],
-    ) -> Result<String, String> {
+    ) -> Result<String, TrustError> {
         let roles: Vec<Value> = roles.iter().map(|id| json!({ "id": id })).collect();
         let body = json!({ "trust": {
             "trustor_user_id": holder.user_id,
@@ -233,76 +325,24 @@ impl Keystone {
             "roles": roles,
         }});
         let path = "OS-TRUST/trusts";
-        let (status, body) = self.send(Method::POST, path, token, Some(&body)).await?;
+        let (status, body) = self
+            .validator
+            .send(Method::POST, path, token, Some(&body))
+            .await?;
         match body["trust"]["id"].as_str() {
             Some(id) if status.is_success() => Ok(id.to_owned()),
-            _ => Err(error_message(status, &body)),
+            _ => Err(TrustError::of_response(status, &body)),
         }
     }
 
     /// Logs in as the trustee to obtain the trustee's user ID.
     async fn find_trustee(&self) -> Result<String, String> {
-        let last_rejection = || self.trustee_rejection.lock().expect("lock poisoned");
-        let previous = last_rejection().clone();
-        if let Some(rejection) = previous.as_ref().filter(|it| it.is_active(Instant::now())) {
-            return Err(rejection.message());
-        }
-        let message = |reason| format!("failed to log in as the --keystone user: {reason}");
-        match auth::connect(&self.settings.without_scope()).await {
-            Ok(connection) => {
-                let id = connection.description["user"]["id"].as_str();
-                id.map(str::to_owned).ok_or_else(|| {
-                    message("Keystone returned a token without a user id".to_owned())
-                })
-            }
-            Err(LoginError::Rejected(reason)) => {
-                let reason = message(reason);
-                let rejection = Rejection::after(previous.as_ref(), reason.clone(), Instant::now());
-                *last_rejection() = Some(rejection);
-                Err(reason)
-            }
-            Err(LoginError::Invalid(reason) | LoginError::Unavailable(reason)) => {
-                Err(message(reason))
-            }
-        }
+        let unscoped = self.validator.settings.without_scope();
+        let connection = self.validator.log_in(&unscoped).await?;
+        let id = connection.description["user"]["id"].as_str();
+        id.map(str::to_owned)
+            .ok_or_else(|| "Keystone returned a token without a user id".to_owned())
     }
-
-    /// Sends a request authenticated with `token`.
-    async fn send(
-        &self,
-        method: Method,
-        path: &str,
-        token: &str,
-        body: Option<&Value>,
-    ) -> Result<(StatusCode, Value), String> {
-        let build = async || transport::client(&self.settings);
-        let http = self.http.get_or_try_init(build).await?;
-        let mut token =
-            HeaderValue::from_str(token).map_err(|_| "the token contains invalid characters")?;
-        token.set_sensitive(true);
-        let request = http
-            .request(method, format!("{}{path}", self.url))
-            .timeout(REQUEST_TIMEOUT)
-            .header("Accept", "application/json")
-            .header("Content-Type", "application/json")
-            .header(TOKEN_HEADER, &token)
-            .header(SUBJECT_HEADER, &token)
-            .body(body.map(Value::to_string).unwrap_or_default());
-        let response = transport::send(request).await;
-        let response = response.map_err(|error| error_chain(&error))?;
-        let status = response.status();
-        let body = response
-            .bytes()
-            .await
-            .map_err(|error| error_chain(&error))?;
-        Ok((status, serde_json::from_slice(&body).unwrap_or_default()))
-    }
-}
-
-fn error_message(status: StatusCode, body: &Value) -> String {
-    let message = body["error"]["message"].as_str();
-    let message = message.unwrap_or("no reason given").trim_end_matches('.');
-    format!("Keystone: {status}: {message}")
 }
 
 /// Parses Keystone's description of a token. Returns `None` if the token is not scoped to a

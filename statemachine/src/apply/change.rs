@@ -39,6 +39,7 @@ impl ApplyContext<'_> {
             name,
             author: by,
             change,
+            credentials,
         } = change;
         self.author = by;
         self.action = change.action();
@@ -71,12 +72,13 @@ impl ApplyContext<'_> {
                 difference,
                 failed,
             } => self.roll_back(id, request, base, to, difference, failed),
-            Change::Delete { base } => self.delete_stack(id, base, false),
+            Change::Delete { base } => (self.delete_stack(id, base, false))
+                .inspect(|_| self.edit_stack(id).caller_credentials = credentials),
             Change::Abandon { base } => self.delete_stack(id, base, true),
             Change::Pause => Ok(self.pause(id)),
             Change::Resume => Ok(self.resume(id)),
             Change::Cancel { allow_finish } => Ok(self.cancel(id, allow_finish)),
-            Change::BeginCheck => Ok(self.begin_check(id)),
+            Change::BeginCheck => Ok(self.begin_check(id, credentials)),
             Change::EndCheck {
                 start_index: begun,
                 findings: found,

@@ -21,6 +21,7 @@ const MAX_DELETED_STACKS: usize = 1000;
 impl ApplyContext<'_> {
     /// Records that a stack-level action starts with the current log entry.
     pub(crate) fn begin_action(&mut self, id: StackId, action: StackAction) {
+        self.set_check_credentials(id, None);
         if self.state.has(Feature::StackActionHistory) && action != StackAction::Expand {
             self.edit_stack(id).last_action = Some(LastAction {
                 action,
@@ -32,6 +33,7 @@ impl ApplyContext<'_> {
     }
 
     pub(crate) fn end_action(&mut self, id: StackId, end: StackActionResult) {
+        self.set_check_credentials(id, None);
         if let Some(last) = &mut self.edit_stack(id).last_action {
             last.result = Some(end);
         }
@@ -113,14 +115,23 @@ impl ApplyContext<'_> {
     ///
     /// The check runs in either case, but becomes the stack's `last_action` only if no other
     /// operation is in progress.
-    pub(crate) fn begin_check(&mut self, id: StackId) -> bool {
+    pub(crate) fn begin_check(&mut self, id: StackId, credentials: Option<Text>) -> bool {
         let last = self.state.stack(id).row.last_action;
         let is_busy = last.is_some_and(|last| last.result.is_none());
         if !is_busy {
             self.begin_action(id, StackAction::Check);
+            self.set_check_credentials(id, credentials);
         }
         self.emit(Some(id), EventKind::Checking, Message::CheckStarted);
         is_busy
+    }
+
+    /// Sets the credentials of a check, unless a deletion still needs its own.
+    fn set_check_credentials(&mut self, id: StackId, credentials: Option<Text>) {
+        let row = &self.state.stack(id).row;
+        if !row.deleting && row.caller_credentials != credentials {
+            self.edit_stack(id).caller_credentials = credentials;
+        }
     }
 
     /// Records the result of the drift check that began at the log index `start_index`.

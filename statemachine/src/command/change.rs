@@ -375,6 +375,9 @@ pub struct StackOptions {
     /// Whether automatic changes may delete or replace stateful objects without approval. Automatic
     /// changes are drift repairs and the revisions that the cluster creates itself.
     pub allow_destructive_repair: bool,
+    /// The cluster's part of the UUID that `OS::stack_id` returns. Never changes. `None` if the
+    /// stack predates feature level 3, in which case its objects may contain its numeric id.
+    pub uuid_tag: Option<u32>,
 }
 
 impl Default for StackOptions {
@@ -389,6 +392,7 @@ impl Default for StackOptions {
             tags: Box::default(),
             suspended: false,
             allow_destructive_repair: false,
+            uuid_tag: None,
         }
     }
 }
@@ -403,6 +407,8 @@ pub struct ChangeStack {
     /// The author of the change, as reported by the client.
     pub author: Option<Text>,
     pub change: Change,
+    /// For `Delete` and `BeginCheck`, the value of `StackRow::caller_credentials`.
+    pub credentials: Option<Text>,
 }
 
 /// An operation on a stack.

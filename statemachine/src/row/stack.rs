@@ -59,6 +59,9 @@ pub struct StackRow {
     pub consent: StackConsent,
     pub permits: StackPermits,
     pub verification: Verification,
+    /// Provider credentials of the user who requested the running deletion or check. They replace
+    /// the stack's delegated credentials, but never for a create or an update.
+    pub caller_credentials: Option<Text>,
 }
 
 /// The recorded results of a stack's drift scans.
@@ -152,6 +155,7 @@ impl StackRow {
             consent: StackConsent::default(),
             permits: StackPermits::default(),
             verification: Verification::default(),
+            caller_credentials: None,
         }
     }
 

@@ -43,6 +43,7 @@ fn create(replacement: ReplacementPolicy, replace_only: bool) -> CommandKind {
         name: "s".into(),
         author: None,
         change: Change::Create { difference },
+        credentials: None,
     })
 }
 

@@ -47,6 +47,7 @@ fn hub_in_flight() -> (Member, StackId, CommandKind) {
         name: "large".into(),
         author: None,
         change: Change::Create { difference },
+        credentials: None,
     }));
     let stack = member
         .machine
@@ -164,6 +165,7 @@ fn changing_hub_unsettles_dependents_in_batches() {
                 ..Difference::default()
             },
         },
+        credentials: None,
     }));
     let mut advances = 0;
     while member.machine.wants_advance() {

@@ -39,6 +39,7 @@ fn change(number: u8, change: Change) -> ChangeStack {
         name: "large".into(),
         author: None,
         change,
+        credentials: None,
     }
 }
 

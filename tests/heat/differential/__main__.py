@@ -1,4 +1,4 @@
-"""The command line: `compare` and `record` need a cloud with Heat, and `replay` needs neither."""
+"""The command line. `replay` needs no cloud, and the other commands need a cloud with Heat."""
 
 import argparse
 import os
@@ -15,6 +15,7 @@ from .case import Case
 from .cloud import ApiError, Credentials, Session
 from .compare import Difference, compare
 from .generate import SAMPLES, type_cases
+from .imports import check_batch, edge_batches
 from .normalize import normalize
 from .project import temporary_project
 from .run import Recording, batches, run_batch
@@ -28,7 +29,7 @@ def parse_arguments() -> argparse.Namespace:
         description="Compare Anneal with Heat. Use a disposable cloud, and set OS_AUTH_URL, "
         "OS_USERNAME, OS_PASSWORD and OS_PROJECT_NAME to an administrator of the default domain.",
     )
-    parser.add_argument("command", choices=("compare", "record", "replay"))
+    parser.add_argument("command", choices=("compare", "import", "record", "replay"))
     parser.add_argument("--anneal", default="anneal", help="the binary to test")
     parser.add_argument("--only", default="", help="a regular expression for case names")
     parser.add_argument("--jobs", type=int, default=3, help="stacks to run at once")
@@ -124,9 +125,25 @@ def differences(arguments: argparse.Namespace) -> Iterator[list[Difference]]:
         yield compare(case.name, normalize(expected), normalize(actual), actual)
 
 
+def check_imports(arguments: argparse.Namespace) -> int:
+    """Moves objects with edge values from Heat, and returns 1 if a plan is not empty."""
+
+    def check(cases: list[Case]) -> list[str]:
+        with temporary_project(log_in(), f"{arguments.prefix}-import") as session:
+            problems = check_batch(arguments.anneal, session, cases)
+        print(f"{cases[0].name} to {cases[-1].name}:", "\n".join(problems) or "ok", flush=True)
+        return problems
+
+    with ThreadPoolExecutor(arguments.jobs) as pool:
+        results = list(pool.map(check, edge_batches(arguments.only)))
+    return int(any(results) or not results)
+
+
 def main() -> int:
     """Runs the command, and returns 1 if a difference is not listed as expected."""
     arguments = parse_arguments()
+    if arguments.command == "import":
+        return check_imports(arguments)
     if arguments.command == "record":
         cache = Cache(arguments.cache)
         cases = [case for case in all_cases(cache, "") if case.name in recorded.SUBSET]

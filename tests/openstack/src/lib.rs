@@ -191,6 +191,14 @@ impl FakeOpenStack {
         lock(&self.state).world.identity.copy_user("demo", name);
     }
 
+    /// Disables or enables a user. A disabled user's tokens and trusts are not valid.
+    pub fn set_user_enabled(&self, name: &str, is_enabled: bool) {
+        lock(&self.state)
+            .world
+            .identity
+            .set_enabled(name, is_enabled);
+    }
+
     /// Changes a user's password. Existing tokens stay valid.
     pub fn set_password(&self, user: &str, password: &str) {
         let mut state = lock(&self.state);

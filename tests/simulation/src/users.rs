@@ -128,6 +128,7 @@ impl Users {
             name: name.into(),
             author: None,
             change,
+            credentials: None,
         })
     }
 

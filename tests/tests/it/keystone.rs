@@ -3,6 +3,7 @@
 
 mod admin;
 mod snapshots;
+mod tenants;
 
 use std::fs;
 
@@ -165,6 +166,7 @@ fn stacks_use_submitter_credentials_even_after_token_expires() {
     let cluster = start_cluster(&cloud);
     let address = cluster.members[0].address();
     let demo = KeystoneUser::log_in(&cloud, "demo", address);
+    (cluster.anneal()).ok(&["cluster", "settings", "--heat-drift", "heal"]);
     let (status, json) = demo.create("own", &NETWORK.replace("NAME", "own"));
     assert_eq!(status, StatusCode::CREATED, "{json}");
     demo.wait_for("own", "COMPLETE");

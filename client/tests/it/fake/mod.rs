@@ -192,6 +192,12 @@ impl cluster_server::Cluster for FakeService {
     async fn forget_host(&self, _: Request<v1::ForgetHostRequest>) -> RpcResult<v1::ChangeReply> {
         not_implemented()
     }
+    async fn configure(
+        &self,
+        _: Request<v1::ClusterConfiguration>,
+    ) -> RpcResult<v1::ClusterConfiguration> {
+        not_implemented()
+    }
     async fn preview_forget_host(
         &self,
         _: Request<v1::ForgetHostRequest>,

@@ -5,6 +5,7 @@ mod pause;
 mod remove;
 mod replace;
 mod revoke;
+mod settings;
 
 use std::time::Duration;
 
@@ -31,6 +32,8 @@ pub(crate) enum Cluster {
     Members(QueryArgs),
     /// Show the cluster's status as seen by one member
     Status(QueryArgs),
+    /// Show or change the cluster's settings
+    Settings(settings::Settings),
     /// Promote a learner to a voter once it has caught up
     Promote(MemberArgs),
     /// Demote a voter to a learner
@@ -179,6 +182,7 @@ impl Cluster {
                 query.limit.timeout
             }
             Self::Revoke(revoke) => revoke.limit.timeout,
+            Self::Settings(settings) => settings.limit.timeout,
             Self::Promote(target)
             | Self::Demote(target)
             | Self::Drain(target)
@@ -241,6 +245,7 @@ impl Cluster {
             Self::Audit(params) => audit(ctx, client, &params).await,
             Self::TransferLeader(transfer) => transfer_leader(ctx, client, &transfer).await,
             Self::Revoke(revoke) => revoke.run(ctx, client).await,
+            Self::Settings(settings) => settings.run(ctx, client).await,
             Self::Revoked(query) => revoke::list(ctx, client, query.local).await,
             Self::Upgrade(_) => upgrade(ctx, client).await,
             Self::Backup(backup) => backup.run(ctx, client).await,

@@ -42,7 +42,7 @@ pub(crate) async fn list(call: Call) -> ApiResult {
     {
         let mut page = fetch_newest(&call, request, limit).await?;
         show_snapshot_progress(&call, &mut page).await?;
-        return wrapped_response("stacks", render_stacks(&call, &page, all_projects));
+        return wrapped_response("stacks", render_stacks(&call, &page, all_projects).await);
     }
     let mut stacks = fetch_all_stacks(&call, request.clone()).await?;
     show_snapshot_progress(&call, &mut stacks).await?;
@@ -56,7 +56,7 @@ pub(crate) async fn list(call: Call) -> ApiResult {
     stacks.retain(|stack| filter.matches(stack));
     let count = stacks.len();
     let page = sort_and_paginate(&call, stacks, limit)?;
-    let rendered = render_stacks(&call, &page, all_projects);
+    let rendered = render_stacks(&call, &page, all_projects).await;
     if with_count {
         let body = json!({ "stacks": rendered, "count": count });
         return Ok(json_response(StatusCode::OK, &body));
@@ -71,15 +71,16 @@ async fn show_snapshot_progress(call: &Call, stacks: &mut [HeatStack]) -> Result
     Ok(())
 }
 
-fn render_stacks(call: &Call, stacks: &[HeatStack], with_project: bool) -> Vec<Value> {
-    let rendered = stacks.iter().map(|stack| {
-        let mut rendered = render_summary(call, stack);
+async fn render_stacks(call: &Call, stacks: &[HeatStack], with_project: bool) -> Vec<Value> {
+    let mut all = Vec::with_capacity(stacks.len());
+    for stack in stacks {
+        let mut rendered = render_summary(call, stack).await;
         if with_project {
             rendered.insert("project".to_owned(), stack.namespace.as_str().into());
         }
-        rendered.into()
-    });
-    rendered.collect()
+        all.push(rendered.into());
+    }
+    all
 }
 
 /// Builds the gRPC list request from the query's tag filters.

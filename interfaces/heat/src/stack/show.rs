@@ -52,6 +52,12 @@ pub(super) async fn status_reason(call: &Call, stack: &HeatStack) -> Result<Stri
     if stack.status == "paused" {
         return Ok(formatting::cancelled_reason(state));
     }
+    if state.action == "CHECK"
+        && !stack.is_nested()
+        && let Some(findings) = check_findings(call, stack).await?
+    {
+        return Ok(stack_reason(state, &findings));
+    }
     let failed = match stack.is_nested() {
         true => first_nested_failure(call, stack).await?,
         false => first_root_failure(call, stack).await?,
@@ -60,6 +66,22 @@ pub(super) async fn status_reason(call: &Call, stack: &HeatStack) -> Result<Stri
         Some(failed) => stack_reason(&failed.0, &failed.1),
         None => own_reason(stack),
     })
+}
+
+/// Returns what the stack's last check found, if its event is among the most recent events.
+async fn check_findings(call: &Call, stack: &HeatStack) -> Result<Option<String>, ApiError> {
+    let request = v1::ListEventsRequest {
+        stack: Some(stack.reference()),
+        newest_first: true,
+        ..Default::default()
+    };
+    let page = call.member.events().list(request).await;
+    let events = page
+        .map_err(ApiError::for_stack(&stack.name))?
+        .into_inner()
+        .events;
+    let checked = events.into_iter().find(|event| event.kind == "checked");
+    Ok(checked.map(|event| event.text))
 }
 
 /// Derives the status reason from the stack itself, without fetching its resources.
@@ -120,8 +142,10 @@ async fn first_root_failure(
 }
 
 /// Renders a stack in the format of Heat's stack list.
-pub(crate) fn render_summary(call: &Call, stack: &HeatStack) -> JsonObject {
-    render_summary_with_reason(call, stack, &own_reason(stack))
+pub(crate) async fn render_summary(call: &Call, stack: &HeatStack) -> JsonObject {
+    // The stack may have been deleted since it was listed.
+    let reason = status_reason(call, stack).await;
+    render_summary_with_reason(call, stack, &reason.unwrap_or_else(|_| own_reason(stack)))
 }
 
 fn render_summary_with_reason(call: &Call, stack: &HeatStack, reason: &str) -> JsonObject {

@@ -40,7 +40,10 @@ impl Migration<'_> {
             }
             (None, Some(_)) => Ok(Plan::new(name, Progress::Finished)),
             (None, None) => Err(Error::refused(
-                format!("Heat has no stack named {name} in this project"),
+                format!(
+                    "Heat has no stack named {name} in project {}",
+                    self.heat.0.project()
+                ),
                 "check OS_CLOUD, and `openstack stack list`",
             )),
         }
@@ -89,7 +92,7 @@ impl Migration<'_> {
         plan.blockers.extend(self.snapshot_blocker(name, id).await?);
         plan.warnings = checks::stale_endpoints(&backup.export, "Heat");
         software::add_outputs(&self.heat, &mut backup.export).await?;
-        self.preview(&backup, &mut plan).await?;
+        self.preview(&mut backup, &mut plan).await?;
         plan.backup = Some(backup);
         Ok(plan)
     }
@@ -104,7 +107,7 @@ impl Migration<'_> {
 
     /// Asks Anneal to preview adopting the stack export in `backup`, and records the planned
     /// resources and any blockers in `plan`.
-    async fn preview(&self, backup: &Backup, plan: &mut Plan) -> Result<(), Error> {
+    async fn preview(&self, backup: &mut Backup, plan: &mut Plan) -> Result<(), Error> {
         let (submission, options) = self.submission(&plan.name, backup);
         let mut preview = match self.client.preview_with(&submission, &options).await {
             Ok(preview) => preview,
@@ -123,6 +126,8 @@ impl Migration<'_> {
                 plan.resources.push(resource);
             }
         }
+        let mut resources = plan.resources.iter();
+        backup.state.repairs_drift = resources.any(|resource| !resource.properties.is_empty());
         let (summary, accept) = (&preview.summary, self.accept_changes);
         let blockers = checks::preview_blockers(summary, &plan.resources, accept);
         let warnings = summary.warnings.iter().map(checks::describe);
@@ -139,6 +144,11 @@ impl Migration<'_> {
             .map(|text| Text::new("environment", text.clone()))
             .collect();
         submission.options.on_failure = v1::OnFailure::Halt.into();
+        submission.options.set_drift(if backup.state.repairs_drift {
+            v1::DriftPolicy::Heal
+        } else {
+            v1::DriftPolicy::Report
+        });
         let options = SubmitOptions {
             is_export: true,
             ..SubmitOptions::default()
@@ -187,7 +197,6 @@ impl Migration<'_> {
         if let Some(id) = &backup.state.heat_id {
             self.heat.release(name, id).await?;
         }
-        let stack = self.stack_name(name);
         let (revision, index) = match self.anneal_stack(name).await? {
             None => {
                 self.check_abandoned(name, backup).await?;
@@ -204,9 +213,38 @@ impl Migration<'_> {
             // duplicate and reports success, or rejects the request because the stack is unrelated.
             Some(_) => self.submit(name, backup).await?,
         };
+        self.converge(name, revision, index).await?;
+        if backup.state.direction == Direction::ToAnneal && backup.state.repairs_drift {
+            self.apply_accepted_changes(name, revision).await?;
+        }
+        self.backups.remove(name)
+    }
+
+    /// Repairs the differences that the user has accepted, and makes the stack only report later
+    /// drift.
+    async fn apply_accepted_changes(&self, name: &str, revision: u64) -> Result<(), Error> {
+        let stack = self.stack_name(name);
+        let checked = self.client.check(&RequestId::fresh(), &stack).await?;
+        if let Some(failure) = checked.failures.first() {
+            let message = format!("cannot read {}: {}", failure.resource, failure.message);
+            return Err(Error::refused(message, ""));
+        }
+        self.converge(name, revision, checked.index).await?;
+        let mut submission = Submission::new(v1::Verb::Update, stack, Text::new("", ""));
+        submission.options.set_drift(v1::DriftPolicy::Report);
+        let options = SubmitOptions {
+            keep_absent: true,
+            ..SubmitOptions::default()
+        };
+        let reply = self.client.submit_with(&submission, &options).await?;
+        self.converge(name, reply.revision, reply.index).await
+    }
+
+    async fn converge(&self, name: &str, revision: u64, index: u64) -> Result<(), Error> {
+        let stack = self.stack_name(name);
         let mut follow = (self.client).follow(&stack, Goal::Converged { revision }, index);
         match follow.to_end(None).await? {
-            Ended::Reached(_) => self.backups.remove(name),
+            Ended::Reached(_) => Ok(()),
             Ended::Failed(stack) => Err(Error::refused(
                 format!("Anneal failed to adopt {name}: {}", stack.reason),
                 format!("see `anneal stack explain {name}`"),

@@ -67,6 +67,8 @@ impl Migration<'_> {
             state: self.new_state(Direction::ToHeat),
         };
         backup.state.abandoned = Some((stack.id, stack.revision));
+        backup.state.repairs_drift =
+            stack.options.unwrap_or_default().drift() == v1::DriftPolicy::Heal;
         let mut plan = Plan::new(name, Progress::NotStarted);
         plan.blockers = checks::adoption_blockers(&backup.export);
         plan.warnings = checks::stale_endpoints(&backup.export, "Anneal");

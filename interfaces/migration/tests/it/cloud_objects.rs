@@ -231,6 +231,18 @@ async fn preview_blocks_a_stack_whose_objects_would_change() {
     let plan = migration.plan_import("web-server").await.unwrap();
     migration.apply(plan).await.unwrap();
     drop(migration);
+    // The accepted change is applied, and later drift is only reported.
+    assert_eq!(fixture.planned_changes("web-server").await, []);
+    let stack = StackName::new("web-server");
+    let stack = fixture
+        .client
+        .show_stack(&stack, Default::default())
+        .await
+        .unwrap();
+    assert_eq!(
+        stack.options.unwrap().drift(),
+        anneal_client::v1::DriftPolicy::Report
+    );
     // Add a second Heat stack with the same objects. Importing that stack must fail, because an
     // Anneal stack now owns the objects.
     fixture.heat.add("copy", &export);

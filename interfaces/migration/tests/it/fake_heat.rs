@@ -7,6 +7,8 @@ use anneal_migration::Cloud;
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
+pub(crate) const PROJECT: &str = "2f076fad23cf4dbd89d77816cab7813c";
+
 pub(crate) struct Stack {
     pub(crate) id: String,
     pub(crate) status: &'static str,
@@ -50,7 +52,7 @@ impl FakeHeat {
         let stack = Stack {
             id: format!("id-of-{name}"),
             status: "CREATE_COMPLETE",
-            export: export.clone(),
+            export: in_project(export.clone(), PROJECT),
         };
         self.state().stacks.insert(name.to_owned(), stack);
     }
@@ -60,9 +62,14 @@ impl FakeHeat {
     }
 }
 
+pub(crate) fn in_project(mut export: Value, project: &str) -> Value {
+    export["project_id"] = project.into();
+    export
+}
+
 fn summary(name: &str, stack: &Stack) -> Value {
     json!({
-        "id": stack.id, "stack_name": name,
+        "id": stack.id, "stack_name": name, "project": stack.export["project_id"],
         "stack_status": stack.status, "stack_status_reason": "out of luck",
     })
 }
@@ -140,7 +147,7 @@ impl State {
         let stack = Stack {
             id: "adopted".to_owned(),
             status: "ADOPT_IN_PROGRESS",
-            export,
+            export: in_project(export, PROJECT),
         };
         assert!(self.stacks.insert(name.to_owned(), stack).is_none());
         json!({ "stack": { "id": "adopted" } })
@@ -149,6 +156,10 @@ impl State {
 
 #[async_trait]
 impl Cloud for FakeHeat {
+    fn project(&self) -> &str {
+        PROJECT
+    }
+
     async fn request(
         &self,
         method: &str,

@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use anneal_migration::Progress;
 use serde_json::{Value, json};
 
+use crate::fake_heat::in_project;
 use crate::fixture::{Fixture, outages, parameter_update, recorded};
 
 const NAME: &str = "secrets";
@@ -175,5 +176,39 @@ async fn project_import_blocks_each_stack_that_would_lose_something() {
     assert!(plan.blockers[0].contains("snapshots"));
     assert!(migration.plan_import("../secrets").await.is_err());
     drop(migration);
+    fixture.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stacks_of_other_projects_stay_in_heat() {
+    let (fixture, export, _) = start().await;
+    let other = "b".repeat(32);
+    fixture.heat.add("theirs", &export);
+    fixture
+        .heat
+        .state()
+        .stacks
+        .get_mut("theirs")
+        .unwrap()
+        .export = in_project(export, &other);
+    let plans = fixture
+        .migration()
+        .await
+        .plan_project_import()
+        .await
+        .unwrap();
+    assert_eq!(Vec::from_iter(plans.iter().map(|plan| &plan.name)), [NAME]);
+    let error = fixture.import("theirs").await.unwrap_err().to_string();
+    assert!(
+        error.contains("no stack named theirs in project"),
+        "{error}"
+    );
+    let error = fixture
+        .migration_to(&other)
+        .await
+        .err()
+        .unwrap()
+        .to_string();
+    assert!(error.contains("belongs to another project"), "{error}");
     fixture.stop().await;
 }

@@ -13,6 +13,7 @@ mod make_url;
 mod path;
 mod query;
 mod repeat;
+pub(crate) mod stack_id;
 mod text;
 
 use anneal_definition::budget::{self, ChargeResult};

@@ -102,6 +102,7 @@ resources:
         delegated: None,
         catalog: &catalog(),
         limits,
+        uuid_tag: None,
     })
     .map_err(|problems| problems.to_string())
 }

@@ -94,6 +94,7 @@ fn compile_into(input: &PatchInput<'_>, collector: &mut Collector) -> Option<Com
     let scope = Scope {
         stack_name: input.stack_name,
         namespace: input.namespace,
+        uuid_tag: input.uuid_tag,
         parameters: &parameters,
         files: &no_files,
         limits: input.limits,

@@ -76,6 +76,7 @@ fn compiled(template: &str, parameters: &BTreeMap<String, Json>) -> Result<Compi
         delegated: None,
         catalog: &catalog(),
         limits: &Limits::default(),
+        uuid_tag: None,
     })
     .map_err(|problems| problems.to_string())
 }
@@ -174,6 +175,7 @@ impl FakeStack {
             delegated: None,
             catalog: &catalog(),
             limits: &Limits::default(),
+            uuid_tag: None,
         })
         .map_err(|problems| problems.to_string())
     }

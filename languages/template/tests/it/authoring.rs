@@ -52,6 +52,7 @@ fn compiled(template: &str, environments: &[&str]) -> Result<Compiled, Problems>
         delegated: None,
         catalog: &crate::catalog::catalog(),
         limits: &Limits::default(),
+        uuid_tag: None,
     })
 }
 

@@ -77,6 +77,7 @@ fn compiled(files: &[(impl AsRef<str>, Value)], limits: &Limits) -> Result<Compi
         delegated: None,
         catalog: &crate::catalog::catalog(),
         limits,
+        uuid_tag: None,
     })
     .map_err(|problems| problems.to_string())
 }

@@ -36,6 +36,7 @@ fn compiled(
         delegated,
         catalog: &crate::catalog::catalog(),
         limits: &Limits::default(),
+        uuid_tag: None,
     });
     compiled.unwrap_or_else(|problems| panic!("{problems:?}"))
 }

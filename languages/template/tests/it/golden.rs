@@ -52,6 +52,7 @@ fn compiled(
         delegated: None,
         catalog: &catalog,
         limits: &limits,
+        uuid_tag: None,
     })
 }
 
@@ -191,6 +192,7 @@ fn check_round_trip(name: &str, first: &Compiled) {
         delegated: None,
         catalog: &catalog,
         limits: &limits,
+        uuid_tag: None,
     });
     let mut second = second.unwrap_or_else(|problems| {
         panic!("failed to compile the rendered {name}: {problems}\n{text}")

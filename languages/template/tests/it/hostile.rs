@@ -40,6 +40,7 @@ fn compiled_with(template: &str, files: Files, limits: Limits) -> Result<Compile
             delegated: None,
             catalog: &catalog,
             limits: &limits,
+            uuid_tag: None,
         })
     };
     std::thread::Builder::new()

@@ -146,6 +146,7 @@ fn compiled(template: &str, environment: &str) -> Result<Compiled, Problems> {
         delegated: None,
         catalog: &catalog,
         limits: &Limits::default(),
+        uuid_tag: None,
     })
 }
 
@@ -224,6 +225,7 @@ fn patched(stored: &FakeStack, patch: &str) -> bool {
         delegated: None,
         catalog: &crate::catalog::catalog(),
         limits: &Limits::default(),
+        uuid_tag: None,
     })
     .is_ok()
 }

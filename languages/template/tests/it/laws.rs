@@ -26,6 +26,7 @@ fn compiled(text: &str, environment: &str) -> Result<Compiled, Problems> {
         delegated: None,
         catalog: &catalog,
         limits: &Limits::default(),
+        uuid_tag: None,
     })
 }
 

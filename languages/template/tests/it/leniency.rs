@@ -62,6 +62,7 @@ fn compile_nested(
         delegated: None,
         catalog: &crate::catalog::catalog(),
         limits: &Limits::default(),
+        uuid_tag: None,
     })
 }
 

@@ -28,6 +28,7 @@ fn pattern_errors(pattern: &str, value: &str) -> String {
         delegated: None,
         catalog: &crate::catalog::catalog(),
         limits: &Limits::default(),
+        uuid_tag: None,
     });
     compiled.err().map(|e| e.to_string()).unwrap_or_default()
 }

@@ -114,6 +114,7 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             ("TransferLeader", InAllNamespaces(Admin)),
             ("ForgetHost", InAllNamespaces(Admin)),
             ("PreviewForgetHost", InAllNamespaces(Admin)),
+            ("Configure", InAllNamespaces(Admin)),
             ("Upgrade", InAllNamespaces(Admin)),
             ("Backup", InAllNamespaces(Admin)),
             ("ClearAlarm", InAllNamespaces(Admin)),

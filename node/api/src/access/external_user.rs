@@ -31,6 +31,36 @@ pub trait Identities: fmt::Debug + Send + Sync {
     /// Returns an error message if the service rejects the request or cannot be reached.
     async fn hand_on(&self, token: &str) -> Result<Delegated, String>;
 
+    /// Like [`Self::hand_on`], but also serves a token that may not delegate its permissions, for
+    /// example with credentials that [expire](Delegated::is_temporary). `stored` holds the
+    /// credentials of the stack, if it has any.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error message if the service rejects the request or cannot be reached.
+    async fn credentials(
+        &self,
+        token: &str,
+        _stored: Option<&Delegated>,
+    ) -> Result<Delegated, String> {
+        self.hand_on(token).await
+    }
+
+    /// Returns the credentials with which an administrator deletes or checks a stack in
+    /// `namespace`, which is not the token's [home](Self::home_namespace).
+    ///
+    /// # Errors
+    ///
+    /// Returns an error message if the service cannot be reached.
+    async fn foreign_credentials(
+        &self,
+        _token: &str,
+        _namespace: &str,
+        stored: &Delegated,
+    ) -> Result<Delegated, String> {
+        Ok(stored.clone())
+    }
+
     /// Returns the only namespace that the token's delegated permissions are valid for, or `None`
     /// if they are not limited to a namespace.
     ///
@@ -40,6 +70,15 @@ pub trait Identities: fmt::Debug + Send + Sync {
     async fn home_namespace(&self, _token: &str) -> Result<Option<String>, String> {
         Ok(None)
     }
+}
+
+/// What the cluster may do with a caller's credentials.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// Store them with the stack, and use them for all later work.
+    Change,
+    /// Use them only for the requested deletion or check.
+    DeleteOrCheck,
 }
 
 /// A user's identity as reported by the external service.
@@ -92,14 +131,27 @@ impl ExternalUser {
         format!("{BEARER}{}", self.token).parse().ok()
     }
 
-    /// Obtains credentials from the identity service, such as a Keystone trust, with which the
-    /// cluster can act on this user's behalf.
+    /// Obtains credentials, such as a Keystone trust, with which the cluster acts for this user on a
+    /// stack in `namespace` that has the credentials `stored`.
     ///
     /// # Errors
     ///
-    /// See [`Identities::hand_on`].
-    pub(crate) async fn delegate(&self) -> Result<Delegated, String> {
-        self.identities.hand_on(&self.token).await
+    /// Returns an error message if the identity service rejects the request or cannot be reached.
+    pub(crate) async fn delegate(
+        &self,
+        namespace: &str,
+        stored: Option<Delegated>,
+        purpose: Purpose,
+    ) -> Result<Delegated, String> {
+        let (identities, token) = (&self.identities, &self.token);
+        match (self.is_foreign_to(namespace).await?, stored, purpose) {
+            // An administrator's own credentials would create objects in the wrong project.
+            (true, Some(stored), Purpose::Change) => Ok(stored),
+            (true, Some(stored), Purpose::DeleteOrCheck) => {
+                (identities.foreign_credentials(token, namespace, &stored)).await
+            }
+            (_, stored, _) => identities.credentials(token, stored.as_ref()).await,
+        }
     }
 
     /// Returns `true` if this user's credentials cannot be delegated to a stack in `namespace`,

@@ -86,7 +86,7 @@ macro_rules! of_stack {
 
 of_cluster! {
     MembersRequest, MemberVerbRequest, ForgetHostRequest, ProvidersRequest, UpgradeRequest,
-    ClusterVerbRequest, ClearAlarmRequest, ListNamespacesRequest,
+    ClusterVerbRequest, ClusterConfiguration, ClearAlarmRequest, ListNamespacesRequest,
     WhoAmIRequest, SignInRequest, RevokeTokenRequest, ListAccessRequest,
 }
 

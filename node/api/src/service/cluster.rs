@@ -380,6 +380,14 @@ impl Cluster for Api {
         self.drain_member(&message, false).await
     }
 
+    async fn configure(
+        &self,
+        request: Request<v1::ClusterConfiguration>,
+    ) -> Result<Response<v1::ClusterConfiguration>, Status> {
+        let message = on_leader!(self, request, ClusterClient, configure);
+        self.change_settings(message).await.map(Response::new)
+    }
+
     async fn pause(
         &self,
         request: Request<v1::ClusterVerbRequest>,

@@ -119,6 +119,7 @@ mod tests {
                 name: "s".into(),
                 author: Some(format!("user {number}").into()),
                 change,
+                credentials: None,
             };
             let kind = CommandKind::ChangeStack(change);
             let stamp = Stamp::default();

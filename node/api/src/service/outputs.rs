@@ -159,12 +159,12 @@ impl OutputRenderer<'_> {
         output: &stored::Output,
         secret: SecretScope,
     ) -> Result<EvaluatedOutput, String> {
-        let values = StackValues {
+        let values = super::floating_ips::WithFloatingIps(StackValues {
             replica: self.replica,
             registry: self.registry,
             stack: self.stack,
             secret,
-        };
+        });
         let values = MarkingLookup {
             redactor: self.redactor.as_ref(),
             values: &values,

@@ -608,6 +608,7 @@ mod tests {
                     name: "s".into(),
                     author: None,
                     change: Change::Create { difference },
+                    credentials: None,
                 },
             }),
         ];

@@ -16,6 +16,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::{
     Api,
+    caller_credentials::with_credentials,
     forward::{CallRoute, route_call},
     history, operations,
     outputs::OutputRenderer,
@@ -46,6 +47,7 @@ pub(crate) fn parse_target(
         name: name.to_owned(),
         base: base.map(Revision),
         by: None,
+        credentials: None,
     })
 }
 
@@ -109,13 +111,8 @@ impl Api {
         message: &v1::StackVerbRequest,
         change: Change,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        // A check must not resume the stack's unfinished work.
-        let is_check = matches!(change, Change::BeginCheck);
         let target = parse_verb_target(message)?;
         let outcome = self.submitter.change(&target, change).await;
-        if is_check {
-            return outcome.map(change_reply).map_err(to_status);
-        }
         self.start_work(outcome)
     }
 }
@@ -147,6 +144,26 @@ macro_rules! on_leader {
     }};
 }
 pub(crate) use on_leader;
+
+/// Like `on_leader`, but evaluates to the message and the caller's provider credentials.
+macro_rules! on_leader_as_caller {
+    ($api:expr, $request:expr, $call:ident) => {{
+        let mut request = $request;
+        crate::access::permit::check(&mut request)?;
+        let stack = (&*request.get_ref().namespace, &*request.get_ref().name);
+        let credentials = $api.caller_credentials(&request, stack).await?;
+        match route_call(&$api.replica, request.metadata()).await? {
+            CallRoute::Local => (request.into_inner(), credentials),
+            CallRoute::Forward(leader) => {
+                let send = |channel, request| async move {
+                    let request = with_credentials(request, credentials);
+                    StacksClient::new(channel).$call(request).await
+                };
+                return leader.forward(request.into_inner(), send).await;
+            }
+        }
+    }};
+}
 
 #[tonic::async_trait]
 impl Stacks for Api {
@@ -183,10 +200,11 @@ impl Stacks for Api {
         &self,
         request: Request<v1::DeleteRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let message = on_leader!(self, request, StacksClient, delete);
+        let (message, credentials) = on_leader_as_caller!(self, request, delete);
         let (request, name) = (&message.request_id, &message.name);
         let target = parse_target(request, &message.namespace, name, message.base_revision)?;
-        let target = with_author(&message.by, target)?;
+        let mut target = with_author(&message.by, target)?;
+        target.credentials = credentials;
         self.check_unplanned(&target, Unplanned::Delete).await?;
         let change = Change::Delete { base: target.base };
         let outcome = self.submitter.change(&target, change).await;
@@ -379,8 +397,12 @@ impl Stacks for Api {
         &self,
         request: Request<v1::StackVerbRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let message = on_leader!(self, request, StacksClient, begin_check);
-        self.submit_verb(&message, Change::BeginCheck).await
+        let (message, credentials) = on_leader_as_caller!(self, request, begin_check);
+        let mut target = parse_verb_target(&message)?;
+        target.credentials = credentials;
+        // Unlike other changes, a check must not resume the stack's unfinished work.
+        let outcome = self.submitter.change(&target, Change::BeginCheck).await;
+        outcome.map(change_reply).map_err(to_status)
     }
 
     async fn abandon(

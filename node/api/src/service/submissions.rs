@@ -18,10 +18,7 @@ use std::{
 };
 
 use anneal_planner::{
-    submit::{
-        ReceivedSubmission, StackReader as _, SubmissionReceiver, SubmitError, Unavailable,
-        values::stored_delegation,
-    },
+    submit::{ReceivedSubmission, SubmissionReceiver, SubmitError, Unavailable},
     submitter::{SubmitOutcome, preview},
 };
 use anneal_proto::v1::{self, stacks_client::StacksClient, submit_chunk::Chunk};
@@ -37,16 +34,7 @@ use super::{
     forward::{CallRoute, LEADER_LOST, RemoteLeader, route_call},
     reads::begin_read,
 };
-use crate::{
-    access::{
-        caller::{AuthMethod, Caller},
-        permit::{Permit, permission_denied as not_allowed},
-    },
-    status::to_status,
-};
-
-/// The Heat API stores a snapshot's backups in a separate stack. This tag marks such stacks.
-const SNAPSHOT_DATA_TAG: &str = "snapshot";
+use crate::{access::permit::Permit, status::to_status};
 
 /// The response stream of a preview.
 type PreviewItems = Pin<Box<dyn Stream<Item = Result<v1::PreviewItem, Status>> + Send>>;
@@ -80,6 +68,7 @@ impl Api {
         received: ReceivedSubmission,
         destruction_refusal: Option<String>,
     ) -> Result<SubmitOutcome, Status> {
+        self.require_lasting_credentials(&received.header)?;
         let mut submitter = match received.is_planned() {
             true => self.planning_submitter().await?,
             false => self.submitter.clone(),
@@ -255,68 +244,6 @@ impl Api {
             return Err(planner_needs_upgrade());
         }
         self.attach_delegation(&permit.caller, header).await
-    }
-
-    /// Sets `header.delegated` to the caller's delegated credentials, if the caller is an external
-    /// user. A value already in that field is discarded, unless the request comes from a cluster
-    /// member.
-    async fn attach_delegation(
-        &self,
-        caller: &Caller,
-        header: &mut v1::SubmitHeader,
-    ) -> Result<(), Status> {
-        if caller.is_member {
-            return Ok(());
-        }
-        header.delegated.clear();
-        let AuthMethod::ExternalUser(external_user) = &caller.auth_method else {
-            return Ok(());
-        };
-        if header.configuration.is_some() {
-            return Err(not_allowed(
-                "a Terraform configuration runs programs on the cluster members, so it requires a \
-                 token issued by this cluster",
-            ));
-        }
-        let level = self.replica.read(StateMachine::feature_level);
-        if level < Feature::AccessControl.since() {
-            // Reject the request until the cluster is upgraded. A leader on an older release would
-            // use the cluster's own credentials instead of the user's.
-            return Err(to_status(SubmitError::Argument(
-                "the cluster's feature level does not support delegated credentials: upgrade \
-                 all members, then run `anneal cluster upgrade`"
-                    .to_owned(),
-            )));
-        }
-        let delegation = async {
-            // If the caller is an administrator from another project, keep the stack's stored
-            // credentials. Using the caller's credentials would move the objects to the caller's
-            // project.
-            let is_foreign = external_user.is_foreign_to(&header.namespace).await?;
-            let stack = self.replica.stack(&header.namespace, &header.name);
-            let mut tags = header.tags.iter().flat_map(|tags| &tags.tags);
-            if is_foreign && stack.is_none() && tags.any(|tag| tag == SNAPSHOT_DATA_TAG) {
-                return Err(
-                    "the stack belongs to another project, but the snapshot's backups would be \
-                     created in yours; take the snapshot as a member of the stack's project"
-                        .to_owned(),
-                );
-            }
-            let stack = stack.filter(|_| is_foreign);
-            match stack.and_then(|stack| stored_delegation(&self.replica, stack.id)) {
-                Some(stored) => Ok(stored),
-                None => external_user.delegate().await,
-            }
-        };
-        let delegation = delegation.await;
-        let delegation = delegation.map_err(|reason| {
-            not_allowed(&format!(
-                "failed to delegate your credentials to the cluster: {reason}"
-            ))
-        })?;
-        header.delegated = serde_json::to_string(&delegation)
-            .map_err(|error| Status::internal(error.to_string()))?;
-        Ok(())
     }
 }
 

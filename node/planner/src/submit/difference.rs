@@ -174,6 +174,7 @@ pub(crate) fn merge_options(given: Option<v1::StackOptions>, before: StackOption
             .unwrap_or(before.allow_destructive_repair),
         tags: before.tags,
         suspended: before.suspended,
+        uuid_tag: before.uuid_tag,
     }
 }
 

@@ -72,6 +72,7 @@ impl Compiler {
                 delegated: None,
                 catalog: &PluginCatalog::new(self, Some(&before), false),
                 limits: &self.limits,
+                uuid_tag: current.options.uuid_tag,
             },
             resource,
         )?;

@@ -79,6 +79,7 @@ pub(crate) fn compile(input: &Input<'_>) -> Result<PreparedPatch, SubmitError> {
         delegated: parse_delegated(input.header)?.as_ref(),
         catalog: &plugins,
         limits: &input.compiler.limits,
+        uuid_tag: input.current.options.uuid_tag,
     });
     // Report a storage error first, because a failed read causes spurious compile errors.
     view.failure.take().map_or(Ok(()), Err)?;

@@ -64,6 +64,7 @@ pub fn plan_id(namespace: &str, name: &str, prepared: &PreparedChange) -> String
         name: name.into(),
         author: None,
         change: Change::Update { base, difference },
+        credentials: None,
     };
     let command = Command {
         stamp: Stamp::default(),

@@ -169,11 +169,10 @@ impl Compiler {
         } else {
             before.parameters = received.exported.groups.clone();
         }
-        let options = base
-            .as_ref()
-            .map_or_else(StackOptions::default, |current_stack| {
-                current_stack.options.clone()
-            });
+        let options = match &base {
+            Some(current_stack) => current_stack.options.clone(),
+            None => stored.initial_options(header.heat_groups),
+        };
         let mut options = difference::merge_options(header.options, options);
         options.tags = difference::merge_tags(header.tags.as_ref(), options.tags)?;
         // If the submission recreates a stack that is being deleted, the new stack does not inherit
@@ -363,6 +362,7 @@ impl Compiler {
             delegated: delegated.as_ref(),
             catalog: &plugins,
             limits: &self.limits,
+            uuid_tag: options.uuid_tag,
         };
         let incremental = self
             .frontend

@@ -65,6 +65,11 @@ pub trait StackReader: Send + Sync {
     /// Looks up a stack by namespace and name.
     fn stack(&self, namespace: &str, name: &str) -> Option<CurrentStack>;
 
+    /// Returns the default options of a new stack of templates.
+    fn initial_options(&self, _is_from_heat_api: bool) -> StackOptions {
+        StackOptions::default()
+    }
+
     /// Returns whether the stack matches its newest revision and has no obsolete objects.
     fn is_converged(&self, stack: StackId) -> bool;
 

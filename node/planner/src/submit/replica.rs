@@ -10,6 +10,7 @@ use anneal_definition::{Lookup, nested::MemberHealth};
 use anneal_provider_core::Registry;
 use anneal_statemachine::{
     StateMachine,
+    command::StackOptions,
     digest::Digest,
     id::{Revision, StackId, Text},
     row::{DefinitionRow, DesiredRow, PendingStep, RevisionRow, RowKey, RowValue, StackRow},
@@ -30,6 +31,10 @@ impl StackReader for Replica {
             let id = state.stack_named(namespace, name)?;
             Some(current_stack(id, state.stack(id)?.row))
         })
+    }
+
+    fn initial_options(&self, is_from_heat_api: bool) -> StackOptions {
+        anneal_resource::options::initial(self, is_from_heat_api)
     }
 
     fn desired(&self, stack: StackId, resource: &str) -> Option<DesiredRow> {

@@ -47,6 +47,7 @@ impl Submitter {
             name,
             base: None,
             by: Some(cluster_author("--on-failure rollback")),
+            credentials: None,
         };
         let changing = ChangeKind::Rollback {
             base: failed,

@@ -80,6 +80,7 @@ impl Submitter {
             name,
             base: None,
             by: Some(cluster_author(&cause)),
+            credentials: None,
         };
         let difference = Difference {
             automatic: true,

@@ -99,6 +99,8 @@ pub struct ChangeContext {
     pub base: Option<Revision>,
     /// The author, as reported by the client.
     pub by: Option<Text>,
+    /// The caller's delegated credentials, for a deletion or a check.
+    pub credentials: Option<Text>,
 }
 
 /// Prepares and proposes stack changes. Clones share the same memory and concurrency limits.
@@ -560,6 +562,8 @@ impl ChangeContext {
             name: header.name.clone(),
             base: header.base_revision.map(Revision),
             by: author(&header.by)?,
+            credentials: (header.verb() == v1::Verb::Delete && !header.delegated.is_empty())
+                .then(|| header.delegated.as_str().into()),
         })
     }
 
@@ -570,6 +574,7 @@ impl ChangeContext {
             name: Text::from(self.name.as_str()),
             author: self.by.clone(),
             change,
+            credentials: self.credentials.clone(),
         }
     }
 }

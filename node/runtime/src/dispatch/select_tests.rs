@@ -149,6 +149,7 @@ impl Fixture {
             name: name.into(),
             author: None,
             change: Change::Create { difference },
+            credentials: None,
         }));
         match outcome {
             Outcome::Stack(answer) => answer.stack,

@@ -86,6 +86,8 @@ pub(crate) struct ActionSnapshot {
     pub(crate) trace: Option<Text>,
     /// Digest of the stack's parameter values.
     pub(crate) parameters: Option<Digest>,
+    /// The credentials of the user who is deleting the stack.
+    pub(crate) caller_credentials: Option<Text>,
     /// The definition that was last applied to the instance.
     pub(crate) applied_definition: Digest,
     pub(crate) applied_fingerprint: Option<Digest>,
@@ -252,6 +254,9 @@ pub(crate) fn check_and_snapshot(
         stack_name: stack.row.name.clone(),
         trace: machine.trace(assignment.stack).cloned(),
         parameters: stack.row.parameters,
+        caller_credentials: (stack.row.caller_credentials.clone()).filter(|_| {
+            stack.row.deleting && matches!(assignment.action, Action::Delete | Action::Probe)
+        }),
         applied_definition: row.definition,
         applied_fingerprint: row.fingerprint,
         desired: resource.desired.and_then(|desired| desired.definition),

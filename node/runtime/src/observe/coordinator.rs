@@ -469,7 +469,7 @@ impl DriftCoordinator {
             return;
         };
         let check = pending.check.and_then(|id| self.checks.get(&id));
-        let commits = check.is_none_or(|check| check.mode == CheckMode::Commit);
+        let commits = check.is_none_or(|check| self.commits(check.mode, instance));
         let mut note = |update: &mut dyn FnMut(&mut DriftReport)| {
             if let Some(check) = pending.check.and_then(|id| self.checks.get_mut(&id)) {
                 check.pending_reads -= 1;

@@ -142,6 +142,8 @@ struct CheckRequest {
 enum CheckMode {
     /// Commit the differences, so that the state machine repairs or reports them.
     Commit,
+    /// Commit only the differences that the state machine reports, so that nothing is repaired.
+    CommitUnrepaired,
     /// Only return the differences to the caller.
     ReportOnly,
 }

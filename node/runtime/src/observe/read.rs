@@ -68,6 +68,8 @@ pub(super) struct SettledInstance {
     origin: InstanceId,
     pub(super) last_change: u64,
     stack_id: StackId,
+    /// The credentials of the user who requested the running check.
+    caller_credentials: Option<Text>,
     sandbox: anneal_provider_core::Sandbox,
     stack: Text,
     resource: Text,
@@ -216,6 +218,7 @@ impl DriftReader {
                 origin: row.origin,
                 last_change: row.last_change,
                 stack_id: resource.stack,
+                caller_credentials: stack.row.caller_credentials.clone(),
                 sandbox: anneal_resource::sandbox::of_namespace(machine, &stack.row.namespace),
                 stack: stack.row.name.clone(),
                 resource: resource.name.clone(),
@@ -356,7 +359,10 @@ impl DriftReader {
             )
         };
         if declared.computed().is_none() {
-            return Ok(ResolvedConfig::resolve(declared, &parameters).ok_or_else(changed));
+            let config = ResolvedConfig::resolve(declared, &parameters).ok_or_else(changed);
+            return Ok(
+                config.map(|config| config.for_caller(settled.caller_credentials.as_deref()))
+            );
         }
         let prepared = ConfigSources {
             replica: &self.replica,

@@ -64,6 +64,7 @@ pub(super) fn change_stack(change: &ChangeStack) -> proto::ChangeStack {
         name: parts::text(&change.name),
         change: Some(to),
         by: parts::optional_text(&change.author),
+        credentials: parts::optional_text(&change.credentials),
     }
 }
 
@@ -117,6 +118,7 @@ pub(super) fn read_change_stack(change: proto::ChangeStack) -> Result<ChangeStac
         name: change.name.into(),
         author: parts::read_optional_text(change.by),
         change: to,
+        credentials: parts::read_optional_text(change.credentials),
     })
 }
 

@@ -311,6 +311,7 @@ pub(super) fn options(options: &StackOptions) -> proto::StackOptions {
         tags: texts(&options.tags),
         suspended: options.suspended,
         allow_destructive_repair: options.allow_destructive_repair,
+        uuid_tag: options.uuid_tag,
     }
 }
 
@@ -330,6 +331,7 @@ pub(super) fn read_options(options: proto::StackOptions) -> Result<StackOptions,
         tags: read_texts(options.tags),
         suspended: options.suspended,
         allow_destructive_repair: options.allow_destructive_repair,
+        uuid_tag: options.uuid_tag,
     })
 }
 
@@ -346,6 +348,7 @@ pub(super) fn settings(settings: &Settings) -> proto::Settings {
         conflict_attempts: settings.conflict_attempts,
         items_per_entry: Some(settings.items_per_entry),
         tells_per_entry: Some(settings.tells_per_entry),
+        heat_reports_drift: settings.heat_reports_drift,
     }
 }
 
@@ -364,6 +367,7 @@ pub(super) fn read_settings(settings: Option<proto::Settings>) -> Result<Setting
         conflict_attempts: settings.conflict_attempts,
         items_per_entry: settings.items_per_entry.unwrap_or(defaults.items_per_entry),
         tells_per_entry: settings.tells_per_entry.unwrap_or(defaults.tells_per_entry),
+        heat_reports_drift: settings.heat_reports_drift,
     })
 }
 

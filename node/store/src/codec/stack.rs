@@ -63,6 +63,7 @@ pub(super) fn stack(row: &StackRow) -> proto::StackRow {
         permits: permit::stack_permits(row.permits),
         verified_ms: row.verification.verified_ms,
         unreadable: row.verification.unreadable,
+        caller_credentials: parts::optional_text(&row.caller_credentials),
         converged_at: row.consent.converged_at,
         planned_at: row.consent.planned_at,
         drifted_at: row.consent.drifted_at,
@@ -157,6 +158,7 @@ pub(super) fn read_stack(row: proto::StackRow) -> Result<StackRow, DecodeError> 
             .into_iter()
             .map(operation::read_snapshot)
             .collect::<Result<_, _>>()?,
+        caller_credentials: parts::read_optional_text(row.caller_credentials),
     })
 }
 

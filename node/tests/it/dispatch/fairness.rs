@@ -179,6 +179,7 @@ impl FairnessSimulation {
             name: format!("s{}", self.stacks.len()).into(),
             author: None,
             change: Change::Create { difference },
+            credentials: None,
         }));
         match outcome {
             Outcome::Stack(answer) => self.stacks.push(answer.stack),

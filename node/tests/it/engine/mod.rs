@@ -439,6 +439,7 @@ pub(crate) async fn change(member: &Member, name: &str, change: Change) {
         name: name.into(),
         base: None,
         by: None,
+        credentials: None,
     };
     submitter(member).change(&request, change).await.unwrap();
 }

@@ -314,6 +314,7 @@ pub(super) fn change(change: Change) -> ChangeStack {
         name: "shop".into(),
         author: None,
         change,
+        credentials: None,
     }
 }
 

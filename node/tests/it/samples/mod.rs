@@ -113,6 +113,7 @@ pub(crate) fn settings() -> Settings {
         conflict_attempts: 9,
         items_per_entry: 10,
         tells_per_entry: 11,
+        heat_reports_drift: false,
     }
 }
 

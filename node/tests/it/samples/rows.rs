@@ -679,6 +679,7 @@ pub(super) fn stack(stop: Option<StopReason>, deadline: Option<Deadline>) -> Sta
         permits: Default::default(),
         verification: Default::default(),
         consent: Default::default(),
+        caller_credentials: None,
     }
 }
 

@@ -47,6 +47,16 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
+    /// Wraps a token that cannot be renewed.
+    pub(crate) fn fixed(http: Client, token: HeaderValue, description: Value) -> Self {
+        Self {
+            http,
+            token,
+            description,
+            renew_at: Mutex::default(),
+        }
+    }
+
     /// Returns `true` to the first caller that finds the token about to expire.
     pub(crate) fn claim_renewal(&self) -> bool {
         let mut renew_at = self.renew_at.lock().expect("lock poisoned");
@@ -85,7 +95,8 @@ pub(crate) async fn connect(settings: &Settings) -> Result<Connection, LoginErro
     }
     let request = http.post(format!("{keystone}auth/tokens"));
     let request = request.header(CONTENT_TYPE, "application/json");
-    let (token, mut description) = request_token(request.body(body.to_string())).await?;
+    let is_trust = settings.get("trust_id").is_some();
+    let (token, mut description) = request_token(request.body(body.to_string()), is_trust).await?;
     if description["catalog"].is_null() && !description["project"].is_null() {
         let request = http.get(format!("{keystone}auth/catalog"));
         let mut response = send(request.header(TOKEN_HEADER, &token)).await?;
@@ -257,9 +268,19 @@ async fn send(request: RequestBuilder) -> Result<LoginResponse, LoginError> {
 
 /// Requests a token from Keystone. Returns the token and the `token` object of the response body,
 /// which holds details such as the expiry time.
-async fn request_token(request: RequestBuilder) -> Result<(HeaderValue, Value), LoginError> {
+async fn request_token(
+    request: RequestBuilder,
+    is_trust: bool,
+) -> Result<(HeaderValue, Value), LoginError> {
     let mut response = send(request).await?;
-    if response.status == StatusCode::UNAUTHORIZED {
+    // Keystone answers 404 for a deleted trust, and 403 if its user is disabled or has lost a role.
+    let is_dead_trust = is_trust
+        && matches!(
+            response.status,
+            StatusCode::FORBIDDEN | StatusCode::NOT_FOUND
+        )
+        && response.body["error"]["code"] == response.status.as_u16();
+    if response.status == StatusCode::UNAUTHORIZED || is_dead_trust {
         return Err(LoginError::Rejected(response.reason()));
     }
     if !response.status.is_success() {

@@ -18,6 +18,7 @@ use serde_json::Value;
 
 pub(crate) use self::environment::Environment;
 use self::settings::{REGION, Settings};
+use crate::cloud::delegation::Delegation;
 use crate::cloud::{format_names, transport};
 
 /// The settings of an OpenStack cloud, from the engine's `clouds.yaml` and `OS_*` variables. Covers
@@ -104,19 +105,29 @@ impl CloudEntry {
         }
     }
 
-    /// Returns login settings that combine this cloud entry's credentials with the Keystone trust
-    /// `trust`. The resulting token acts on behalf of the user who created the trust.
-    fn through_trust(&self, trust: &str, region: Option<&str>) -> Result<Settings, String> {
+    /// Returns the login settings of this cloud entry's user, the service user, in `region`.
+    fn as_service(&self, region: Option<&str>) -> Result<Settings, String> {
         let mut choice = Settings::default();
         let default = self.resolve(&choice)?;
         choice.set(REGION, region);
-        let mut settings = self.resolve(&choice)?.without_scope();
+        let mut settings = self.resolve(&choice)?;
         // The user who submits the stack chooses `region`, and `auth_url` may contain
         // `{region_name}`. That user could thus redirect this entry's credentials to another
         // server. To prevent that, always use the default region's `auth_url`.
         settings.set("auth_url", default.get("auth_url"));
-        settings.set("trust_id", Some(trust));
         settings.is_trustee = true;
+        Ok(settings)
+    }
+
+    /// Returns login settings that combine this cloud entry's credentials with the Keystone trust
+    /// `trust`. The resulting token acts on behalf of the user who created the trust.
+    pub(crate) fn through_trust(
+        &self,
+        trust: &str,
+        region: Option<&str>,
+    ) -> Result<Settings, String> {
+        let mut settings = self.as_service(region)?.without_scope();
+        settings.set("trust_id", Some(trust));
         settings.label = Some(
             "the cloud (with the Keystone trust of the user who submitted the stack)".to_owned(),
         );
@@ -231,10 +242,17 @@ fn resolve_delegated(
         "this engine cannot use a Keystone trust; start its member with --keystone, like the \
          other members",
     )?;
-    // Require a Keystone trust, which delegates the submitting user's roles to Anneal's service
-    // user (the trustee). Without a trust, the stack would act with the service user's own roles.
-    let trust = given["delegated"]["trust"].as_str();
-    let trust = trust.filter(|trust| !trust.is_empty());
-    let trust = trust.ok_or("the stack has no Keystone trust; submit the stack again")?;
-    trustee.through_trust(trust, template.get(REGION))
+    let (delegation, region) = (Delegation::of_config(given), template.get(REGION));
+    if let Some(token) = delegation.current_token() {
+        let mut settings = trustee.as_service(region)?;
+        settings.user_token = Some(token.to_owned());
+        return Ok(settings);
+    }
+    // Without a trust, the stack would act with the service user's own roles.
+    let trust = delegation.trust.filter(|trust| !trust.is_empty());
+    let trust = trust.ok_or(
+        "the stack has no Keystone trust or valid token; update the stack after logging in with a \
+         password",
+    )?;
+    trustee.through_trust(&trust, region)
 }

@@ -22,6 +22,9 @@ const PAUSE_GROWTH: u32 = 4;
 /// Maximum delay between login attempts. If an account was locked and is later unlocked, the engine
 /// logs in again within this time, without a restart.
 const LONGEST_PAUSE: Duration = Duration::from_secs(60 * 60);
+/// Delay before retrying a trust that Keystone rejected although the service user's password is
+/// valid. Such a login cannot lock an account, so the delay only limits the load on Keystone.
+const TRUST_PAUSE: Duration = Duration::from_secs(1);
 /// How long a successful login counts as proof that an account's credentials are valid. During this
 /// time, logins to the account may run concurrently instead of one at a time.
 const VERIFIED_FOR: Duration = Duration::from_secs(60);
@@ -35,7 +38,7 @@ type CredentialsKey = [u8; 32];
 /// Records that a login was rejected, and how long to wait before trying the same credentials
 /// again.
 #[derive(Clone, Debug)]
-pub(crate) struct Rejection {
+struct Rejection {
     reason: String,
     at: Instant,
     pause: Duration,
@@ -43,8 +46,10 @@ pub(crate) struct Rejection {
 
 impl Rejection {
     /// Records a rejection. `previous` is the last rejection of the same credentials.
-    pub(crate) fn after(previous: Option<&Self>, reason: String, now: Instant) -> Self {
-        let pause = previous.map_or(FIRST_PAUSE, |previous| previous.pause * PAUSE_GROWTH);
+    fn after(previous: Option<&Self>, reason: String, now: Instant) -> Self {
+        let pause = previous.map_or(FIRST_PAUSE, |previous| {
+            (previous.pause * PAUSE_GROWTH).max(FIRST_PAUSE)
+        });
         Self {
             reason,
             at: now,
@@ -53,12 +58,19 @@ impl Rejection {
     }
 
     /// Returns whether the credentials are still blocked at `now`.
-    pub(crate) fn is_active(&self, now: Instant) -> bool {
+    fn is_active(&self, now: Instant) -> bool {
         now < self.at + self.pause
     }
 
     /// Returns the error message that callers receive while the credentials are blocked.
-    pub(crate) fn message(&self) -> String {
+    fn message(&self) -> String {
+        if self.pause == TRUST_PAUSE {
+            return format!(
+                "{}. That user or the project is disabled or deleted, or the user has lost a role. \
+                 To use your own credentials, update the stack",
+                self.reason.trim_end_matches('.')
+            );
+        }
         format!(
             "{}. To avoid locking the account, these credentials are not sent again for {}. \
              Correct the credentials to retry immediately",
@@ -94,6 +106,13 @@ impl History {
     fn active_count(&self) -> usize {
         let keys = self.rejections.keys();
         keys.filter_map(|key| self.active(key)).count()
+    }
+
+    /// Shortens the pause of a rejected trust, and returns the error for its logins.
+    fn excuse_trust(&mut self, key: &CredentialsKey) -> Option<Failure> {
+        let rejection = self.rejections.get_mut(key)?;
+        rejection.pause = TRUST_PAUSE;
+        Some(Failure::refused(rejection.message()))
     }
 
     fn is_verified(&self) -> bool {
@@ -159,17 +178,28 @@ impl Logins {
         };
         let result = account.attempt(settings).await;
         // Keystone returns the same 401 for a wrong password and for an inaccessible project. Once
-        // logins to two different scopes, such as projects, have been rejected, try a login without
-        // a scope. If that login is rejected too, the password is wrong.
+        // a trust or two different scopes, such as projects, have been rejected, try a login
+        // without a scope. If that login is rejected too, the password is wrong.
+        let is_trust = settings.get("trust_id").is_some();
         let is_rejected = |failure: &Failure| failure.class == FailureClass::Permanent;
         let needs_probe = result.as_ref().is_err_and(is_rejected) && {
             let history = account.history();
-            history.active_count() > 1 && history.active(&account_key).is_none()
+            (is_trust || history.active_count() > 1) && history.active(&account_key).is_none()
         };
-        if needs_probe && let Err(failure) = account.attempt(&unscoped).await {
-            tracing::debug!(%failure, "the unscoped login failed too");
+        if !needs_probe {
+            return result;
         }
-        result
+        match account.attempt(&unscoped).await {
+            Ok(_) if is_trust => account
+                .history()
+                .excuse_trust(&scope_key)
+                .map_or(result, Err),
+            Ok(_) => result,
+            Err(failure) => {
+                tracing::debug!(%failure, "the unscoped login failed too");
+                result
+            }
+        }
     }
 
     fn account(&self, key: CredentialsKey) -> Arc<Account> {

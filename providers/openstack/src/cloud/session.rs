@@ -15,7 +15,9 @@ use crate::cloud::auth::Connection;
 use crate::cloud::catalog::{Catalog, Deployment};
 use crate::cloud::config::settings::{REGION, Settings};
 use crate::cloud::config::{self, CloudEntry, Environment};
+use crate::cloud::delegation::Delegation;
 use crate::cloud::login::Logins;
+use crate::cloud::validation::Validator;
 use crate::cloud::{Service, transport};
 
 /// When a session's endpoints seem outdated, the session is replaced by logging in again. The
@@ -36,11 +38,34 @@ pub(crate) struct Credentials {
 
 impl Credentials {
     async fn log_in(&self) -> Result<(Connection, Catalog, Settings), Failure> {
-        let trustee = self.trustee.as_ref();
-        let settings = config::resolve(&self.config, trustee, &Environment::of(&self.sandbox))?;
-        let connection = self.logins.log_in(&settings).await?;
+        let environment = Environment::of(&self.sandbox);
+        let resolve = |config: &Value| config::resolve(config, self.trustee.as_ref(), &environment);
+        let mut settings = resolve(&self.config)?;
+        let connection = match settings.user_token.take() {
+            None => self.logins.log_in(&settings).await?,
+            Some(token) => match self.connect_as_user(&settings, &token).await? {
+                Some(connection) => connection,
+                None => {
+                    let trust = Delegation::of_config(&self.config).trust;
+                    let remaining = trust.map(Delegation::of_trust).unwrap_or_default();
+                    settings = resolve(&remaining.replace_in(&self.config))?;
+                    self.logins.log_in(&settings).await?
+                }
+            },
+        };
         let catalog = Catalog::from_token(&connection.description, &settings);
         Ok((connection, catalog, settings))
+    }
+
+    /// Returns `None` if the token has been revoked.
+    async fn connect_as_user(
+        &self,
+        settings: &Settings,
+        token: &str,
+    ) -> Result<Option<Connection>, Failure> {
+        let validator = Validator::new(settings.clone(), Arc::clone(&self.logins));
+        let connection = validator.connect(token).await;
+        connection.map_err(|reason| Failure::nothing_done(FailureClass::Transient, reason))
     }
 }
 
@@ -57,13 +82,18 @@ pub(crate) struct Session {
     /// Held during renewal, so that concurrent 401 responses cause one login.
     renewal: tokio::sync::Mutex<()>,
     opened_at: Instant,
+    /// Set if the session began with a user's token, and so must end when that token expires.
+    user_token: Option<Delegation>,
     retired: AtomicBool,
 }
 
 impl Session {
     pub(crate) async fn open(credentials: Credentials) -> Result<Self, Failure> {
+        let delegation = Some(Delegation::of_config(&credentials.config));
+        let user_token = delegation.filter(|delegation| delegation.current_token().is_some());
         let (connection, catalog, settings) = credentials.log_in().await?;
         Ok(Self {
+            user_token,
             catalog,
             configured_region: settings.get(REGION).map(str::to_owned),
             request_timeout: transport::request_timeout(&settings).map_err(Failure::refused)?,
@@ -120,7 +150,8 @@ impl Session {
 
     /// Returns whether the session has been retired, so that new operations must open another.
     pub(crate) fn is_retired(&self) -> bool {
-        self.retired.load(Ordering::Relaxed)
+        let has_expired = |delegation: &Delegation| delegation.current_token().is_none();
+        self.retired.load(Ordering::Relaxed) || self.user_token.as_ref().is_some_and(has_expired)
     }
 
     fn retire(&self) {

@@ -32,7 +32,7 @@ const PEM_PREFIX: &str = "-----BEGIN ";
 /// Returns the first setting for which [`client`] would read a local file.
 pub(crate) fn local_file_setting(settings: &Settings) -> Option<&'static str> {
     let is_path = |key: &&str| settings.get(key).is_some_and(|value| !is_pem(value));
-    ["cacert", "cert", "key"].into_iter().find(is_path)
+    [settings.ca_key(), "cert", "key"].into_iter().find(is_path)
 }
 
 /// Returns the timeout of a request to a service, which the setting `api_timeout` gives in seconds.
@@ -84,8 +84,9 @@ fn tls_builder(settings: &Settings) -> Result<ClientBuilder, String> {
         }
         return Ok(builder);
     }
-    let mut tls = match read_pem(settings, "cacert")? {
-        Some(pem) => TlsSettings::trusting(&pem).map_err(|reason| format!("`cacert`: {reason}"))?,
+    let key = settings.ca_key();
+    let mut tls = match read_pem(settings, key)? {
+        Some(pem) => TlsSettings::trusting(&pem).map_err(|reason| format!("`{key}`: {reason}"))?,
         None => TlsSettings::default(),
     };
     if let Some(pem) = identity {

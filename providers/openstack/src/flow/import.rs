@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use super::{Flow, top_level_name};
 use crate::cloud::find::is_uuid;
+use crate::nova::KeyPair;
 use crate::object::compare::{Mismatch, if_resolved};
 use crate::object::descriptor::id;
 use crate::object::status::{Stage, read_live};
@@ -42,10 +43,12 @@ impl Flow<'_> {
     ) -> Result<ObjectState, Failure> {
         let object = self.import_target(given, properties).await?;
         let object = object.ok_or_else(|| {
+            let type_name = self.descriptor().type_name;
+            let hint = (type_name == KeyPair::TYPE_NAME).then_some("; only its owner can see a key pair");
             Failure::refused(format!(
-                "nothing to import: there is no {} {given} in {} that matches the template",
-                self.descriptor().type_name,
-                self.call.cloud.place
+                "nothing to import: there is no {type_name} {given} in {} that matches the template{}",
+                self.call.cloud.place,
+                hint.unwrap_or_default()
             ))
         })?;
         self.refuse_failed(&object)?;

@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use http::StatusCode;
 use serde_json::{Map, Value, json};
 
+use super::rule;
 use super::table::neutron_value;
 use crate::cidr::network_of;
 use crate::cloud::Service;
@@ -77,10 +78,14 @@ impl ResourceType for SecurityGroup {
         // declares egress rules, and allow-all rules are restored when the last egress rule is
         // removed.
         let is_surplus = |rule: &&Value| {
-            (is_own(call, rule)
-                || imported.contains(&rule["id"])
-                || (may_be_default(rule) && defaults.contains(&rule_key(rule))))
-                && !wanted.iter().any(|wanted| is_same(wanted, rule))
+            if is_own(call, rule) || imported.contains(&rule["id"]) {
+                return !wanted.iter().any(|wanted| is_same(wanted, rule));
+            }
+            may_be_default(rule)
+                && defaults.contains(&rule_key(rule))
+                && !wanted
+                    .iter()
+                    .any(|wanted| rule_key(wanted) == rule_key(rule))
         };
         let (surplus, left): (Vec<&Value>, Vec<&Value>) = existing.iter().partition(is_surplus);
         for rule in &surplus {
@@ -96,7 +101,7 @@ impl ResourceType for SecurityGroup {
             && !left.iter().any(is_egress);
         let mut missing: Vec<Value> = wanted
             .iter()
-            .filter(|rule| !existing.iter().any(|existing| is_same(rule, existing)))
+            .filter(|rule| !left.iter().any(|existing| is_same(rule, existing)))
             .cloned()
             .collect();
         if blocks_all_egress {
@@ -231,8 +236,9 @@ fn rule_key(rule: &Value) -> Value {
     fields.into()
 }
 
+/// Returns whether Neutron regards two rules as duplicates.
 fn is_same(rule: &Value, other: &Value) -> bool {
-    rule_key(rule) == rule_key(other)
+    rule_key(&rule::canonical(rule)) == rule_key(&rule::canonical(other))
 }
 
 fn is_own(call: &Call<'_>, rule: &Value) -> bool {
@@ -316,8 +322,7 @@ async fn declared_rules(
         if rule.get("protocol").is_some_and(|protocol| protocol == "") {
             rule.remove("protocol");
         }
-        // Clear the host bits as Neutron does (`10.0.0.5/24` becomes `10.0.0.0/24`), so that the
-        // declared rule compares equal to the stored rule.
+        // Some releases of Neutron store the host bits, and others clear them.
         if let Some(Value::String(prefix)) = rule.get_mut("remote_ip_prefix") {
             *prefix = network_of(prefix);
         }

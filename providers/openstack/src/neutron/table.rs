@@ -6,11 +6,11 @@ use anneal_provider_core::{Diagnostic, Failure, PropertyPath, TypeSchema, Values
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use super::{segments, value_specs};
+use super::{rule, segments, value_specs};
 use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
-use crate::object::compare::{Comparison, by_fields, mismatch};
+use crate::object::compare::{Comparison, Mismatch, by_fields, mismatch};
 use crate::object::descriptor::{
     Field, PropertyFilter, TypeDescriptor, attributes, fields, id, resolve_ids, string_set,
 };
@@ -437,6 +437,16 @@ impl ResourceType for NetworkObject {
     ) -> Comparison {
         let is_declared = properties.get(name).is_some_and(|value| *value != "");
         match (self.descriptor().type_name, name) {
+            (RULE, "protocol" | "port_range_min" | "port_range_max" | "remote_ip_prefix")
+                if is_declared =>
+            {
+                let declared = Value::Object(properties.clone());
+                let is_same = rule::canonical(&declared)[name] == rule::canonical(object)[name];
+                Ok((!is_same).then(|| Mismatch {
+                    desired: declared[name].clone(),
+                    found: object[name].clone(),
+                }))
+            }
             // For a security group rule, also compare the fields that the template omits. An
             // existing rule with an extra restriction, such as a port range, is not the declared
             // rule.
@@ -451,6 +461,8 @@ impl ResourceType for NetworkObject {
             // Assume that `floating_subnet` matches, because Neutron does not report the subnet of
             // a floating IP.
             (_, "floating_subnet") => Ok(None),
+            // These apply only at creation, and only if the cloud has a DNS service.
+            ("OS::Neutron::FloatingIP", "dns_name" | "dns_domain") => Ok(None),
             (_, "gateway_ip") if is_declared && properties[name] == AUTOMATIC => Ok(None),
             _ => by_fields(self, call, object, properties, name).await,
         }

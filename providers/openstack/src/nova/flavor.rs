@@ -47,10 +47,14 @@ const FLAVOR: TypeDescriptor = TypeDescriptor {
     attributes: &[("is_public", "os-flavor-access:is_public")],
 };
 
+/// The `flavorid` that asks for a generated ID.
+const AUTOMATIC_ID: &str = "auto";
+
 pub(super) struct Flavor;
 
 fn flavor_id(call: &Call<'_>, properties: &Values) -> String {
     let given = properties.get("flavorid").and_then(Value::as_str);
+    let given = given.filter(|id| *id != AUTOMATIC_ID);
     given.map_or_else(|| physical_name(call.ctx), str::to_owned)
 }
 
@@ -154,6 +158,7 @@ impl ResourceType for Flavor {
     ) -> Comparison {
         match (name, properties.get(name)) {
             ("tenants", _) => by_access(&ACCESS, call, object, properties, name).await,
+            ("flavorid", Some(declared)) if declared == AUTOMATIC_ID => Ok(None),
             ("extra_specs", Some(declared)) => {
                 let path = format!("flavors/{}/os-extra_specs", url_encode(id(object)?));
                 let response = call

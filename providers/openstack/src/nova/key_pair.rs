@@ -135,6 +135,17 @@ impl KeyPair {
         })
     }
 
+    /// Returns why the logged-in user cannot delete the key pair, if that is so.
+    pub(crate) async fn unreachable_reason(
+        &self,
+        call: &Call<'_>,
+        id: &str,
+    ) -> Result<Option<String>, Failure> {
+        let owner = self.address(id).0.unwrap_or("another user");
+        let reason = || format!("only its owner ({owner}) or an administrator can delete it");
+        Ok(matches!(self.lookup(call, id).await?, Lookup::Hidden).then(reason))
+    }
+
     fn hidden(&self, id: &str) -> Failure {
         let (user, name) = self.address(id);
         let owner = user.map_or_else(|| "another user".to_owned(), |id| format!("user {id}"));

@@ -7,7 +7,7 @@ use anneal_provider_core::value::{as_boolean, as_number, as_text};
 use anneal_provider_core::{Failure, FailureClass, Values};
 use serde_json::{Value, json};
 
-use crate::cidr::network_of;
+use crate::cidr::{address_ranges, network_of};
 use crate::cloud::exchange::ServiceRequest;
 use crate::object::access::{AccessApi, projects};
 use crate::object::descriptor::id;
@@ -115,6 +115,12 @@ pub(crate) fn satisfies(field: &str, desired: &Value, found: &Value) -> bool {
         {
             true
         }
+        // Neutron merges the adjacent prefixes of a subnet pool.
+        (Value::Array(desired), Value::Array(found)) if field == "prefixes" => {
+            let ranges =
+                |prefixes: &[Value]| address_ranges(prefixes.iter().filter_map(Value::as_str));
+            ranges(desired).is_some() && ranges(desired) == ranges(found)
+        }
         (Value::Array(desired), found) => {
             let found = found.as_array().map_or(&[][..], Vec::as_slice);
             let is_found = |item| found.iter().any(|other| satisfies(field, item, other));
@@ -135,14 +141,47 @@ pub(crate) fn satisfies(field: &str, desired: &Value, found: &Value) -> bool {
 fn normalised(field: &str, value: &Value) -> String {
     let text = value.as_str().unwrap_or_default();
     match field {
-        "mac_address" | "protocol" => text.to_lowercase(),
+        "mac_address" => text.to_lowercase().replace([':', '-', '.'], ""),
+        "protocol" => text.to_lowercase(),
+        // Keystone and Cinder remove the surrounding spaces.
+        "name" | "description" => text.trim().to_owned(),
         "remote_ip_prefix" if text.ends_with("/0") => String::new(),
-        "cidr" | "remote_ip_prefix" => network_of(text),
+        "cidr" | "destination" | "remote_ip_prefix" => network_of(text),
         // Compare only the algorithm and the key, ignoring the comment.
         "public_key" => text.split_whitespace().take(2).collect(),
         _ => match text.parse::<IpAddr>() {
             Ok(address) => address.to_string(),
             Err(_) => text.to_owned(),
         },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_compared_as_the_services_store_them() {
+        let halves = json!(["10.1.128.0/17", "10.1.0.0/17"]);
+        for (field, declared, stored, is_same) in [
+            ("prefixes", halves.clone(), json!(["10.1.0.0/16"]), true),
+            ("prefixes", halves, json!(["10.1.0.0/17"]), false),
+            (
+                "prefixes",
+                json!(["FD00:1:0::/48"]),
+                json!(["fd00:1::/48"]),
+                true,
+            ),
+            (
+                "mac_address",
+                json!("02-AB-00-00-04-02"),
+                json!("02:ab:00:00:04:02"),
+                true,
+            ),
+            ("name", json!(" a b "), json!("a b"), true),
+            ("name", json!("A"), json!("a"), false),
+        ] {
+            assert_eq!(satisfies(field, &declared, &stored), is_same, "{declared}");
+        }
     }
 }

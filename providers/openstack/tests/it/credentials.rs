@@ -273,6 +273,10 @@ async fn client_certificate_is_presented_to_keystone_and_the_services() {
         ),
         (json!({ "cacert": null, "insecure": true }), true),
         (json!({ "cacert": null, "verify": false }), true),
+        (
+            json!({ "cacert": null, "verify": file("ca.pem", &authority) }),
+            true,
+        ),
         (json!({ "cacert": null }), false),
         (json!({ "cert": null }), false),
         (json!({ "key": null }), false),

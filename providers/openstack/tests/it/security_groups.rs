@@ -1,6 +1,6 @@
 //! Tests of how declared security group rules interact with the cloud operator's default rules.
 
-use crate::support::{Cloud, config_of, done};
+use crate::support::{Cloud, Resource, config_of, done};
 use anneal_openstack_fake::FakeOpenStack;
 use anneal_provider::ObjectState;
 use http::{Method, Request, header::CONTENT_TYPE};
@@ -88,4 +88,42 @@ async fn declared_egress_replaces_custom_default_rules() {
 
     cloud.delete("later", GROUP, &closed).await;
     cloud.delete("group", GROUP, &group).await;
+}
+
+#[tokio::test]
+async fn imported_rules_are_recognized_in_the_form_that_neutron_stores() {
+    let cloud = Cloud::start().await;
+    let ssh = json!({ "protocol": "tcp", "port_range_min": 22, "port_range_max": 22 });
+    let wide = json!({ "protocol": "tcp", "port_range_min": 1, "port_range_max": 65535 });
+    let ping = json!({ "protocol": "icmp", "ethertype": "IPv6" });
+    let original = Resource::create(
+        &cloud,
+        "group",
+        GROUP,
+        json!({ "rules": [ssh, wide, ping] }),
+    )
+    .await;
+    let mut group = original.in_new_cluster();
+    group.import(&original.id()).await;
+    assert_eq!(group.drift().await, [""; 0]);
+    group.declared = json!({ "rules": [ssh] });
+    group.update().await;
+    let rules = group.attribute("show").await["security_group_rules"].take();
+    let ingress = rules
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(|rule| rule["direction"] == "ingress");
+    assert_eq!(
+        Vec::from_iter(ingress.map(|rule| &rule["port_range_min"])),
+        [22]
+    );
+
+    for mut properties in [wide, ping] {
+        properties["security_group"] = group.id().into();
+        let original =
+            Resource::create(&cloud, "rule", "OS::Neutron::SecurityGroupRule", properties).await;
+        original.in_new_cluster().import(&original.id()).await;
+    }
+    group.delete().await;
 }

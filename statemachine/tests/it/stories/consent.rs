@@ -91,6 +91,7 @@ pub(crate) fn staged_update(
         name: "demo".into(),
         author: None,
         change: Change::Update { base, difference },
+        credentials: None,
     };
     let commit = CommitStaged {
         stage,

@@ -276,6 +276,7 @@ impl ScenarioRunner {
             name: "demo".into(),
             author: None,
             change,
+            credentials: None,
         }))
     }
 

@@ -80,5 +80,7 @@ LIBRARY: dict[str, Any] = {
     **pair("b", 2),
     "router": resource("Neutron::Router", external_gateway_info={"network": EXTERNAL_NETWORK}),
     "uplink": interface("router", "subnet_a"),
+    "@service": resource("Keystone::Service", name="edge-{n}", type="edge"),
+    "@team": resource("Keystone::Group", name="team-{n}"),
     "@segment": resource("Neutron::Segment", network=ref("@net_a"), network_type="vxlan"),
 }

@@ -92,6 +92,21 @@ impl Identity {
         self.users.add(user);
     }
 
+    /// Disables or enables a user. Disabling revokes the user's tokens.
+    pub(crate) fn set_enabled(&mut self, name: &str, is_enabled: bool) {
+        for user in self.users.all_mut().filter(|user| user["name"] == name) {
+            user["enabled"] = is_enabled.into();
+            (self.sessions).retain(|_, session| is_enabled || user["id"] != session.caller.user);
+        }
+    }
+
+    /// Returns whether the request's token has the key `kind`, such as `application_credential`.
+    fn is_token_of(&self, request: &ApiRequest, kind: &str) -> bool {
+        let token = request.headers.get("x-auth-token");
+        let session = token.and_then(|token| self.sessions.get(token.to_str().ok()?));
+        session.is_some_and(|session| session.response_body["token"].get(kind).is_some())
+    }
+
     pub(crate) fn expire_tokens(&mut self) {
         self.sessions.clear();
     }
@@ -242,7 +257,13 @@ pub(crate) fn handle(world: &mut World, mut request: ApiRequest) -> ApiResult {
     {
         return outcome;
     }
+    let is_trust = identity.is_token_of(&request, "OS-TRUST:trust");
+    let is_delegated = is_trust || identity.is_token_of(&request, "application_credential");
     match (method, path.as_slice()) {
+        ("GET", ["v3", "auth", "tokens"]) if is_trust && !caller.admin => {
+            Err(forbidden("validate_token"))
+        }
+        (_, ["v3", "OS-TRUST", "trusts", ..]) if is_delegated => Err(forbidden("manage_trusts")),
         (_, ["v3", "auth", "tokens"]) => handle_token(identity, &request),
         ("GET", ["v3", "auth", "catalog"]) => {
             let location = format!("{url}/identity/v3/auth/catalog");
@@ -415,6 +436,13 @@ fn log_in_by_trust(identity: &mut Identity, url: &str, trustee: &Value, id: &str
     }
     let trustor = identity.users.get(text(&trust["trustor_user_id"]));
     let trustor = trustor.cloned().unwrap_or_default();
+    if trustor["enabled"] == false {
+        return Err(Box::new(error_response(
+            403,
+            "Forbidden",
+            "Trustor is disabled.",
+        )));
+    }
     let project = identity.projects.get(text(&trust["project_id"]));
     let project = project.cloned().unwrap_or_default();
     let caller = Caller {

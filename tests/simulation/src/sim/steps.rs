@@ -138,6 +138,7 @@ impl Sim {
             items_per_entry: self.config.per_entry,
             tells_per_entry: self.config.per_entry,
             max_resources: self.config.max_resources,
+            heat_reports_drift: false,
         };
         self.propose(CommandKind::ClusterSettings { request, settings })?;
         if self.config.level > 0 {

@@ -35,7 +35,7 @@ const DENIED: &[(&str, &str)] = &[
     (
         "anneal.v1.Cluster",
         "Promote Demote Remove TransferLeader ForgetHost Upgrade Backup ClearAlarm Drain Undrain \
-         Pause Resume PreviewForgetHost",
+         Pause Resume PreviewForgetHost Configure",
     ),
     (
         "anneal.v1.Access",

@@ -2,17 +2,16 @@
 //!
 //! The steps of a move are implemented in `anneal-migration`.
 
+mod projects;
 mod report;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anneal_migration::{Cloud, Error, Migration, Plan, Progress};
-use anneal_openstack::Orchestration;
-use async_trait::async_trait;
+use anneal_migration::{Error, Migration, Plan, Progress};
 use clap::{Args, Subcommand};
-use serde_json::Value;
 
+use self::projects::{Project, Target};
 use self::report::{MoveResult, Report};
 use crate::cli::{OutputFormat, RequestTimeout};
 use crate::client_error::failure;
@@ -42,12 +41,17 @@ pub(crate) enum Heat {
 #[derive(Debug, Args)]
 pub(crate) struct Import {
     /// Name of the stack in Heat
-    #[arg(required_unless_present = "all")]
+    #[arg(required_unless_present_any = ["all", "all_projects"])]
     stack: Option<String>,
 
     /// Move every stack of the project that passes the checks
     #[arg(long, conflicts_with = "stack")]
     all: bool,
+
+    /// Move the stacks of every project in which you are a member, each to its project's namespace
+    /// (needs a cluster that uses Keystone)
+    #[arg(long, conflicts_with_all = ["stack", "all"])]
+    all_projects: bool,
 
     /// Move a stack even if Anneal will then update objects that differ from the template
     #[arg(long)]
@@ -59,6 +63,9 @@ pub(crate) struct Import {
 
     #[command(flatten)]
     common: MoveArgs,
+
+    #[command(flatten)]
+    namespace_given: super::namespaces::NamespaceGiven,
 }
 
 #[derive(Debug, Args)]
@@ -101,8 +108,7 @@ impl Heat {
     }
 
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        let cloud = Orchestration::connect().await;
-        let cloud = cloud.map_err(|it| Failure::new(format!("cannot log in: {}", it.message)))?;
+        let project = Project::log_in().await?;
         let purpose = match self.common().preview {
             true => Purpose::RequestOnly,
             false => Purpose::ChangeThenExecute,
@@ -111,44 +117,75 @@ impl Heat {
             Self::Import(_) => ctx.open_or_create(purpose).await?,
             Self::Export(_) => ctx.open(purpose).await?,
         };
-        let outcome = self.run_in(ctx, &session, &Project(cloud)).await;
+        let outcome = self.run_in(ctx, &session, project).await;
         session.close().await;
         outcome
     }
 
-    async fn run_in(&self, ctx: &CliContext, session: &Session, project: &Project) -> Outcome {
-        let common = self.common();
-        let directory = common.backup_dir.clone();
-        let directory = directory
-            .unwrap_or_else(|| anneal_provider::default_host_dir().join("moves"))
-            .join(project.id()?);
-        let migration = Migration::new(project, &session.client, ctx.namespace(), &directory);
-        let mut migration = migration.await.map_err(migration_failure)?;
-        let plans = session.unless_interrupted(self.plan(&mut migration));
-        let plans = plans.await??;
-        let target = match self {
+    async fn run_in(&self, ctx: &CliContext, session: &Session, project: Project) -> Outcome {
+        let (targets, skipped) = match self {
+            Self::Import(import) if import.all_projects => {
+                if import.namespace_given.0 {
+                    let message = "--all-projects cannot be used with --namespace";
+                    return Err(Failure::Usage(message.to_owned()));
+                }
+                Target::all(ctx, project).await?
+            }
+            _ => (vec![Target::one(ctx, session, project).await?], Vec::new()),
+        };
+        let destination = match self {
             Self::Import(_) => "Anneal",
             Self::Export(_) => "Heat",
         };
-        let mut reports: Vec<Report> = plans.iter().map(Report::of).collect();
-        let is_ready =
-            |plan: &Plan| plan.blockers.is_empty() && plan.progress != Progress::Finished;
-        let ready = plans.iter().filter(|plan| is_ready(plan)).count();
-        let description = report::describe(&plans, target);
-        if !common.preview && ready > 0 {
-            common.confirmation.show(ctx, &description)?;
-            let question = format!(
-                "Move {} to {target}?",
-                text::pluralize(ready as u64, "stack")
+        let (mut description, mut reports, mut moves) = (String::new(), Vec::new(), Vec::new());
+        for target in &targets {
+            let mut migration = target
+                .migration(self.common().backup_dir.as_deref())
+                .await?;
+            let plans = session
+                .unless_interrupted(self.plan(&mut migration))
+                .await??;
+            let place = (target.project(), &*target.namespace);
+            if targets.len() == 1 || !plans.is_empty() {
+                description += &report::describe(place, &plans, destination);
+            }
+            let first = reports.len();
+            reports.extend(plans.iter().map(|plan| Report::of(place, plan)));
+            let ready: Vec<_> = (first..)
+                .zip(plans)
+                .filter(|(_, plan)| is_ready(plan))
+                .collect();
+            moves.extend((!ready.is_empty()).then_some((migration, ready)));
+        }
+        for (project, plans) in &skipped {
+            description += &report::describe((project, project), plans, destination);
+            reports.extend(
+                plans
+                    .iter()
+                    .map(|plan| Report::of((project, project), plan)),
             );
-            common.confirmation.require(session, &question).await?;
+        }
+        if targets.len() + skipped.len() > 1 {
+            reports.iter_mut().for_each(Report::add_namespace_to_label);
+        }
+        if description.is_empty() {
+            description.push_str("Heat has no stacks in your projects.\n");
+        }
+        if !self.common().preview && !moves.is_empty() {
+            let count: usize = moves.iter().map(|(_, ready)| ready.len()).sum();
+            let stacks = text::pluralize(count as u64, "stack");
+            let confirmation = self.common().confirmation;
+            confirmation.show(ctx, &description)?;
+            let question = format!("Move {stacks} to {destination}?");
+            confirmation.require(session, &question).await?;
             session.start_executing();
-            for (plan, report) in plans.into_iter().zip(&mut reports) {
-                if is_ready(&plan) {
+            for (migration, ready) in moves {
+                for (index, plan) in ready {
                     let moved = session.unless_interrupted(migration.apply(plan)).await?;
+                    let report: &mut Report = &mut reports[index];
                     report.finish(moved, migration.backup_file(&report.name));
                     if ctx.format() == OutputFormat::Table {
-                        report.print(target);
+                        report.print(destination);
                     }
                 }
             }
@@ -194,6 +231,10 @@ impl Heat {
     }
 }
 
+fn is_ready(plan: &Plan) -> bool {
+    plan.blockers.is_empty() && plan.progress != Progress::Finished
+}
+
 /// Prints `reports` if JSON output is selected. Returns an error if the migration of any stack is
 /// blocked or has failed.
 fn conclude(ctx: &CliContext, reports: &[Report]) -> Outcome {
@@ -206,7 +247,7 @@ fn conclude(ctx: &CliContext, reports: &[Report]) -> Outcome {
     let stuck: Vec<&str> = reports
         .iter()
         .filter(is_stuck)
-        .map(|it| &*it.name)
+        .map(|it| &*it.label)
         .collect();
     if stuck.is_empty() {
         return Ok(());
@@ -220,36 +261,5 @@ fn migration_failure(error: Error) -> Failure {
         Error::Anneal(error) => failure(error),
         Error::Cloud { message, .. } => Failure::new(message),
         Error::Refused { message, hint } => Failure::with_hint(message, hint),
-    }
-}
-
-/// A client for the Heat API of the OpenStack project that the `OS_*` environment variables select.
-struct Project(Orchestration);
-
-impl Project {
-    /// Returns the project's id in a form that is safe as a file name.
-    fn id(&self) -> Outcome<String> {
-        let id = self.0.project_id();
-        let id = id
-            .ok_or_else(|| Failure::new("the OpenStack credentials are not scoped to a project"))?;
-        Ok(id.replace(|c: char| !c.is_ascii_alphanumeric(), "_"))
-    }
-}
-
-#[async_trait]
-impl Cloud for Project {
-    async fn request(
-        &self,
-        method: &str,
-        path: &str,
-        body: Option<&Value>,
-    ) -> Result<(u16, Value), String> {
-        let response = self.0.request(method, path, body).await;
-        response.map_err(|failure| failure.message)
-    }
-
-    async fn implicit_ports(&self, server: &str) -> Result<Vec<String>, String> {
-        let ports = self.0.implicit_ports(server).await;
-        ports.map_err(|failure| failure.message)
     }
 }

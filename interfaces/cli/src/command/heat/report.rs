@@ -24,6 +24,11 @@ pub(super) enum MoveResult {
 #[derive(Debug, Serialize)]
 pub(super) struct Report {
     pub(super) name: String,
+    /// The name in messages, which includes the namespace if several projects move.
+    #[serde(skip)]
+    pub(super) label: String,
+    project: String,
+    namespace: String,
     pub(super) status: MoveResult,
     resources: Vec<Value>,
     blockers: Vec<String>,
@@ -35,7 +40,7 @@ pub(super) struct Report {
 }
 
 impl Report {
-    pub(super) fn of(plan: &Plan) -> Self {
+    pub(super) fn of((project, namespace): (&str, &str), plan: &Plan) -> Self {
         let resources = plan.resources.iter().map(|resource| {
             json!({
                 "name": resource.name,
@@ -47,6 +52,9 @@ impl Report {
         });
         Self {
             name: plan.name.clone(),
+            label: plan.name.clone(),
+            project: project.to_owned(),
+            namespace: namespace.to_owned(),
             status: match plan.progress {
                 _ if !plan.blockers.is_empty() => MoveResult::Blocked,
                 Progress::NotStarted => MoveResult::Ready,
@@ -59,6 +67,10 @@ impl Report {
             error: None,
             backup_file: None,
         }
+    }
+
+    pub(super) fn add_namespace_to_label(&mut self) {
+        self.label = format!("{}/{}", self.namespace, self.name);
     }
 
     pub(super) fn finish(&mut self, moved: Result<(), Error>, backup_file: Option<PathBuf>) {
@@ -78,7 +90,7 @@ impl Report {
     pub(super) fn print(&self, target: &str) {
         let Some(error) = &self.error else {
             let mut out = Out::new();
-            let line = format!("Moved {} to {target}.", text::one_line(&self.name));
+            let line = format!("Moved {} to {target}.", text::one_line(&self.label));
             return drop(out.line(&line).and_then(|()| out.finish()));
         };
         output::note(&format!("error: {error}"));
@@ -93,11 +105,15 @@ impl Report {
 
 /// Formats the plans for migrating stacks to `target` (Anneal or Heat). Lists only the resources
 /// that need the operator's attention.
-pub(super) fn describe(plans: &[Plan], target: &str) -> String {
+pub(super) fn describe((project, namespace): (&str, &str), plans: &[Plan], target: &str) -> String {
+    let project = text::one_line(project);
     if plans.is_empty() {
-        return "Heat has no stacks in this project.\n".to_owned();
+        return format!("Heat has no stacks in project {project}.\n");
     }
-    let mut lines = String::new();
+    let mut lines = format!(
+        "Project {project}, namespace {}:\n",
+        text::one_line(namespace)
+    );
     for plan in plans {
         let updated = plan.resources.iter().filter(|it| !it.properties.is_empty());
         let resources = text::pluralize(plan.resources.len() as u64, "resource");

@@ -741,6 +741,13 @@ impl Cluster for Canned {
         }))
     }
 
+    async fn configure(
+        &self,
+        request: Request<v1::ClusterConfiguration>,
+    ) -> RpcResult<v1::ClusterConfiguration> {
+        Ok(Response::new(request.into_inner()))
+    }
+
     async fn preview_forget_host(
         &self,
         _request: Request<v1::ForgetHostRequest>,

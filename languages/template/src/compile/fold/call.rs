@@ -11,7 +11,7 @@ use super::{Folded, Folder, contains_call};
 use crate::compile::condition::{ConditionResolver, EvaluatedConditions, holds};
 use crate::compile::nested::references_in;
 use crate::field_path::Step;
-use crate::function::{self, Function};
+use crate::function::{self, Function, stack_id};
 use crate::misread::{ExpectedType, Misread};
 use crate::tree::{Entry, NodeKind, NodeRef};
 use crate::{files, parameter};
@@ -399,7 +399,7 @@ impl<'t> Folder<'_, 't, '_> {
                 return match self.constant {
                     Some(subject) => Err(self.error(entry.value, format!("{subject} cannot use OS::stack_id, because the stack id is not assigned \
                      until after compilation"))),
-                    None => Ok(Value::call(Function::StackId, Value::Null)),
+                    None => Ok(stack_id::call(self.scope.uuid_tag, self.scope.level.path)),
                 };
             }
             _ => {}

@@ -72,6 +72,7 @@ pub(crate) trait Neighbours {
 pub(crate) struct Scope<'a> {
     pub(crate) stack_name: &'a str,
     pub(crate) namespace: &'a str,
+    pub(crate) uuid_tag: Option<u32>,
     pub(crate) parameters: &'a Parameters,
     pub(crate) files: &'a Files,
     pub(crate) limits: &'a Limits,

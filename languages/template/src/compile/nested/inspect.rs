@@ -288,6 +288,7 @@ resources:
                 types: [("T".to_owned(), known)].into(),
             },
             limits: &Limits::default(),
+            uuid_tag: None,
         };
         let compiled = compile(&input).unwrap();
         let hides = |(name, value): (&String, &ParameterValue)| {

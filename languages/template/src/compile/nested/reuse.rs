@@ -72,7 +72,7 @@ impl ResourceCompiler<'_, '_> {
     ) -> Option<BlockKey> {
         let [mut key, mut location] = expanded.blocks.hashers()?;
         let level = scope.level;
-        key.add(&(inputs, scope.stack_name, scope.version));
+        key.add(&(inputs, scope.stack_name, scope.uuid_tag, scope.version));
         key.add(&(level.path, level.folder, level.depth, level.include_chain));
         self.context.providers.add_to_key(&mut key);
         let position = composite.entry.value.position();

@@ -318,6 +318,7 @@ mod tests {
             delegated: None,
             catalog: &catalog,
             limits: &Limits::default(),
+            uuid_tag: None,
         });
         let compiled = compiled.unwrap_or_else(|problems| panic!("{problems}"));
         let definition = compiled.resources[0].definition.as_ref();

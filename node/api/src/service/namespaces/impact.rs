@@ -135,6 +135,7 @@ impl Impact {
                 name: name.to_string(),
                 base: None,
                 by: None,
+                credentials: None,
             };
             match api.submitter.change(&context, Change::Pause).await {
                 Ok(_) | Err(SubmitError::Rejected(Rejection::StackNotFound { .. })) => {}

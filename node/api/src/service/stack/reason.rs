@@ -19,7 +19,7 @@ use crate::{
     service::{
         Api,
         coded::{coded, stack_reason},
-        resource::error_message,
+        resource::{error_message, last_error_message},
         wait::{
             action_limit, missing_pool, out_of_service, replaced_instance, resource_wait,
             wait_message,
@@ -247,8 +247,8 @@ fn blocked(resource: &Text, wait: &Message, is_deleting: bool) -> Message {
 }
 
 impl Api {
-    /// Adds two details to the stack's status message: the first action that awaits approval, and
-    /// the error of a failed deletion. Both may quote a provider, so they are redacted according to
+    /// Adds details to the stack's status message: the first action that awaits approval, and the
+    /// error of a failed deletion. They may quote a provider, so they are redacted according to
     /// `disclosure`.
     pub(crate) fn add_provider_details(&self, stack: &mut v1::Stack, disclosure: Disclosure) {
         let id = StackId(stack.id);
@@ -270,6 +270,19 @@ impl Api {
             let error = redacted(&failed.resource, &error);
             stack.reason_details[at] = coded(&failed.message(Some(&error)));
         }
+        if let Some(at) = position(stack, codes::DELETION_BLOCKED)
+            && let Some(resource) = stack.reason_details[at].argument("resource")
+            && let Some(error) = self.resource_error(id, resource)
+        {
+            let (details, resource) = (&stack.reason_details[at], Text::from(resource));
+            let [cause, reason] =
+                ["cause", "reason"].map(|name| details.argument(name).unwrap_or_default());
+            stack.reason_details[at] = coded(&Message::DeletionBlocked {
+                cause: cause.into(),
+                reason: format!("{reason}: {}", redacted(&resource, &error)).into(),
+                resource,
+            });
+        }
         if let Some(at) = position(stack, codes::APPROVALS_PENDING)
             && let Some((resource, hold)) = self.replica.read(|state| first_hold(state, id))
         {
@@ -281,6 +294,23 @@ impl Api {
             stack.reason_details.insert(at + 1, coded(&message));
         }
         stack.reason = stack_reason(&stack.reason_details);
+    }
+
+    /// Returns the provider's error for the last failed action of a resource, if it can be read.
+    fn resource_error(&self, stack: StackId, name: &str) -> Option<Message> {
+        self.replica.read_then(
+            |state| {
+                let resource = state.resource(state.resource_named(stack, name)?)?;
+                let remaining = resource
+                    .current
+                    .or_else(|| state.deposed(resource.id).next());
+                Some((resource.id, remaining.map(|instance| instance.id)))
+            },
+            |found, rows| {
+                let (resource, instance) = found?;
+                last_error_message(rows, resource, instance).ok()?
+            },
+        )
     }
 
     /// Returns the stack's first failed deletion and the provider's error message. Returns `None`

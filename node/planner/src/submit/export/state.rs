@@ -79,7 +79,16 @@ impl ExportedState {
     }
 
     fn collect_object(&mut self, path: String, resource: &Value, data: Map<String, Value>) {
-        let id = resource["resource_id"].as_str().filter(|id| !id.is_empty());
+        // Heat gives role assignments no id. The provider finds them by their properties.
+        let is_assignment =
+            (resource["type"].as_str()).is_some_and(|name| name.ends_with("RoleAssignment"));
+        let unnamed =
+            (is_assignment && resource["status"] == "COMPLETE" && resource["action"] != "INIT")
+                .then_some("assigned");
+        let id = resource["resource_id"]
+            .as_str()
+            .filter(|id| !id.is_empty())
+            .or(unnamed);
         self.imports.extend(id.map(|id| v1::Import {
             resource: path.clone(),
             physical_id: id.to_owned(),

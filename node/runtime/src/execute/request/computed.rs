@@ -66,7 +66,7 @@ impl ProviderRequest {
             let reason = ConfigError::MissingSecrets.to_string();
             return Ok(Some(outcome::declined(reason)));
         };
-        self.config = config;
+        self.config = config.for_caller(self.snapshot.caller_credentials.as_deref());
         Ok(None)
     }
 

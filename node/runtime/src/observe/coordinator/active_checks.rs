@@ -116,7 +116,7 @@ impl DriftCoordinator {
             let Some(check) = self.checks.remove(&id) else {
                 continue;
             };
-            if check.mode == CheckMode::Commit
+            if check.mode != CheckMode::ReportOnly
                 && !matches!(check.requester, CheckRequester::Peers(_))
                 && !(check.is_partial && check.report.failures.is_empty())
             {

@@ -1,9 +1,9 @@
 //! Drift checks whose start and end are recorded in the Raft log. Such a check survives a leader
-//! change, and its result is stored with the stack.
+//! change, and its result is stored with the stack. Like a check in Heat, it repairs nothing.
 
 use anneal_statemachine::StateMachine;
-use anneal_statemachine::command::{Change, ChangeStack, CommandKind, StackAction};
-use anneal_statemachine::id::{RequestId, StackId};
+use anneal_statemachine::command::{Change, ChangeStack, CommandKind, DriftPolicy, StackAction};
+use anneal_statemachine::id::{InstanceId, RequestId, StackId};
 use anneal_statemachine::view::StackView;
 use anneal_store::replica::ProposeError;
 
@@ -19,7 +19,22 @@ impl DriftCoordinator {
         if !checks
             .any(|check| matches!(check.requester, CheckRequester::Stack(known) if known == begun))
         {
-            self.begin_check(stack, CheckMode::Commit, CheckRequester::Stack(begun));
+            self.begin_check(
+                stack,
+                CheckMode::CommitUnrepaired,
+                CheckRequester::Stack(begun),
+            );
+        }
+    }
+
+    /// Returns whether a check in `mode` commits a difference of `instance`.
+    pub(super) fn commits(&self, mode: CheckMode, instance: InstanceId) -> bool {
+        match mode {
+            CheckMode::Commit => true,
+            CheckMode::CommitUnrepaired => {
+                self.replica.read(|state| state.drift_policy(instance)) == Some(DriftPolicy::Report)
+            }
+            CheckMode::ReportOnly => false,
         }
     }
 
@@ -48,6 +63,7 @@ impl DriftCoordinator {
                 start_index: begun,
                 findings: found.map(Into::into),
             },
+            credentials: None,
         });
         let proposed = self
             .replica

@@ -51,7 +51,7 @@ impl Flow {
             _ => self.request_access_token(http, settings).await?,
         };
         let request = http.post(url).bearer_auth(access_token);
-        let (token, _) = request_token(request.header("content-length", "0")).await?;
+        let (token, _) = request_token(request.header("content-length", "0"), false).await?;
         Ok(token.to_str().unwrap_or_default().to_owned())
     }
 

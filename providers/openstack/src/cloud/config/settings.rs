@@ -91,6 +91,8 @@ pub(crate) struct Settings {
     /// Keystone trusts. If so, all file paths in the settings come from the engine's administrator,
     /// not from a template.
     pub(crate) is_trustee: bool,
+    /// A user's token, to be used instead of logging in as the service user.
+    pub(crate) user_token: Option<String>,
     values: BTreeMap<String, String>,
 }
 
@@ -135,6 +137,17 @@ impl Settings {
             "true" | "yes" | "on" | "1" => Some(true),
             "false" | "no" | "off" | "0" => Some(false),
             _ => None,
+        }
+    }
+
+    /// Returns the key of the setting that holds the trusted CA certificates. As in openstacksdk,
+    /// `verify` is either a Boolean or such a file.
+    pub(crate) fn ca_key(&self) -> &'static str {
+        let has_file = self.get("verify").is_some() && self.flag("verify").is_none();
+        if has_file && self.get("cacert").is_none() {
+            "verify"
+        } else {
+            "cacert"
         }
     }
 

@@ -147,6 +147,9 @@ pub(super) fn validate_rule(object: &mut Value) -> Result<(), Box<ApiResponse>> 
         object["protocol"] = "ipv6-icmp".into();
     }
     validate_port_range(object)?;
+    if object["port_range_min"] == 1 && object["port_range_max"] == 65535 {
+        (object["port_range_min"], object["port_range_max"]) = (Value::Null, Value::Null);
+    }
     let remotes = [
         "remote_group_id",
         "remote_ip_prefix",

@@ -10,18 +10,19 @@ const NUMBER_BYTES: usize = 6;
 /// An event position (log index, position within the entry) that sorts after every real event.
 /// Positions are encoded in event UUIDs, so the index is the largest number that the encoding
 /// allows.
-pub(crate) const LAST_POSITION: (u64, u64) = ((1 << (8 * NUMBER_BYTES)) - 1, 0);
+pub const LAST_POSITION: (u64, u64) = ((1 << (8 * NUMBER_BYTES)) - 1, 0);
 
 /// Converts between numeric ids and UUIDs for one cluster.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct UuidCodec {
+pub struct UuidCodec {
     /// Four bytes that appear in every UUID of this cluster, so that ids from other clusters can be
     /// rejected. Holds 26 bits of the cluster id, plus the UUID version and variant bits.
     cluster_tag: [u8; 4],
 }
 
 impl UuidCodec {
-    pub(crate) fn for_cluster(cluster_id: &str) -> Self {
+    /// Returns the codec of the cluster with this id.
+    pub fn for_cluster(cluster_id: &str) -> Self {
         // Restoring from a backup appends a suffix to the cluster id, after a dot. Ignore that
         // suffix, so that the UUIDs that clients already hold stay valid.
         let first = cluster_id.split('.').next();
@@ -33,9 +34,20 @@ impl UuidCodec {
         Self { cluster_tag }
     }
 
+    /// Returns the cluster's part of each UUID.
+    pub fn tag(self) -> u32 {
+        u32::from_be_bytes(self.cluster_tag)
+    }
+
+    /// The inverse of [`Self::tag`].
+    pub fn from_tag(tag: u32) -> Self {
+        let cluster_tag = tag.to_be_bytes();
+        Self { cluster_tag }
+    }
+
     /// Encodes two numbers as a UUID. The first number is little-endian, so that consecutive ids
     /// differ in their leading digits and are easy to tell apart.
-    pub(crate) fn encode(self, first: u64, second: u64) -> String {
+    pub fn encode(self, first: u64, second: u64) -> String {
         let mut bytes = [0; 16];
         bytes[..NUMBER_BYTES].copy_from_slice(&first.to_le_bytes()[..NUMBER_BYTES]);
         bytes[NUMBER_BYTES..10].copy_from_slice(&self.cluster_tag);
@@ -43,8 +55,15 @@ impl UuidCodec {
         Uuid::from_bytes(bytes).to_string()
     }
 
+    /// Replaces the first number of a UUID from [`Self::encode`].
+    pub fn with_first(text: &str, first: u64) -> Option<String> {
+        let mut bytes = Uuid::parse_str(text).ok()?.into_bytes();
+        bytes[..NUMBER_BYTES].copy_from_slice(&first.to_le_bytes()[..NUMBER_BYTES]);
+        Some(Uuid::from_bytes(bytes).to_string())
+    }
+
     /// Decodes a UUID. Returns `None` if the UUID is malformed or belongs to another cluster.
-    pub(crate) fn decode(self, text: &str) -> Option<(u64, u64)> {
+    pub fn decode(self, text: &str) -> Option<(u64, u64)> {
         let id = Uuid::parse_str(text).ok()?;
         let bytes = id.as_bytes();
         if bytes[NUMBER_BYTES..10] != self.cluster_tag {
@@ -56,7 +75,8 @@ impl UuidCodec {
         Some((u64::from_le_bytes(first), u64::from_be_bytes(second)))
     }
 
-    pub(crate) fn stack_id(self, id: u64) -> String {
+    /// Returns the UUID of a root stack.
+    pub fn stack_id(self, id: u64) -> String {
         self.encode(id, 0)
     }
 }
@@ -69,8 +89,20 @@ pub fn stack_id_from_uuid(cluster_id: &str, text: &str) -> Option<u64> {
 
 /// Returns whether `text` has the syntax of a UUID. Does not check that the UUID belongs to this
 /// cluster.
-pub(crate) fn is_uid(text: &str) -> bool {
+pub fn is_uid(text: &str) -> bool {
     Uuid::parse_str(text).is_ok()
+}
+
+/// Hashes a path or resource name into a 48-bit number for use in a UUID. The low 47 bits come from
+/// FNV-1a. The top bit is always set, because 0 is reserved for the root stack.
+pub fn path_id(path: &str) -> u64 {
+    (fnv1a(path) >> 17) | 1 << 47
+}
+
+/// Returns the 64-bit FNV-1a hash of `path`.
+pub fn fnv1a(path: &str) -> u64 {
+    let step = |digest: u64, byte| (digest ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+    path.bytes().fold(0xcbf2_9ce4_8422_2325, step)
 }
 
 #[cfg(test)]

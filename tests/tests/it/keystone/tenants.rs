@@ -1,0 +1,300 @@
+//! Tests for projects with several users, some of whom leave or are programs.
+
+use anneal_openstack_fake::{FakeOpenStack, Fault};
+use anneal_tests::{TEST_TIMEOUT, eventually};
+use reqwest::{Method, StatusCode};
+use serde_json::{Value, json};
+
+use super::{KeystoneUser, NETWORK, networks, start_cloud, start_cluster};
+
+const KEY_PAIR: &str = "  key: { type: OS::Nova::KeyPair, properties: { name: KEY } }\n";
+
+impl KeystoneUser {
+    /// Creates a stack, waits for it, and returns its path.
+    fn created(&self, name: &str, template: &str) -> String {
+        let (status, body) = self.create(name, template);
+        assert_eq!(status, StatusCode::CREATED, "{body}");
+        self.wait_for(name, "CREATE_COMPLETE");
+        format!("/stacks/{name}/{}", body["stack"]["id"].as_str().unwrap())
+    }
+
+    fn update(&self, path: &str, template: &str) {
+        let (status, body) = self.call(Method::PUT, path, json!({ "template": template }));
+        assert_eq!(status, StatusCode::ACCEPTED, "{body}");
+        self.wait_for(&path["/stacks/".len()..], "UPDATE_COMPLETE");
+    }
+
+    /// Checks a stack, and returns its status and status reason.
+    fn check(&self, path: &str) -> (String, String) {
+        let actions = format!("{path}/actions");
+        let (status, body) = self.call(Method::POST, &actions, json!({ "check": null }));
+        assert_eq!(status, StatusCode::OK, "{body}");
+        eventually("the check", TEST_TIMEOUT, || {
+            let state = self.state(&path["/stacks/".len()..]);
+            let has_ended = !state.0.ends_with("IN_PROGRESS");
+            has_ended.then(|| state.clone()).ok_or(state.0)
+        })
+    }
+
+    fn delete(&self, path: &str) {
+        let (status, body) = self.call(Method::DELETE, path, Value::Null);
+        assert_eq!(status, StatusCode::NO_CONTENT, "{body}");
+        self.wait_for(&path["/stacks/".len()..], "DELETE_COMPLETE");
+    }
+
+    /// Sends a request to a service of the cloud. Returns the issued token, if any, and the body.
+    fn cloud_call(
+        &self,
+        cloud: &FakeOpenStack,
+        method: Method,
+        path: &str,
+        body: Value,
+    ) -> (String, Value) {
+        let url = cloud.auth_url().replace("/identity/v3", path);
+        let request = self
+            .http
+            .request(method, url)
+            .header("X-Auth-Token", &self.token);
+        let request = request.header("X-Subject-Token", &self.token);
+        self.runtime.block_on(async {
+            let response = request.body(body.to_string()).send().await.unwrap();
+            assert!(response.status().is_success(), "{response:?}");
+            let token = response.headers().get("x-subject-token");
+            let token = token.map(|token| token.to_str().unwrap().to_owned());
+            let body = serde_json::from_str(&response.text().await.unwrap());
+            (token.unwrap_or_default(), body.unwrap_or_default())
+        })
+    }
+
+    /// Logs in with another identity or scope.
+    fn with_login(&self, cloud: &FakeOpenStack, auth: Value) -> Self {
+        let body = json!({ "auth": auth });
+        let (token, _) = self.cloud_call(cloud, Method::POST, "/identity/v3/auth/tokens", body);
+        Self {
+            token,
+            project: self.project.clone(),
+            ..Self::log_in(cloud, "admin", &self.member)
+        }
+    }
+
+    fn colleague(&self, cloud: &FakeOpenStack, name: &str) -> Self {
+        let user = json!({ "name": name, "password": "secret" });
+        let identity = json!({ "methods": ["password"], "password": { "user": user } });
+        self.with_login(cloud, json!({ "identity": identity }))
+    }
+
+    fn with_application_credential(&self, cloud: &FakeOpenStack) -> Self {
+        let (_, own) = self.cloud_call(cloud, Method::GET, "/identity/v3/auth/tokens", Value::Null);
+        let user = own["token"]["user"]["id"].as_str().unwrap();
+        let path = format!("/identity/v3/users/{user}/application_credentials");
+        let body = json!({ "application_credential": { "name": "robot" } });
+        let (_, created) = self.cloud_call(cloud, Method::POST, &path, body);
+        let mut identity = created;
+        identity["methods"] = json!(["application_credential"]);
+        self.with_login(cloud, json!({ "identity": identity }))
+    }
+}
+
+fn network(name: &str) -> String {
+    NETWORK.replace("NAME", name)
+}
+
+fn key_pairs(cloud: &FakeOpenStack) -> usize {
+    cloud.inventory()["keypairs"].as_array().unwrap().len()
+}
+
+#[test]
+fn stack_is_checked_and_deleted_with_the_callers_credentials() {
+    let cloud = start_cloud();
+    let cluster = start_cluster(&cloud);
+    let demo = KeystoneUser::log_in(&cloud, "demo", cluster.members[0].address());
+    cloud.add_project_member("ann");
+    let ann = demo.colleague(&cloud, "ann");
+    let with_key = |name: &str| network(name) + &KEY_PAIR.replace("KEY", name);
+    let [shared, left, foreign] =
+        ["shared", "left", "foreign"].map(|name| ann.created(name, &with_key(name)));
+
+    // Only its owner's trust reaches a key pair.
+    demo.update(
+        &shared,
+        &with_key("shared").replace("name: shared } }\n  key", "name: new } }\n  key"),
+    );
+    demo.delete(&shared);
+    assert_eq!(key_pairs(&cloud), 2);
+
+    cloud.set_user_enabled("ann", false);
+    assert_eq!(demo.check(&left).0, "CHECK_COMPLETE");
+    let report = ["stack", "check", "left", "--namespace", &demo.project];
+    let unchecked = cluster.anneal().run(&report);
+    assert!(
+        format!("{unchecked:?}").contains("lost a role"),
+        "the check's credentials were kept: {unchecked:?}"
+    );
+    cloud.fault(Fault::on("network", "DELETE", "/networks/").refused(403));
+    demo.call(Method::DELETE, &left, Value::Null);
+    demo.wait_for("left", "DELETE_FAILED");
+    let listed = demo.call(Method::GET, "/stacks?name=left", Value::Null).1;
+    let reason = listed["stacks"][0]["stack_status_reason"].to_string();
+    assert!(reason.contains("403"), "{reason}");
+    cloud.clear_faults();
+    demo.delete(&left);
+
+    let mut admin = KeystoneUser::log_in(&cloud, "admin", &demo.member);
+    admin.project = demo.project.clone();
+    admin.delete(&foreign);
+    assert!(networks(&cloud, "left").is_empty() && networks(&cloud, "foreign").is_empty());
+    assert_eq!(
+        key_pairs(&cloud),
+        1,
+        "only the pair that nobody could reach remains"
+    );
+    assert_eq!(cloud.inventory()["trusts"].as_array().unwrap().len(), 2);
+
+    cloud.set_user_enabled("ann", true);
+    demo.colleague(&cloud, "ann")
+        .created("back", &network("back"));
+}
+
+#[test]
+fn trusts_and_application_credentials_change_stacks_without_gaining_roles() {
+    let cloud = start_cloud();
+    let cluster = start_cluster(&cloud);
+    let demo = KeystoneUser::log_in(&cloud, "demo", cluster.members[0].address());
+    let path = demo.created("s", &network("first"));
+    cloud.add_project_member("ann");
+    let robot = demo
+        .colleague(&cloud, "ann")
+        .with_application_credential(&cloud);
+
+    let (status, body) = robot.create("other", &network("other"));
+    assert_eq!(status, StatusCode::FORBIDDEN, "{body}");
+    let validated = robot.call(
+        Method::POST,
+        "/validate",
+        json!({ "template": network("v") }),
+    );
+    assert_eq!(validated.0, StatusCode::OK, "{validated:?}");
+    robot.update(
+        &path,
+        &(network("second") + &KEY_PAIR.replace("KEY", "robot")),
+    );
+    let pair = cloud.inventory()["keypairs"][0].clone();
+    assert_ne!(
+        pair["user_id"],
+        cloud.inventory()["trusts"][0]["trustor_user_id"],
+        "{pair}"
+    );
+    robot.update(&path, &network("second"));
+
+    // The stack's trust takes over when the token is gone.
+    cloud.expire_tokens();
+    eventually("a check through the trust", TEST_TIMEOUT, || {
+        let checked =
+            (cluster.anneal()).run(&["stack", "check", "s", "--namespace", &demo.project]);
+        (checked.code == 0).then_some(()).ok_or(checked.err)
+    });
+
+    let demo = KeystoneUser::log_in(&cloud, "demo", &demo.member);
+    let service = json!({ "name": "admin", "password": "secret" });
+    let auth = json!({
+        "identity": { "methods": ["password"], "password": { "user": service } },
+        "scope": { "OS-TRUST:trust": { "id": cloud.inventory()["trusts"][0]["id"] } },
+    });
+    let trustee = demo.with_login(&cloud, auth);
+    trustee.update(&path, &network("third"));
+    assert_eq!(networks(&cloud, "third").len(), 1);
+    trustee.delete(&path);
+}
+
+#[test]
+fn heat_stacks_report_drift_unless_configured_and_a_check_never_repairs() {
+    let cloud = start_cloud();
+    let cluster = start_cluster(&cloud);
+    let demo = KeystoneUser::log_in(&cloud, "demo", cluster.members[0].address());
+    let anneal = cluster.anneal();
+    let reports = demo.created("reports", &network("reports"));
+    assert_eq!(
+        anneal.ok(&["cluster", "settings"]).out,
+        "heat-drift: report\n"
+    );
+    anneal.ok(&["cluster", "settings", "--heat-drift", "heal"]);
+    let heals = demo.created("heals", &network("heals"));
+    demo.update(&reports, &(network("reports") + "description: changed\n"));
+
+    for (name, path) in [("reports", &reports), ("heals", &heals)] {
+        let object = format!("/network/v2.0/networks/{}", networks(&cloud, name)[0].0);
+        demo.cloud_call(
+            &cloud,
+            Method::PUT,
+            &object,
+            json!({ "network": { "name": "by hand" } }),
+        );
+        let failed = (
+            "CHECK_FAILED".to_owned(),
+            "Resource CHECK failed: net has drifted".to_owned(),
+        );
+        assert_eq!(demo.check(path), failed);
+        // A repair would have finished or been skipped by the end of a second check.
+        assert_eq!(demo.check(path), failed);
+        anneal.run(&["stack", "check", name, "--namespace", &demo.project]);
+    }
+    eventually("the repair", TEST_TIMEOUT, || {
+        (networks(&cloud, "heals").len() == 1)
+            .then_some(())
+            .ok_or(String::new())
+    });
+    assert!(networks(&cloud, "reports").is_empty());
+}
+
+#[test]
+fn ids_attributes_and_addresses_are_those_of_heat() {
+    let cloud = start_cloud();
+    let cluster = start_cluster(&cloud);
+    let demo = KeystoneUser::log_in(&cloud, "demo", cluster.members[0].address());
+    let template = "heat_template_version: 2021-04-16
+resources:
+  port: { type: OS::Neutron::Port, properties: { network: private, name: { get_param: OS::stack_id } } }
+  router: { type: OS::Neutron::Router, properties: { external_gateway_info: { network: public } } }
+  uplink:
+    type: OS::Neutron::RouterInterface
+    properties: { router: { get_resource: router }, subnet: { get_attr: [port, fixed_ips, 0, subnet_id] } }
+  server:
+    type: OS::Nova::Server
+    properties: { image: tiny, flavor: m1.nano, networks: [{ port: { get_resource: port } }] }
+  ip:
+    type: OS::Neutron::FloatingIP
+    depends_on: [server, uplink]
+    properties: { floating_network: public, port_id: { get_resource: port } }
+  group:
+    type: OS::Heat::ResourceGroup
+    properties: { count: 2, resource_def: { type: member.yaml } }
+outputs:
+  a_members: { value: { get_attr: [group, id] } }
+  b_floating: { value: { get_attr: [ip, floating_ip_address] } }
+  c_listed: { value: { get_attr: [server, networks, private, 1] } }
+  d_detailed: { value: { get_attr: [server, addresses, private, 1, addr] } }
+";
+    let member = "heat_template_version: 2021-04-16
+resources: { none: { type: OS::Heat::None } }
+outputs: { id: { value: { get_param: OS::stack_id } } }
+";
+    let body =
+        json!({ "stack_name": "s", "template": template, "files": { "member.yaml": member } });
+    let (status, body) = demo.call(Method::POST, "/stacks", body);
+    assert_eq!(status, StatusCode::CREATED, "{body}");
+    demo.wait_for("s", "CREATE_COMPLETE");
+    let get = |path: &str| demo.call(Method::GET, path, Value::Null).1;
+    let stack = get("/stacks/s")["stack"].take();
+    let output = |index: usize| &stack["outputs"][index]["output_value"];
+    for number in 0..2 {
+        let nested = get(&format!("/stacks/{}", output(0)[number].as_str().unwrap()));
+        let name = nested["stack"]["stack_name"].to_string();
+        assert!(name.contains(&format!("-{number}-")), "{nested}");
+        assert_eq!(nested["stack"]["id"], output(0)[number]);
+    }
+    assert!(output(1).is_string());
+    assert_eq!((output(2), output(3)), (output(1), output(1)));
+    let port = get("/stacks/s/resources/port")["resource"].take();
+    assert_eq!(port["attributes"]["id"], port["physical_resource_id"]);
+    assert_eq!(port["attributes"]["name"], stack["id"]);
+}
