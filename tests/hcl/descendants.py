@@ -59,4 +59,6 @@ def adopted() -> Iterator[None]:
         while remaining := running():
             for process in remaining:
                 kill(process)
-            os.wait()
+            for process in remaining:
+                if process.parent == os.getpid():
+                    os.waitpid(process.pid, 0)

@@ -23,8 +23,8 @@ const STARTING_BYTES: u64 = 128 << 20;
 const STARTING_TIME: Duration = Duration::from_secs(10);
 /// Maximum number of idle plugins, however small they are.
 const MAX_IDLE: usize = 16;
-/// Idle plugins leave one part in this many of the budget free. A plugin in use can grow to twice
-/// its size, and an evicted plugin needs a moment to exit.
+/// A new plugin must leave one part in this many of the budget free. A plugin in use can grow to
+/// twice its size, and an evicted plugin needs a moment to exit.
 const HEADROOM_DIVISOR: u64 = 4;
 /// How long a call waits for other calls to make room.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -135,8 +135,8 @@ impl Pool {
                 return Err(io::Error::new(
                     ErrorKind::OutOfMemory,
                     format!(
-                        "waiting for memory to start a plugin: the plugins in use on this host have \
-                     taken all {} MiB of --max-plugin-memory",
+                        "waiting for memory to start a plugin: the plugins in use on this host leave \
+                     no room in the {} MiB of --max-plugin-memory",
                         self.budget >> 20
                     ),
                 ));
@@ -190,15 +190,15 @@ impl Pool {
         let mut bytes: u64 = occupants.iter().map(|occupant| occupant.bytes).sum();
         occupants.retain(|occupant| occupant.idle_since.is_some());
         occupants.sort_by_key(|occupant| occupant.idle_since);
-        let fits = |bytes: u64, limit: u64| bytes == 0 || bytes + STARTING_BYTES <= limit;
-        let idle_limit = self.budget - self.budget / HEADROOM_DIVISOR;
+        let limit = self.budget - self.budget / HEADROOM_DIVISOR;
+        let fits = |bytes: u64| bytes == 0 || bytes + STARTING_BYTES <= limit;
         for (position, idle) in occupants.iter().enumerate() {
             let is_needless = idle.process.is_none() || occupants.len() - position >= MAX_IDLE;
-            if (is_needless || !fits(bytes, idle_limit)) && evict(idle)? {
+            if (is_needless || !fits(bytes)) && evict(idle)? {
                 bytes -= idle.bytes;
             }
         }
-        Ok(fits(bytes, self.budget))
+        Ok(fits(bytes))
     }
 }
 
@@ -307,7 +307,8 @@ mod tests {
     #[test]
     fn plugin_waits_for_room_and_only_an_idle_plugin_is_evicted() {
         let directory = tempfile::tempdir().unwrap();
-        let pool = pool(directory.path(), 2 * STARTING_BYTES);
+        // A third plugin would leave no headroom.
+        let pool = pool(directory.path(), 3 * STARTING_BYTES);
         let (busy, _lease) = start(&pool, "busy").unwrap();
         let (mut idle, lease) = start(&pool, "idle").unwrap();
         assert!(start(&pool, "new").is_none());
