@@ -53,6 +53,10 @@ impl Identities for KeystoneIdentities {
         self.0.credentials(token, stored).await.map(delegated)
     }
 
+    async fn covers(&self, token: &str, stored: &Delegated) -> Result<bool, String> {
+        self.0.covers(token, &stored.config).await
+    }
+
     async fn foreign_credentials(
         &self,
         token: &str,

@@ -5,6 +5,7 @@
 //! A backup file is an ordinary stack export with the additional field `anneal_move`, so `anneal
 //! stack adopt` accepts the file too.
 
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, Write as _};
 use std::os::unix::fs::DirBuilderExt as _;
@@ -50,10 +51,12 @@ pub(crate) struct MoveState {
     pub(crate) adopted_id: Option<u64>,
     /// Contents of the additional environment files to submit when Anneal adopts the stack.
     pub(crate) environments: Vec<String>,
-    /// Whether Anneal adopts the stack with drift repair. On the way from Heat, the repair applies
-    /// the accepted changes, and is then turned off.
+    /// Whether the stack repaired drift before its move to Heat.
     #[serde(default)]
     pub(crate) repairs_drift: bool,
+    /// The properties that the user has allowed Anneal to update, by resource.
+    #[serde(default)]
+    pub(crate) accepted: BTreeMap<String, Vec<String>>,
     /// The reason why Heat failed to adopt the stack.
     pub(crate) failure: String,
 }
@@ -71,6 +74,7 @@ impl MoveState {
             adopted_id: None,
             environments: Vec::new(),
             repairs_drift: false,
+            accepted: BTreeMap::new(),
             failure: String::new(),
         }
     }

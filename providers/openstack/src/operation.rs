@@ -12,7 +12,7 @@ use anneal_provider_core::{
 use serde_json::Value;
 
 use crate::cloud::delegation::{self, Delegation};
-use crate::cloud::{Cloud, Clouds};
+use crate::cloud::{Cloud, Clouds, Service};
 use crate::flow::Flow;
 use crate::location::{self, Location, Mismatch};
 use crate::nova::KeyPair;
@@ -86,7 +86,21 @@ impl<'a> Operation<'a> {
         Flow { call, kind }
     }
 
+    /// Returns why the session cannot tell whether the object exists. Swift and Designate show an
+    /// administrator only the objects of the administrator's own project.
+    fn hidden_reason(&self) -> Option<String> {
+        let (cloud, service) = (&self.call.cloud, self.kind.descriptor().collection.service);
+        let is_hidden = matches!(service, Service::ObjectStore | Service::Dns)
+            && cloud.owner != cloud.project_id();
+        is_hidden.then(|| "only a member of its project can reach it".to_owned())
+    }
+
     async fn mismatch(&self) -> Result<Option<Mismatch>, Failure> {
+        if let Some(reason) = self.hidden_reason() {
+            return Err(Failure::refused(format!(
+                "cannot read the object, because {reason}"
+            )));
+        }
         let mismatch = location::locate(self.clouds, &self.call, self.kind(), self.prior).await?;
         if mismatch.is_none() {
             location::require_visible(&self.call, self.kind(), self.prior).await?;
@@ -115,10 +129,14 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Returns whether the object no longer belongs to this instance. If so, reports the reason as
-    /// a warning.
+    /// Returns whether the object no longer belongs to this instance, or is out of the user's reach.
+    /// If so, reports the reason as a warning. Fails if the session is for another location.
     pub(crate) async fn is_foreign(&self) -> Result<bool, Failure> {
-        let mut objection = ownership::objection(&self.call, self.kind(), self.prior).await?;
+        let mut objection = self.hidden_reason();
+        if objection.is_none() {
+            self.require_same_location().await?;
+            objection = ownership::objection(&self.call, self.kind(), self.prior).await?;
+        }
         // A Keystone user cannot give the stack other credentials, so waiting would not help.
         if let (Some(key_pair), Some(id)) = (&self.key_pair, self.prior.physical_id)
             && objection.is_none()

@@ -270,7 +270,6 @@ impl Provider for OpenStackProvider {
             ApplyRequest::Delete {
                 prior, half_made, ..
             } => {
-                operation.require_same_location().await?;
                 if operation.is_foreign().await? {
                     // The object now has another owner, so do not delete it. `is_foreign` has
                     // already emitted a warning. Return `Deleted` instead of `Gone`, because the

@@ -60,6 +60,10 @@ pub struct TokenIdentity {
 }
 
 impl TokenIdentity {
+    fn has_roles_of(&self, other: &Self) -> bool {
+        self.is_admin() || other.roles.iter().all(|role| self.roles.contains(role))
+    }
+
     fn is_admin(&self) -> bool {
         let mut roles = self.roles.iter();
         roles.any(|(name, _)| name.eq_ignore_ascii_case("admin"))
@@ -180,8 +184,8 @@ impl Keystone {
     /// entry of a provider configuration. `stored` is the stack's current entry, or null.
     ///
     /// A trust's token or an application credential cannot create a trust. As in Heat, the change
-    /// then uses the token, and later work uses the stack's trust. An administrator's trust is not
-    /// kept for a caller who is no administrator.
+    /// then uses the token, and later work uses the stack's trust. That trust is dropped if it has
+    /// roles that the token lacks, unless it is the same user's and lacks the `admin` role.
     ///
     /// # Errors
     ///
@@ -196,13 +200,15 @@ impl Keystone {
         let mut delegation = Delegation::of_token(token, holder.expires);
         if let Some((trust, trustor)) = self.working_trust(stored).await?
             && trustor.project == holder.project
-            && (holder.is_admin() || !trustor.is_admin())
         {
-            let has_roles = trustor.roles.iter().all(|role| holder.roles.contains(role));
-            if trustor.user_id == holder.user_id && has_roles {
+            let (is_own, has_roles) = (
+                trustor.user_id == holder.user_id,
+                holder.has_roles_of(&trustor),
+            );
+            if is_own && has_roles {
                 delegation = Delegation::default();
             }
-            delegation.trust = Some(trust);
+            delegation.trust = (has_roles || (is_own && !trustor.is_admin())).then_some(trust);
         }
         Ok(json!(delegation))
     }
@@ -226,6 +232,24 @@ impl Keystone {
                 ..Delegation::of_token(token, self.holder(token).await?.expires)
             },
         }))
+    }
+
+    /// Returns whether the token has all roles that the credentials `stored` still grant.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the token is invalid or Keystone is unreachable.
+    pub async fn covers(&self, token: &str, stored: &Value) -> Result<bool, String> {
+        let holder = self.holder(token).await?;
+        let mut others = Vec::from_iter(
+            self.working_trust(stored)
+                .await?
+                .map(|(_, trustor)| trustor),
+        );
+        if let Some(token) = Delegation::from_json(stored).current_token() {
+            others.extend(self.validate_token(token).await?);
+        }
+        Ok(others.iter().all(|other| holder.has_roles_of(other)))
     }
 
     async fn holder(&self, token: &str) -> Result<TokenIdentity, String> {

@@ -92,7 +92,14 @@ impl Migration<'_> {
         plan.blockers.extend(self.snapshot_blocker(name, id).await?);
         plan.warnings = checks::stale_endpoints(&backup.export, "Heat");
         software::add_outputs(&self.heat, &mut backup.export).await?;
-        self.preview(&mut backup, &mut plan).await?;
+        self.preview(&backup, &mut plan).await?;
+        let updated = plan
+            .resources
+            .iter()
+            .filter(|resource| !resource.properties.is_empty());
+        backup.state.accepted = updated
+            .map(|resource| (resource.name.clone(), resource.properties.clone()))
+            .collect();
         plan.backup = Some(backup);
         Ok(plan)
     }
@@ -107,7 +114,7 @@ impl Migration<'_> {
 
     /// Asks Anneal to preview adopting the stack export in `backup`, and records the planned
     /// resources and any blockers in `plan`.
-    async fn preview(&self, backup: &mut Backup, plan: &mut Plan) -> Result<(), Error> {
+    async fn preview(&self, backup: &Backup, plan: &mut Plan) -> Result<(), Error> {
         let (submission, options) = self.submission(&plan.name, backup);
         let mut preview = match self.client.preview_with(&submission, &options).await {
             Ok(preview) => preview,
@@ -126,8 +133,6 @@ impl Migration<'_> {
                 plan.resources.push(resource);
             }
         }
-        let mut resources = plan.resources.iter();
-        backup.state.repairs_drift = resources.any(|resource| !resource.properties.is_empty());
         let (summary, accept) = (&preview.summary, self.accept_changes);
         let blockers = checks::preview_blockers(summary, &plan.resources, accept);
         let warnings = summary.warnings.iter().map(checks::describe);
@@ -214,29 +219,52 @@ impl Migration<'_> {
             Some(_) => self.submit(name, backup).await?,
         };
         self.converge(name, revision, index).await?;
-        if backup.state.direction == Direction::ToAnneal && backup.state.repairs_drift {
-            self.apply_accepted_changes(name, revision).await?;
+        // Anneal manages the stack now, so a later run must not apply the changes again.
+        self.backups.remove(name)?;
+        if backup.state.accepted.is_empty() {
+            return Ok(());
         }
-        self.backups.remove(name)
+        self.apply_accepted_changes(name, backup).await
     }
 
-    /// Repairs the differences that the user has accepted, and makes the stack only report later
-    /// drift.
-    async fn apply_accepted_changes(&self, name: &str, revision: u64) -> Result<(), Error> {
+    /// Repairs the differences that the user has accepted, unless the stack has others too.
+    async fn apply_accepted_changes(&self, name: &str, backup: &Backup) -> Result<(), Error> {
         let stack = self.stack_name(name);
         let checked = self.client.check(&RequestId::fresh(), &stack).await?;
-        if let Some(failure) = checked.failures.first() {
-            let message = format!("cannot read {}: {}", failure.resource, failure.message);
-            return Err(Error::refused(message, ""));
-        }
-        self.converge(name, revision, checked.index).await?;
-        let mut submission = Submission::new(v1::Verb::Update, stack, Text::new("", ""));
-        submission.options.set_drift(v1::DriftPolicy::Report);
-        let options = SubmitOptions {
-            keep_absent: true,
-            ..SubmitOptions::default()
+        let is_accepted = |drift: &&v1::Drift| {
+            let accepted = backup.state.accepted.get(&drift.resource);
+            let mut properties = drift
+                .differences
+                .iter()
+                .filter_map(|difference| difference.path.split('/').nth(1));
+            accepted.is_some_and(|accepted| {
+                !drift.vanished
+                    && properties.all(|property| accepted.iter().any(|name| name == property))
+            })
         };
-        let reply = self.client.submit_with(&submission, &options).await?;
+        let changed = checked.drifts.iter().filter(|drift| !is_accepted(drift));
+        let unread = checked.failures.iter().map(|failure| &failure.resource);
+        if let Some(resource) = changed.map(|drift| &drift.resource).chain(unread).next() {
+            return Err(Error::refused(
+                format!(
+                    "{name} is now in Anneal, but the accepted changes were not applied, because \
+                     {resource} has changed since the preview or cannot be read"
+                ),
+                format!("see `anneal stack check {name} --report-only`"),
+            ));
+        }
+        // The first revision starts the repair of the reported drift, which the second does not stop.
+        let mut reply = v1::SubmitReply::default();
+        for policy in [v1::DriftPolicy::Heal, v1::DriftPolicy::Report] {
+            let mut submission =
+                Submission::new(v1::Verb::Update, stack.clone(), Text::new("", ""));
+            submission.options.set_drift(policy);
+            let options = SubmitOptions {
+                keep_absent: true,
+                ..SubmitOptions::default()
+            };
+            reply = self.client.submit_with(&submission, &options).await?;
+        }
         self.converge(name, reply.revision, reply.index).await
     }
 

@@ -61,6 +61,15 @@ pub trait Identities: fmt::Debug + Send + Sync {
         Ok(stored.clone())
     }
 
+    /// Returns whether the token has every permission that the credentials `stored` have.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error message if the service cannot be reached.
+    async fn covers(&self, _token: &str, _stored: &Delegated) -> Result<bool, String> {
+        Ok(true)
+    }
+
     /// Returns the only namespace that the token's delegated permissions are valid for, or `None`
     /// if they are not limited to a namespace.
     ///
@@ -152,6 +161,11 @@ impl ExternalUser {
             }
             (_, stored, _) => identities.credentials(token, stored.as_ref()).await,
         }
+    }
+
+    /// See [`Identities::covers`].
+    pub(crate) async fn covers(&self, stored: &Delegated) -> Result<bool, String> {
+        self.identities.covers(&self.token, stored).await
     }
 
     /// Returns `true` if this user's credentials cannot be delegated to a stack in `namespace`,

@@ -6,7 +6,7 @@
 use anneal_definition::Delegated;
 use anneal_planner::submit::{StackReader as _, SubmitError, namespace, values::stored_delegation};
 use anneal_proto::v1;
-use anneal_statemachine::{StateMachine, id::Text, level::Feature};
+use anneal_statemachine::{StateMachine, access::Role, id::Text, level::Feature};
 use tonic::{Request, Status, metadata::MetadataValue};
 
 use super::Api;
@@ -67,6 +67,10 @@ impl Api {
                  created in yours; take the snapshot as a member of the stack's project",
             ));
         }
+        if header.verb() == v1::Verb::Rollback {
+            self.require_roles_of_stack(caller, (within, &header.name))
+                .await?;
+        }
         let purpose = match header.verb() {
             v1::Verb::Delete => Purpose::DeleteOrCheck,
             _ => Purpose::Change,
@@ -94,6 +98,33 @@ impl Api {
         let stack = (namespace(within).map_err(to_status)?, name);
         let credentials = self.delegate(user, stack, Purpose::DeleteOrCheck).await?;
         Ok(Some(credentials.into()))
+    }
+
+    /// Guards a request that chooses what changes, but runs with the stack's stored credentials,
+    /// such as a rollback. The caller must not gain the roles of the user who last updated the stack.
+    pub(super) async fn require_roles_of_stack(
+        &self,
+        caller: &Caller,
+        (within, name): (&str, &str),
+    ) -> Result<(), Status> {
+        let within = namespace(within).map_err(to_status)?;
+        let AuthMethod::ExternalUser(user) = &caller.auth_method else {
+            return Ok(());
+        };
+        // A caller without a role in the namespace is refused later, and learns nothing here.
+        let stack = self.replica.stack(within, name);
+        let stack = stack.filter(|_| caller.has_role(Role::Planner, Some(within)));
+        let Some(stored) = stack.and_then(|stack| stored_delegation(&self.replica, stack.id))
+        else {
+            return Ok(());
+        };
+        if user.covers(&stored).await.map_err(refusal)? {
+            return Ok(());
+        }
+        Err(permission_denied(
+            "this request would use the roles of the user who last updated the stack, and you \
+             lack some of them: first update the stack yourself",
+        ))
     }
 
     async fn delegate(

@@ -29,7 +29,7 @@ use super::{
 use crate::{
     access::{
         disclosure::{Disclosure, authorize_read},
-        permit::authorize,
+        permit::{Permit, authorize},
     },
     status::{storage_error_status, to_status},
 };
@@ -164,6 +164,9 @@ impl Resources for Api {
         &self,
         request: Request<v1::ImportRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
+        let (caller, given) = (Permit::from_request(&request)?.caller, request.get_ref());
+        self.require_roles_of_stack(&caller, (&given.namespace, &given.stack))
+            .await?;
         let message = on_leader!(self, request, ResourcesClient, import);
         let target = parse_target(
             &message.request_id,
@@ -200,6 +203,9 @@ impl Resources for Api {
         &self,
         request: Request<v1::ImportRequest>,
     ) -> Result<Response<v1::CheckReply>, Status> {
+        let (caller, given) = (Permit::from_request(&request)?.caller, request.get_ref());
+        self.require_roles_of_stack(&caller, (&given.namespace, &given.stack))
+            .await?;
         let message = authorize(request)?;
         let reference = v1::StackRef {
             namespace: message.namespace,

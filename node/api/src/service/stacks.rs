@@ -240,6 +240,11 @@ impl Stacks for Api {
         &self,
         request: Request<v1::CancelRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
+        let (caller, given) = (Permit::from_request(&request)?.caller, request.get_ref());
+        if given.rollback {
+            self.require_roles_of_stack(&caller, (&given.namespace, &given.name))
+                .await?;
+        }
         let message = on_leader!(self, request, StacksClient, cancel, forward_without_timeout);
         let target = parse_target(&message.request_id, &message.namespace, &message.name, None)?;
         let target = with_author(&message.by, target)?;
@@ -264,6 +269,9 @@ impl Stacks for Api {
         &self,
         request: Request<v1::RollbackRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
+        let (caller, given) = (Permit::from_request(&request)?.caller, request.get_ref());
+        self.require_roles_of_stack(&caller, (&given.namespace, &given.name))
+            .await?;
         let message = on_leader!(
             self,
             request,

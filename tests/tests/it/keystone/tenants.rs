@@ -298,3 +298,35 @@ outputs: { id: { value: { get_param: OS::stack_id } } }
     assert_eq!(port["attributes"]["id"], port["physical_resource_id"]);
     assert_eq!(port["attributes"]["name"], stack["id"]);
 }
+
+#[test]
+fn member_cannot_roll_back_with_an_administrators_trust() {
+    let cloud = start_cloud();
+    let cluster = start_cluster(&cloud);
+    let demo = KeystoneUser::log_in(&cloud, "demo", cluster.members[0].address());
+    let path = demo.created("s", &network("first"));
+    let user = json!({ "name": "admin", "password": "secret" });
+    let admin = demo.with_login(
+        &cloud,
+        json!({
+            "identity": { "methods": ["password"], "password": { "user": user } },
+            "scope": { "project": { "id": demo.project } },
+        }),
+    );
+    admin.update(&path, &network("second"));
+    let token = vec![("ANNEAL_TOKEN".to_owned(), demo.token.clone())];
+    let anneal = cluster.anneal().with_variables(token);
+    let rollback = [
+        "stack",
+        "rollback",
+        "s",
+        "--to",
+        "1",
+        "--namespace",
+        &demo.project,
+    ];
+    let refused = anneal.run(&rollback);
+    assert!(refused.err.contains("you lack some of them"), "{refused:?}");
+    demo.update(&path, &network("third"));
+    anneal.ok(&rollback);
+}

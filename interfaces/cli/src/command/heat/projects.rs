@@ -28,19 +28,22 @@ impl Project {
         let session = Orchestration::connect().await;
         let session =
             session.map_err(|error| Failure::new(format!("cannot log in: {}", error.message)))?;
-        let id = (session.project_id())
-            .ok_or_else(|| Failure::new("the OpenStack credentials are not scoped to a project"))?;
+        let id = (session.project_id()).ok_or_else(|| {
+            Failure::with_hint(
+                "the OpenStack credentials are not scoped to a project",
+                "set `project_name` in clouds.yaml, or OS_PROJECT_NAME",
+            )
+        })?;
         Ok(Self { id, session })
     }
 
     /// Logs in to the project `id` as an ordinary member. Returns the reason if that is impossible.
     async fn join(id: &str) -> Result<Self, String> {
         let session = Orchestration::connect_to(id).await.map_err(|error| {
-            let (reason, _) = error
-                .message
-                .split_once(". ")
-                .unwrap_or((&error.message, ""));
-            format!("{reason}; run `openstack role add --user USER --project {id} member`")
+            let (reason, _) = (error.message.split_once(". ")).unwrap_or((&error.message, ""));
+            format!(
+                "move this stack as a member of its project, which you cannot log in to ({reason})"
+            )
         })?;
         if session.is_admin() {
             return Err(
@@ -93,8 +96,11 @@ impl Target {
 
     /// Pairs each project that the user can see with its own namespace.
     pub(super) async fn all(ctx: &CliContext, home: Project) -> Outcome<(Vec<Self>, Vec<Skipped>)> {
-        let caller = home.client(ctx)?.who_am_i().await.map_err(failure)?;
-        if caller.known_by != KEYSTONE_USER {
+        let is_accepted = match home.client(ctx)?.who_am_i().await {
+            Err(anneal_client::Error::Refused(_)) => false,
+            caller => caller.map_err(failure)?.known_by == KEYSTONE_USER,
+        };
+        if !is_accepted {
             return Err(Failure::with_hint(
                 "--all-projects requires a cluster that accepts Keystone tokens",
                 "start the members with --keystone, or move each project with --all",
