@@ -303,7 +303,8 @@ fn cleanly_stopped_directory_is_unchanged_and_still_works() {
         fs::write(recording.home.join("id.yaml"), patch).expect("a patch");
         anneal.ok(&["stack", "patch", "tree", "-f", "id.yaml"]);
         let own_id = anneal.ok(&["output", "own_id", "--stack", "tree"]).out;
-        assert!(own_id.trim().parse::<u64>().is_ok(), "{own_id}");
+        let digits = own_id.trim().trim_matches('"');
+        assert!(digits.parse::<u64>().is_ok(), "{own_id}");
         assert_eq!(
             anneal.ok(&["cluster", "settings"]).out,
             "heat-drift: heal\n"

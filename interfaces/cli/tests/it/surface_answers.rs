@@ -186,6 +186,7 @@ const TESTED_ELSEWHERE: &[&str] = &[
     "cluster restore",
     "cluster recover",
     "cluster replace",
+    "cluster settings",
     "provider install",
 ];
 

@@ -1,5 +1,7 @@
 //! Tests for projects with several users, some of whom leave or are programs.
 
+use std::time::Duration;
+
 use anneal_openstack_fake::{FakeOpenStack, Fault};
 use anneal_tests::{TEST_TIMEOUT, eventually};
 use reqwest::{Method, StatusCode};
@@ -29,8 +31,13 @@ impl KeystoneUser {
         let actions = format!("{path}/actions");
         let (status, body) = self.call(Method::POST, &actions, json!({ "check": null }));
         assert_eq!(status, StatusCode::OK, "{body}");
-        eventually("the check", TEST_TIMEOUT, || {
-            let state = self.state(&path["/stacks/".len()..]);
+        self.outcome(&path["/stacks/".len()..])
+    }
+
+    /// Waits until a stack's action ends, and returns its status and status reason.
+    fn outcome(&self, name: &str) -> (String, String) {
+        eventually(name, TEST_TIMEOUT, || {
+            let state = self.state(name);
             let has_ended = !state.0.ends_with("IN_PROGRESS");
             has_ended.then(|| state.clone()).ok_or(state.0)
         })
@@ -150,9 +157,16 @@ fn stack_is_checked_and_deleted_with_the_callers_credentials() {
     );
     assert_eq!(cloud.inventory()["trusts"].as_array().unwrap().len(), 2);
 
+    // A rejected trust is paused only briefly, unlike a rejected password.
     cloud.set_user_enabled("ann", true);
-    demo.colleague(&cloud, "ann")
-        .created("back", &network("back"));
+    let ann = demo.colleague(&cloud, "ann");
+    let mut names = (0..).map(|number| format!("back{number}"));
+    eventually("the trust works again", Duration::from_secs(30), || {
+        let name = names.next().unwrap();
+        ann.create(&name, &network(&name));
+        let (status, reason) = ann.outcome(&name);
+        (status == "CREATE_COMPLETE").then_some(()).ok_or(reason)
+    });
 }
 
 #[test]
