@@ -16,7 +16,6 @@ use serde_json::{Value, json};
 
 use super::{Flow, top_level_name};
 use crate::cloud::find::is_uuid;
-use crate::nova::KeyPair;
 use crate::object::compare::{Mismatch, if_resolved};
 use crate::object::descriptor::id;
 use crate::object::status::{Stage, read_live};
@@ -44,7 +43,8 @@ impl Flow<'_> {
         let object = self.import_target(given, properties).await?;
         let object = object.ok_or_else(|| {
             let type_name = self.descriptor().type_name;
-            let hint = (type_name == KeyPair::TYPE_NAME).then_some("; only its owner can see a key pair");
+            let is_key_pair = type_name == "OS::Nova::KeyPair";
+            let hint = is_key_pair.then_some("; only its owner can see a key pair");
             Failure::refused(format!(
                 "nothing to import: there is no {type_name} {given} in {} that matches the template{}",
                 self.call.cloud.place,
