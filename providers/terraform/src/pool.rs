@@ -307,8 +307,8 @@ mod tests {
     #[test]
     fn plugin_waits_for_room_and_only_an_idle_plugin_is_evicted() {
         let directory = tempfile::tempdir().unwrap();
-        // A third plugin would leave no headroom.
-        let pool = pool(directory.path(), 3 * STARTING_BYTES);
+        // Exactly two starting plugins fit beside the headroom.
+        let pool = pool(directory.path(), 2 * STARTING_BYTES * 4 / 3);
         let (busy, _lease) = start(&pool, "busy").unwrap();
         let (mut idle, lease) = start(&pool, "idle").unwrap();
         assert!(start(&pool, "new").is_none());
@@ -331,6 +331,14 @@ mod tests {
         let (idle, _) = start(&pool, "idle").unwrap();
         let _new = start(&pool, "new").unwrap();
         assert!(idle.entry.lease().is_none());
+    }
+
+    #[test]
+    fn plugins_in_use_leave_headroom() {
+        let directory = tempfile::tempdir().unwrap();
+        let pool = pool(directory.path(), 2 * STARTING_BYTES);
+        let _busy = start(&pool, "busy").unwrap();
+        assert!(start(&pool, "new").is_none());
     }
 
     #[test]
