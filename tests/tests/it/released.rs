@@ -297,19 +297,6 @@ fn cleanly_stopped_directory_is_unchanged_and_still_works() {
             assert_eq!(revision, &old["stack"]["revision"]);
         }
 
-        // Existing stacks keep their numeric id, and the Heat API keeps repairing drift.
-        anneal.ok(&["cluster", "upgrade"]);
-        let patch = "outputs: {own_id: {value: {get_param: OS::stack_id}}}";
-        fs::write(recording.home.join("id.yaml"), patch).expect("a patch");
-        anneal.ok(&["stack", "patch", "tree", "-f", "id.yaml"]);
-        let own_id = anneal.ok(&["output", "own_id", "--stack", "tree"]).out;
-        let digits = own_id.trim().trim_matches('"');
-        assert!(digits.parse::<u64>().is_ok(), "{own_id}");
-        assert_eq!(
-            anneal.ok(&["cluster", "settings"]).out,
-            "heat-drift: heal\n"
-        );
-
         // The objects of the `files` stack no longer exist, so drift repair must recreate them.
         for n in 0..5 {
             let file = objects.path().join(format!("d/f{n}"));
@@ -337,6 +324,19 @@ fn cleanly_stopped_directory_is_unchanged_and_still_works() {
         anneal.ok(&unprotected);
         anneal.ok(&["stack", "delete", "files", "--wait=90s"]);
         assert_eq!(objects.names(), Vec::<String>::new());
+
+        // Existing stacks keep their numeric id, and the Heat API keeps repairing drift.
+        anneal.ok(&["cluster", "upgrade"]);
+        let patch = "outputs: {own_id: {value: {get_param: OS::stack_id}}}";
+        fs::write(recording.home.join("id.yaml"), patch).expect("a patch");
+        anneal.ok(&["stack", "patch", "tree", "-f", "id.yaml"]);
+        let own_id = anneal.ok(&["output", "own_id", "--stack", "tree"]).out;
+        let digits = own_id.trim().trim_matches('"');
+        assert!(digits.parse::<u64>().is_ok(), "{own_id}");
+        assert_eq!(
+            anneal.ok(&["cluster", "settings"]).out,
+            "heat-drift: heal\n"
+        );
         recording.stop();
     });
 }

@@ -239,6 +239,7 @@ impl Migration<'_> {
                 .filter_map(|difference| difference.path.split('/').nth(1));
             accepted.is_some_and(|accepted| {
                 !drift.vanished
+                    && !drift.differences.is_empty()
                     && properties.all(|property| accepted.iter().any(|name| name == property))
             })
         };
@@ -263,7 +264,15 @@ impl Migration<'_> {
                 keep_absent: true,
                 ..SubmitOptions::default()
             };
-            reply = self.client.submit_with(&submission, &options).await?;
+            let submitted = self.client.submit_with(&submission, &options).await;
+            reply = submitted.map_err(|error| {
+                Error::refused(
+                    format!(
+                        "{name} is now in Anneal, but drift repair may still be turned on: {error}"
+                    ),
+                    format!("run `anneal stack update {name} --keep --drift report`"),
+                )
+            })?;
         }
         self.converge(name, reply.revision, reply.index).await
     }
