@@ -309,9 +309,10 @@ impl Client {
         self.change(request_id, |channel| {
             let request = request.clone();
             async move {
-                match paused {
-                    true => cluster_stub(channel).pause(request).await,
-                    false => cluster_stub(channel).resume(request).await,
+                if paused {
+                    cluster_stub(channel).pause(request).await
+                } else {
+                    cluster_stub(channel).resume(request).await
                 }
             }
         })

@@ -219,9 +219,10 @@ fn retryable(status: &Status, detail: &v1::ErrorDetail) -> AttemptError {
         !never_connected(status)
     };
     AttemptError::Retryable {
-        reason: match is_from_member {
-            true => format!("{} [{}]", describe_status(status), detail.reason),
-            false => describe_status(status),
+        reason: if is_from_member {
+            format!("{} [{}]", describe_status(status), detail.reason)
+        } else {
+            describe_status(status)
         },
         maybe_applied,
         leader: Some(detail.leader_address.clone()).filter(|address| !address.is_empty()),

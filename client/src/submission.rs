@@ -231,9 +231,10 @@ impl Submission {
         if matches!(self.verb, v1::Verb::Delete | v1::Verb::Rollback) {
             return Vec::new();
         }
-        let document = match options.submit.is_export {
-            true => Kind::Export,
-            false => Kind::Template,
+        let document = if options.submit.is_export {
+            Kind::Export
+        } else {
+            Kind::Template
         };
         std::iter::once((document, self.document.clone()))
             .chain(

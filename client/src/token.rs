@@ -105,14 +105,12 @@ fn random_string(alphabet: &[u8], count: usize) -> String {
 /// Validates a token's format and returns the `authorization` header value.
 fn authorization_header(token: &str) -> Result<MetadataValue<Ascii>, TokenError> {
     let token = token.trim();
-    let is_token = match token.starts_with("anneal") {
-        true => token.starts_with("anneal_") && token.split('_').count() == 3,
+    let is_token = if token.starts_with("anneal") {
+        token.starts_with("anneal_") && token.split('_').count() == 3
+    } else {
         // Anneal did not issue this token, but OpenStack Keystone or an OIDC provider may have. The
         // client cannot validate such a token, so check only the length and the character set.
-        false => {
-            token.len() >= MIN_KEYSTONE_TOKEN_BYTES
-                && token.bytes().all(|byte| byte.is_ascii_graphic())
-        }
+        token.len() >= MIN_KEYSTONE_TOKEN_BYTES && token.bytes().all(|byte| byte.is_ascii_graphic())
     };
     let header = format!("Bearer {token}").parse();
     let mut header: MetadataValue<Ascii> = header.ok().filter(|_| is_token).ok_or(TokenError)?;

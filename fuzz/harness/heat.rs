@@ -48,11 +48,12 @@ async fn member(request: Request<tonic::body::Body>) -> Result<Response<Frames>,
         let (parts, ()) = Status::not_found("not found").into_http().into_parts();
         return Ok(Response::from_parts(parts, Frames(VecDeque::new())));
     }
-    let message: &[u8] = match path.ends_with("/WhoAmI") {
+    let message: &[u8] = if path.ends_with("/WhoAmI") {
         // A hand-encoded `WhoAmI` reply: the 5-byte gRPC header, then a single role grant with no
         // fields set. A grant without a namespace applies to every OpenStack project.
-        true => &[0, 0, 0, 0, 2, 0x22, 0],
-        false => &[0; 5],
+        &[0, 0, 0, 0, 2, 0x22, 0]
+    } else {
+        &[0; 5]
     };
     let mut trailers = HeaderMap::new();
     trailers.insert("grpc-status", HeaderValue::from_static("0"));

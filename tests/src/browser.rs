@@ -333,8 +333,9 @@ fn labelled(label: &str) -> String {
 /// Quotes `text` as an XPath literal. XPath has no escape sequences, so the quote character depends
 /// on the text.
 fn quoted(text: &str) -> String {
-    match text.contains('\'') {
-        true => format!("\"{text}\""),
-        false => format!("'{text}'"),
+    if text.contains('\'') {
+        format!("\"{text}\"")
+    } else {
+        format!("'{text}'")
     }
 }

@@ -34,9 +34,10 @@ pub fn python(name: &str, packages: &str) -> Result<PathBuf, String> {
     let run = |command: &mut Command| {
         let output = command.stdin(Stdio::null()).output();
         let output = output.map_err(|error| format!("{command:?}: {error}"))?;
-        match output.status.success() {
-            true => Ok(()),
-            false => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
+        if output.status.success() {
+            Ok(())
+        } else {
+            Err(String::from_utf8_lossy(&output.stderr).into_owned())
         }
     };
     run(Command::new("python3")

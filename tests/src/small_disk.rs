@@ -37,9 +37,10 @@ fn directory_size(directory: &Path) -> std::io::Result<u64> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let metadata = entry.metadata()?;
-        bytes += match metadata.is_dir() {
-            true => directory_size(&entry.path())?,
-            false => metadata.len(),
+        bytes += if metadata.is_dir() {
+            directory_size(&entry.path())?
+        } else {
+            metadata.len()
         };
     }
     Ok(bytes)

@@ -336,9 +336,10 @@ fn success(step: &StepFunctions, result: Value) -> proto::Made {
 }
 
 fn failure(failed: Failed, effect: Effect) -> Answer {
-    let class = match failed.is_transient {
-        true => Class::Transient,
-        false => Class::Permanent,
+    let class = if failed.is_transient {
+        Class::Transient
+    } else {
+        Class::Permanent
     };
     let effect = match effect {
         Effect::Unknown if failed.is_pending => Effect::None,

@@ -125,13 +125,14 @@ impl Worker {
             is_leaving,
             running: tokio::spawn(session.run(is_registered)),
         };
-        match registered
+        if registered
             .wait_for(|is_registered| *is_registered)
             .await
             .is_ok()
         {
-            true => Ok(serving),
-            false => Err(serving.refused().await),
+            Ok(serving)
+        } else {
+            Err(serving.refused().await)
         }
     }
 }

@@ -98,9 +98,10 @@ fn relative_path(group: &str, topmost: &str) -> PathBuf {
     let relative = Path::new(group)
         .strip_prefix(topmost)
         .unwrap_or(Path::new(""));
-    match relative.components().any(|step| step.as_os_str() == "..") {
-        true => PathBuf::new(),
-        false => relative.to_owned(),
+    if relative.components().any(|step| step.as_os_str() == "..") {
+        PathBuf::new()
+    } else {
+        relative.to_owned()
     }
 }
 

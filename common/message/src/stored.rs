@@ -148,9 +148,12 @@ mod tests {
     /// every number.
     fn sample(pattern: &Pattern, text: &str) -> Message {
         let has = |placeholder: String| pattern.form.contains(&placeholder);
-        let argument = |name: &str| match has(format!("{{#{name}}}")) {
-            true => Some("7"),
-            false => has(format!("{{{name}}}")).then_some(text),
+        let argument = |name: &str| {
+            if has(format!("{{#{name}}}")) {
+                Some("7")
+            } else {
+                has(format!("{{{name}}}")).then_some(text)
+            }
         };
         Message::from_parts(pattern.code, argument).unwrap()
     }

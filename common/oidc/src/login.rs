@@ -146,9 +146,10 @@ impl LoginClient {
             ("code_verifier", &pending.code_verifier),
         ];
         let tokens = self.read_tokens(&self.post("token_endpoint", &form).await?)?;
-        match tokens.claims()["nonce"] == pending.nonce {
-            true => Ok(tokens),
-            false => Err(mismatch("nonce")),
+        if tokens.claims()["nonce"] == pending.nonce {
+            Ok(tokens)
+        } else {
+            Err(mismatch("nonce"))
         }
     }
 
@@ -248,13 +249,14 @@ impl LoginClient {
         let id_token = field("id_token")
             .ok_or_else(|| Error::Rejected("the identity provider returned no ID token".into()))?;
         let tokens = Tokens::new(id_token, field("refresh_token"))?;
-        match tokens.claims()["iss"] == self.registration.url {
-            true => Ok(tokens),
-            false => Err(Error::Rejected(
+        if tokens.claims()["iss"] == self.registration.url {
+            Ok(tokens)
+        } else {
+            Err(Error::Rejected(
                 "the identity provider returned a token whose issuer (`iss` claim) does not \
                  match the configured issuer URL"
                     .into(),
-            )),
+            ))
         }
     }
 }

@@ -112,9 +112,10 @@ impl Provider {
         let is_rejection = status.is_client_error()
             && status != StatusCode::TOO_MANY_REQUESTS
             && response["error"].is_string();
-        match status.is_success() || is_rejection {
-            true => Ok(response),
-            false => Err(self.unavailable(&format!("{url} returned HTTP {status}"))),
+        if status.is_success() || is_rejection {
+            Ok(response)
+        } else {
+            Err(self.unavailable(&format!("{url} returned HTTP {status}")))
         }
     }
 

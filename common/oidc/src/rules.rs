@@ -57,9 +57,10 @@ impl Condition {
 
 /// Looks up a claim by name, or by JSON Pointer if `claim` starts with a slash.
 pub(crate) fn find<'a>(claims: &'a Value, claim: &str) -> Option<&'a Value> {
-    match claim.starts_with('/') {
-        true => claims.pointer(claim),
-        false => claims.get(claim),
+    if claim.starts_with('/') {
+        claims.pointer(claim)
+    } else {
+        claims.get(claim)
     }
 }
 

@@ -47,9 +47,10 @@ impl Master {
     pub fn parse_list(text: &str) -> Result<Vec<Self>, KeyError> {
         let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
         let keys: Vec<_> = lines.map(Self::from_secret).collect::<Result<_, _>>()?;
-        match keys.is_empty() {
-            true => Err(KeyError::Empty),
-            false => Ok(keys),
+        if keys.is_empty() {
+            Err(KeyError::Empty)
+        } else {
+            Ok(keys)
         }
     }
 

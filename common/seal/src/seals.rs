@@ -97,9 +97,12 @@ impl Seals {
         let keys = masters
             .iter()
             .find_map(|master| KeyRing::unwrap_file(&file, master));
-        let keys = keys.ok_or_else(|| match masters.is_empty() {
-            true => KeyError::NoKey(name()),
-            false => KeyError::WrongKey(name()),
+        let keys = keys.ok_or_else(|| {
+            if masters.is_empty() {
+                KeyError::NoKey(name())
+            } else {
+                KeyError::WrongKey(name())
+            }
         })?;
         Ok(Self::from_key_ring(Path::new(""), keys))
     }

@@ -99,15 +99,16 @@ fn lacks_quorum(attempts: &[Attempt]) -> bool {
 fn outcome_unknown(request_id: impl Display, attempts: &[Attempt]) -> Failure {
     let check = "check the result before retrying, with `anneal stack show NAME` or `anneal \
                  cluster status`";
-    let (cause, hint) = match lacks_quorum(attempts) {
-        true => (
+    let (cause, hint) = if lacks_quorum(attempts) {
+        (
             "the request was not confirmed by a quorum of members",
             format!("{NO_QUORUM_HINT}. Then {check}"),
-        ),
-        false => (
+        )
+    } else {
+        (
             "the connection was lost after the request was sent",
             check.to_owned(),
-        ),
+        )
     };
     let message = format!(
         "{cause}; the outcome is unknown: the request may have been committed, or may take \
@@ -121,12 +122,11 @@ fn unavailable(attempts: &[Attempt]) -> Failure {
     // Never suggest `anneal serve` here, because that would create a second cluster. The first
     // cluster may still be running: members without a quorum can be so slow that they appear to be
     // down.
-    let hint = match lacks_quorum(attempts) {
-        true => NO_QUORUM_HINT,
-        false => {
-            "check the addresses in --endpoints or ANNEAL_ENDPOINTS (and --tls-ca if the members \
+    let hint = if lacks_quorum(attempts) {
+        NO_QUORUM_HINT
+    } else {
+        "check the addresses in --endpoints or ANNEAL_ENDPOINTS (and --tls-ca if the members \
              use TLS), and restart stopped members with their existing data directories"
-        }
     };
     Failure::with_hint(
         format!(

@@ -222,9 +222,10 @@ impl CliContext {
     }
 
     pub(crate) fn endpoints_or_default(&self) -> String {
-        match self.has_endpoints() {
-            true => self.common.endpoints.join(","),
-            false => DEFAULT_ENDPOINT.to_owned(),
+        if self.has_endpoints() {
+            self.common.endpoints.join(",")
+        } else {
+            DEFAULT_ENDPOINT.to_owned()
         }
     }
 

@@ -110,9 +110,10 @@ impl Embedded {
         purpose: Purpose,
         templates: TemplateLimits,
     ) -> Outcome<Option<Self>> {
-        match Self::exists() {
-            true => Self::open_or_create(purpose, templates).await.map(Some),
-            false => Ok(None),
+        if Self::exists() {
+            Self::open_or_create(purpose, templates).await.map(Some)
+        } else {
+            Ok(None)
         }
     }
 

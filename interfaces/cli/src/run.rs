@@ -98,9 +98,10 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
                 let variables = variables.join(" and ");
                 crate::output::note(&format!("note: the arguments include those in {variables}"));
             }
-            return match error.use_stderr() {
-                true => adjust_exit_code(exit::USAGE, &arguments),
-                false => 0,
+            return if error.use_stderr() {
+                adjust_exit_code(exit::USAGE, &arguments)
+            } else {
+                0
             };
         }
     };

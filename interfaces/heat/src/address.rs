@@ -171,14 +171,15 @@ impl Call {
         if nested_id == 0 {
             return Ok(stack);
         }
-        let nested = match stack.deleted_ms > 0 {
-            true => None,
-            false => match self.find_nested_by_id(stack.clone(), nested_id).await {
+        let nested = if stack.deleted_ms > 0 {
+            None
+        } else {
+            match self.find_nested_by_id(stack.clone(), nested_id).await {
                 // The root stack was deleted after the lookup above. Fall through to the search for
                 // deleted nested stacks.
                 Err(failure) if failure.status == StatusCode::NOT_FOUND => None,
                 nested => nested?,
-            },
+            }
         };
         let nested = match nested {
             None => self.find_deleted_nested(&stack, nested_id).await?,
@@ -197,18 +198,20 @@ impl Call {
         let ids = self.uids.decode(self.path_param("id"));
         let ids = ids.ok_or_else(|| ApiError::stack_not_found(name))?;
         let stack = self.stack_by_id(name, ids).await?;
-        match stack.name == name {
-            true => Ok(stack),
-            false => Err(ApiError::stack_not_found(name)),
+        if stack.name == name {
+            Ok(stack)
+        } else {
+            Err(ApiError::stack_not_found(name))
         }
     }
 
     /// Returns the stack named in the request path, treating a deleted stack as not found.
     pub(crate) async fn live_stack(&self) -> Result<HeatStack, ApiError> {
         let stack = self.stack().await?;
-        match stack.deleted_ms > 0 || stack.status == "deleted" {
-            true => Err(ApiError::stack_not_found(&stack.name)),
-            false => Ok(stack),
+        if stack.deleted_ms > 0 || stack.status == "deleted" {
+            Err(ApiError::stack_not_found(&stack.name))
+        } else {
+            Ok(stack)
         }
     }
 

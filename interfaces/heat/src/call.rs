@@ -272,9 +272,10 @@ impl Call {
     pub(crate) async fn require_cluster_admin(&self, message: &str) -> Result<(), ApiError> {
         let identity = self.authenticate().await?;
         let is_admin = |grant: &v1::Grant| grant.role == "admin" && grant.namespace.is_none();
-        match identity.grants.iter().any(is_admin) {
-            true => Ok(()),
-            false => Err(ApiError::new(StatusCode::FORBIDDEN, "Forbidden", message)),
+        if identity.grants.iter().any(is_admin) {
+            Ok(())
+        } else {
+            Err(ApiError::new(StatusCode::FORBIDDEN, "Forbidden", message))
         }
     }
 }

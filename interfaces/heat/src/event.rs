@@ -53,9 +53,10 @@ enum EventScope {
 
 impl EventScope {
     fn for_resource(resource: &v1::Resource) -> Self {
-        match resource.nests {
-            true => Self::NestedStack(resource.name.clone()),
-            false => Self::Resource(resource.name.clone()),
+        if resource.nests {
+            Self::NestedStack(resource.name.clone())
+        } else {
+            Self::Resource(resource.name.clone())
         }
     }
 }
@@ -78,9 +79,12 @@ pub(crate) async fn list(call: Call) -> ApiResult {
     let limit = call.usize_param("limit")?.filter(|limit| *limit > 0);
     let types = resource_types(&call, &stack, depth).await?;
     let is_selected = |event: &HeatEvent| {
-        let is_after = marker.is_none_or(|marker| match ascending {
-            true => event.position > marker,
-            false => event.position < marker,
+        let is_after = marker.is_none_or(|marker| {
+            if ascending {
+                event.position > marker
+            } else {
+                event.position < marker
+            }
         });
         is_after && matches_filters(&call, &stack, &types, event)
     };
@@ -121,12 +125,13 @@ async fn resolve_scope(
     stack: &HeatStack,
     name: &str,
 ) -> Result<(EventScope, Option<v1::Resource>), ApiError> {
-    let not_found = match stack.deleted_ms > 0 {
-        true => None,
-        false => match resource::requested_resource(call, stack).await {
+    let not_found = if stack.deleted_ms > 0 {
+        None
+    } else {
+        match resource::requested_resource(call, stack).await {
             Ok(resource) => return Ok((EventScope::for_resource(&resource), Some(resource))),
             Err(not_found) => Some(not_found),
-        },
+        }
     };
     match not_found {
         Some(failure) if failure.status == StatusCode::NOT_FOUND && name == stack.name => {
@@ -191,21 +196,23 @@ pub(crate) async fn show(call: Call) -> ApiResult {
     let name = call.path_param("resource");
     // A stack's own events use the stack's name as their resource name.
     let is_stack_event = name == stack.name;
-    let (scope, resource) = match is_stack_event {
-        true => (EventScope::All, None),
-        false => resolve_scope(&call, &stack, name).await?,
+    let (scope, resource) = if is_stack_event {
+        (EventScope::All, None)
+    } else {
+        resolve_scope(&call, &stack, name).await?
     };
     let events = load_events(&call, &stack, &scope, 0, None).await?;
     let event = events.iter().find(|event| event.position == position);
     let event = event.ok_or_else(|| event_not_found(id))?;
     let mut rendered = render_event(&call, &stack, event);
-    let type_name = match event.is_stack_event() {
-        true => STACK_TYPE.to_owned(),
-        false => resource
+    let type_name = if event.is_stack_event() {
+        STACK_TYPE.to_owned()
+    } else {
+        resource
             .as_ref()
             .map_or_else(String::new, |found_resource| {
                 non_empty_or(&found_resource.declared_type, &found_resource.r#type).to_owned()
-            }),
+            })
     };
     // Anneal does not store the properties that a resource had at the time of an event, so return
     // its current properties.
@@ -276,9 +283,10 @@ fn matches_filters(
 fn render_event(call: &Call, stack: &HeatStack, heat_event: &HeatEvent) -> JsonObject {
     let event = &heat_event.event;
     let address = call.stack_url(stack);
-    let (name, physical_id) = match heat_event.is_stack_event() {
-        true => (&*stack.name, Value::from(&*stack.uid)),
-        false => (
+    let (name, physical_id) = if heat_event.is_stack_event() {
+        (&*stack.name, Value::from(&*stack.uid))
+    } else {
+        (
             stack
                 .relative_name(&event.resource)
                 .unwrap_or(&event.resource),
@@ -286,7 +294,7 @@ fn render_event(call: &Call, stack: &HeatStack, heat_event: &HeatEvent) -> JsonO
                 "" => Value::Null,
                 id => id.into(),
             },
-        ),
+        )
     };
     let id = call
         .uids

@@ -100,9 +100,10 @@ pub(crate) fn last_code(details: &[v1::CodedMessage]) -> &str {
 
 /// Formats the cluster's failure `message` for the resource at `path` as a Heat status reason.
 pub(crate) fn failure_reason(path: &str, message: &v1::CodedMessage) -> String {
-    match message.code == codes::ACTION_RESTRICTED {
-        true => exception(message).1,
-        false => format_failure(path, message),
+    if message.code == codes::ACTION_RESTRICTED {
+        exception(message).1
+    } else {
+        format_failure(path, message)
     }
 }
 

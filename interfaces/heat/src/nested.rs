@@ -102,9 +102,10 @@ impl HeatStack {
         inner.description.clear();
         inner.cloudformation = false;
         inner.reason = resource_reason(&path, resource);
-        inner.reason_details = match resource.failure.is_empty() {
-            true => resource.reason_details.clone(),
-            false => Vec::new(),
+        inner.reason_details = if resource.failure.is_empty() {
+            resource.reason_details.clone()
+        } else {
+            Vec::new()
         };
         Self {
             uid: uids.encode(inner.id, nested_id),

@@ -110,9 +110,10 @@ fn matches_filters(
     resource: &v1::Resource,
     rendered: &JsonObject,
 ) -> bool {
-    let state = match resource.nests {
-        true => stack.child(call.uids, resource).state,
-        false => resource_state(resource),
+    let state = if resource.nests {
+        stack.child(call.uids, resource).state
+    } else {
+        resource_state(resource)
     };
     FILTERS.iter().all(|filter| {
         let mut values = call.query_values(filter).peekable();
@@ -256,9 +257,12 @@ async fn resolve_resource_path(call: &Call, stack: &HeatStack) -> Result<String,
     };
     let id = call.path_param("resource");
     let children = call.list_children(stack, true).await?;
-    let has_id = |resource: &v1::Resource| match resource.nests {
-        true => stack.child(call.uids, resource).uid == id,
-        false => resource.physical_id == id,
+    let has_id = |resource: &v1::Resource| {
+        if resource.nests {
+            stack.child(call.uids, resource).uid == id
+        } else {
+            resource.physical_id == id
+        }
     };
     let has_number = |resource: &v1::Resource| {
         let parts = stack

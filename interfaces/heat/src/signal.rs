@@ -91,9 +91,10 @@ async fn is_suspended_policy(call: &Call, stack: &HeatStack) -> Result<bool, Api
 }
 
 fn signal_payload(body: JsonObject) -> String {
-    match body.is_empty() {
-        true => String::new(),
-        false => Value::from(body).to_string(),
+    if body.is_empty() {
+        String::new()
+    } else {
+        Value::from(body).to_string()
     }
 }
 

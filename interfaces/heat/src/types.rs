@@ -57,9 +57,12 @@ pub(crate) async fn list(call: Call) -> ApiResult {
     }
     types.sort_by(|a, b| a.r#type.cmp(&b.r#type));
     let with_description = call.bool_param("with_description")?;
-    let rendered = types.iter().map(|entry| match with_description {
-        true => json!({ "resource_type": entry.r#type, "description": entry.description }),
-        false => entry.r#type.as_str().into(),
+    let rendered = types.iter().map(|entry| {
+        if with_description {
+            json!({ "resource_type": entry.r#type, "description": entry.description })
+        } else {
+            entry.r#type.as_str().into()
+        }
     });
     wrapped_response("resource_types", rendered.collect::<Vec<Value>>())
 }
@@ -205,33 +208,35 @@ pub(crate) async fn template(call: Call) -> ApiResult {
         properties.insert(property.to_owned(), json!({ function: property }));
     }
     for (attribute, entry) in named_entries(&schema, "attributes") {
-        let output = match is_hot {
-            true => json!({
+        let output = if is_hot {
+            json!({
                 "description": entry["description"],
                 "value": { "get_attr": ["TestResource", attribute] },
-            }),
-            false => json!({
+            })
+        } else {
+            json!({
                 "Description": entry["description"],
                 "Value": { "Fn::GetAtt": ["TestResource", attribute] },
-            }),
+            })
         };
         outputs.insert(attribute.to_owned(), output);
     }
-    let body = match is_hot {
-        true => json!({
+    let body = if is_hot {
+        json!({
             "heat_template_version": "2016-10-14",
             "description": format!("Initial template of {name}"),
             "parameters": parameters,
             "resources": { "TestResource": { "type": name, "properties": properties } },
             "outputs": outputs,
-        }),
-        false => json!({
+        })
+    } else {
+        json!({
             "HeatTemplateFormatVersion": "2012-12-12",
             "Description": format!("Initial template of {name}"),
             "Parameters": parameters,
             "Resources": { "TestResource": { "Type": name, "Properties": properties } },
             "Outputs": outputs,
-        }),
+        })
     };
     Ok(json_response(StatusCode::OK, &body))
 }
@@ -246,9 +251,10 @@ fn parameter_declaration(entry: &Value, is_hot: bool) -> Value {
         "map" => ("json", "Json"),
         _ => ("string", "String"),
     };
-    let mut rendered = match is_hot {
-        true => json!({ "type": hot, "description": entry["description"] }),
-        false => json!({ "Type": cfn, "Description": entry["description"] }),
+    let mut rendered = if is_hot {
+        json!({ "type": hot, "description": entry["description"] })
+    } else {
+        json!({ "Type": cfn, "Description": entry["description"] })
     };
     if !entry["default"].is_null() {
         rendered[if is_hot { "default" } else { "Default" }] = entry["default"].clone();

@@ -123,12 +123,13 @@ impl Backups {
     }
 
     pub(crate) fn path(&self, name: &str) -> Result<PathBuf, Error> {
-        match is_plain_name(name) {
-            true => Ok(self.path.join(format!("{name}{EXTENSION}"))),
-            false => Err(Error::refused(
+        if is_plain_name(name) {
+            Ok(self.path.join(format!("{name}{EXTENSION}")))
+        } else {
+            Err(Error::refused(
                 format!("{name:?} is not a valid name for a stack in Heat"),
                 "a name consists of letters, digits, `_`, `.` and `-`",
-            )),
+            ))
         }
     }
 

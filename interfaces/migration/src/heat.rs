@@ -111,9 +111,10 @@ impl Heat<'_> {
 
     /// Reads a software config or deployment.
     pub(crate) async fn object(&self, collection: &str, id: &str) -> Result<Option<Value>, Error> {
-        match is_plain_name(id) {
-            true => self.send("GET", &format!("{collection}/{id}"), None).await,
-            false => Ok(None),
+        if is_plain_name(id) {
+            self.send("GET", &format!("{collection}/{id}"), None).await
+        } else {
+            Ok(None)
         }
     }
 
@@ -244,9 +245,10 @@ fn parse<'a, T: Deserialize<'a>>(value: &'a Value) -> Result<T, Error> {
 }
 
 fn checked_export(export: Value) -> Result<Value, Error> {
-    match export["template"].is_object() && export["resources"].is_object() {
-        true => Ok(export),
-        false => Err(unexpected("not a stack export")),
+    if export["template"].is_object() && export["resources"].is_object() {
+        Ok(export)
+    } else {
+        Err(unexpected("not a stack export"))
     }
 }
 

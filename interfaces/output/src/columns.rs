@@ -56,9 +56,12 @@ pub fn fit_to_terminal(text: &str, margin: usize) -> String {
 
 fn fit_to_width(text: &str, margin: usize, columns: Option<usize>) -> String {
     let width = columns.map_or(usize::MAX, |columns| columns.saturating_sub(margin));
-    let fit = |line: &str| match line.chars().count() <= width {
-        true => line.to_owned(),
-        false => wrap_words(line, width).join("\n"),
+    let fit = |line: &str| {
+        if line.chars().count() <= width {
+            line.to_owned()
+        } else {
+            wrap_words(line, width).join("\n")
+        }
     };
     indented(
         &text.lines().map(fit).collect::<Vec<_>>().join("\n"),

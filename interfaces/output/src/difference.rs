@@ -36,9 +36,10 @@ pub(super) fn of_change(change: &v1::PropertyChange) -> Vec<String> {
         compare(&mut lines, &name, &before, &after, MAX_DEPTH);
     }
     if change.forces_replacement {
-        let remark = match change.unknown {
-            true => "(may force replacement)",
-            false => "(forces replacement)",
+        let remark = if change.unknown {
+            "(may force replacement)"
+        } else {
+            "(forces replacement)"
         };
         match lines.first_mut() {
             Some(line) if line.chars().count() + 2 + remark.len() <= MAX_LINE_CHARS => {
@@ -74,9 +75,10 @@ fn describe(lines: &mut Vec<String>, name: &str, value: &Side, depth: usize) {
         }
         _ => {
             let value = value.abbreviated();
-            match name.chars().count() + 2 + value.chars().count() <= MAX_LINE_CHARS {
-                true => lines.push(format!("{name}: {value}")),
-                false => lines.extend([format!("{name}:"), format!("  + {value}")]),
+            if name.chars().count() + 2 + value.chars().count() <= MAX_LINE_CHARS {
+                lines.push(format!("{name}: {value}"))
+            } else {
+                lines.extend([format!("{name}:"), format!("  + {value}")])
             }
         }
     }
@@ -178,13 +180,14 @@ fn compare(lines: &mut Vec<String>, name: &str, before: &Side, after: &Side, dep
             let same = same.count();
             let (old, new) = (shorten(&old, same), shorten(&new, same));
             let line = format!("{name}: {old} → {new}");
-            match line.chars().count() <= MAX_LINE_CHARS {
-                true => lines.push(line),
-                false => lines.extend([
+            if line.chars().count() <= MAX_LINE_CHARS {
+                lines.push(line)
+            } else {
+                lines.extend([
                     format!("{name}:"),
                     format!("  - {old}"),
                     format!("  + {new}"),
-                ]),
+                ])
             }
         }
     }
@@ -247,9 +250,10 @@ fn diff_lines<'t>(mut old: &[&'t str], mut new: &[&'t str]) -> (Vec<&'t str>, Ve
     let mut common = vec![vec![0_u16; new.len() + 1]; old.len() + 1];
     for (i, line) in old.iter().enumerate().rev() {
         for (j, other) in new.iter().enumerate().rev() {
-            common[i][j] = match line == other {
-                true => common[i + 1][j + 1] + 1,
-                false => common[i + 1][j].max(common[i][j + 1]),
+            common[i][j] = if line == other {
+                common[i + 1][j + 1] + 1
+            } else {
+                common[i + 1][j].max(common[i][j + 1])
             };
         }
     }

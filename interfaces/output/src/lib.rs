@@ -175,9 +175,10 @@ impl JsonArray {
 
 /// Prints a failure to standard error. Write errors are ignored.
 pub fn print_failure(failure: &Failure) {
-    match log::is_json_only() {
-        true => tracing::error!(target: log::LIFECYCLE_TARGET, "{failure}"),
-        false => note(&with_addresses(&failure.to_string())),
+    if log::is_json_only() {
+        tracing::error!(target: log::LIFECYCLE_TARGET, "{failure}")
+    } else {
+        note(&with_addresses(&failure.to_string()))
     }
 }
 
@@ -193,9 +194,10 @@ fn note_missing_outputs(outputs: &[v1::Output]) {
 
 /// Prints a diagnostic line to standard error, or to the log if the member logs JSON.
 pub fn note(text: &str) {
-    match log::is_json_only() {
-        true => tracing::info!(target: log::LIFECYCLE_TARGET, "{text}"),
-        false => drop(writeln!(io::stderr(), "{}", text::printable(text))),
+    if log::is_json_only() {
+        tracing::info!(target: log::LIFECYCLE_TARGET, "{text}")
+    } else {
+        drop(writeln!(io::stderr(), "{}", text::printable(text)))
     }
 }
 

@@ -56,8 +56,9 @@ fn init(filter: &str) {
         .with_ansi(colour)
         .log_internal_errors(false);
     // `try_init` fails only if called twice, and each process calls this function at most once.
-    let _ = match is_json() {
-        true => log.json().flatten_event(true).try_init(),
-        false => log.try_init(),
+    let _ = if is_json() {
+        log.json().flatten_event(true).try_init()
+    } else {
+        log.try_init()
     };
 }

@@ -55,9 +55,10 @@ pub fn summarize_with_source(problems: &[v1::Problem], unlisted: usize) -> Strin
     let sum = summarize(problems, unlisted);
     let source = problems.first().map_or("", |first| &first.source);
     let is_single_source = problems.iter().all(|problem| problem.source == source);
-    match is_single_source && !source.is_empty() {
-        true => format!("{source}: {sum}"),
-        false => sum,
+    if is_single_source && !source.is_empty() {
+        format!("{source}: {sum}")
+    } else {
+        sum
     }
 }
 

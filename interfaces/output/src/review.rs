@@ -34,9 +34,10 @@ fn changes(review: &v1::Review) -> String {
 }
 
 fn expiry(review: &v1::Review) -> String {
-    match is_open(review) {
-        true => text::time(review.expires_ms),
-        false => String::new(),
+    if is_open(review) {
+        text::time(review.expires_ms)
+    } else {
+        String::new()
     }
 }
 
@@ -96,9 +97,10 @@ pub fn render(details: &v1::ReviewDetails) -> String {
     let mut fields = Vec::new();
     if let Some(plan) = &details.plan {
         let summary = plan.summary.clone().unwrap_or_default();
-        match plan.text.is_empty() {
-            true => out += &plan::render(&stack(&review), None, &summary, &plan.resources),
-            false => out += &plan.text,
+        if plan.text.is_empty() {
+            out += &plan::render(&stack(&review), None, &summary, &plan.resources)
+        } else {
+            out += &plan.text
         }
         out.push('\n');
         fields.extend(plan.settings.iter().map(|it| ("setting", it.clone())));

@@ -28,12 +28,11 @@ pub fn show(schema: &Value) -> String {
     }
     // Servers that run an older release omit `stateful`. Print no note in that case.
     if let Some(is_stateful) = schema["stateful"].as_bool() {
-        let note = match is_stateful {
-            true => {
-                "Stateful: Anneal needs approval for a deletion or replacement that you did \
+        let note = if is_stateful {
+            "Stateful: Anneal needs approval for a deletion or replacement that you did \
                 not request."
-            }
-            false => "Stateless: Anneal may delete or replace the object without approval.",
+        } else {
+            "Stateless: Anneal may delete or replace the object without approval."
         };
         text.push_str(&columns::paragraph(note, 2));
     }

@@ -73,9 +73,10 @@ fn verified(stack: &v1::Stack) -> String {
 /// Describes the changes in other stacks since `stack` last read their outputs.
 fn changed_sources(stack: &v1::Stack) -> String {
     let describe = |source: &v1::ChangedSource| {
-        let name = match source.namespace == stack.namespace {
-            true => source.name.clone(),
-            false => format!("{}/{}", source.namespace, source.name),
+        let name = if source.namespace == stack.namespace {
+            source.name.clone()
+        } else {
+            format!("{}/{}", source.namespace, source.name)
         };
         match (source.change.as_str(), &source.outputs[..]) {
             ("changed", []) => format!("stack {name} has new outputs"),
@@ -99,12 +100,13 @@ fn next_step(stack: &v1::Stack) -> String {
         true => format!("run `anneal apply FILE --stack {name}` with the stack's template"),
         false => format!("run `anneal apply --stack {name}` in the configuration's directory"),
     };
-    match stack.out_of_date.iter().any(|it| it.change == "deleted") {
-        true => format!(
+    if stack.out_of_date.iter().any(|it| it.change == "deleted") {
+        format!(
             "recreate the deleted stack or remove the references to its outputs, then \
                          {command}"
-        ),
-        false => command,
+        )
+    } else {
+        command
     }
 }
 
@@ -144,12 +146,11 @@ pub fn stack(stack: &v1::Stack, show_secrets: bool) -> String {
 
 fn last_action(stack: &v1::Stack) -> String {
     let suspended = if stack.suspended { "; suspended" } else { "" };
-    match stack.action.is_empty() {
-        true => String::new(),
-        false => {
-            let status = stack.action_status.replace('_', " ");
-            format!("{}, {status}{suspended}", stack.action)
-        }
+    if stack.action.is_empty() {
+        String::new()
+    } else {
+        let status = stack.action_status.replace('_', " ");
+        format!("{}, {status}{suspended}", stack.action)
     }
 }
 
@@ -408,9 +409,10 @@ pub fn engine_row(engine: &v1::Engine) -> Vec<String> {
     vec![
         engine.member_id.to_string(),
         engine.address.clone(),
-        match engine.unreachable {
-            true => "unreachable".into(),
-            false => engine.lease.clone(),
+        if engine.unreachable {
+            "unreachable".into()
+        } else {
+            engine.lease.clone()
         },
         format!("{} of {}", engine.in_flight, engine.capacity),
         engine.host_id.clone(),

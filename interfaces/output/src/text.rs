@@ -116,9 +116,10 @@ pub fn printable(text: &str) -> Cow<'_, str> {
         .map(|c| {
             let is_stray_joiner = is_joiner(c) && before.is_ascii();
             before = c;
-            match is_stray_joiner || is_unsafe_char(c) {
-                true => char::REPLACEMENT_CHARACTER,
-                false => c,
+            if is_stray_joiner || is_unsafe_char(c) {
+                char::REPLACEMENT_CHARACTER
+            } else {
+                c
             }
         })
         .collect()

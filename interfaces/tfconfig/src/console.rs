@@ -38,9 +38,10 @@ pub(crate) fn run(context: Context<'_>, options: &Options, state: &State) -> io:
         out: &mut out,
         errors: &mut errors,
     };
-    let result = match io::stdin().is_terminal() {
-        true => session.interact(&mut Editor::new()).map(|()| true),
-        false => session.run_script(&mut io::stdin().lock()),
+    let result = if io::stdin().is_terminal() {
+        session.interact(&mut Editor::new()).map(|()| true)
+    } else {
+        session.run_script(&mut io::stdin().lock())
     };
     match result {
         // A closed output pipe, as in `anneal console | head -1`, is not an error.

@@ -172,11 +172,10 @@ impl Installer {
             );
         }
         let source = ModuleSource::parse(source).map_err(|reason| {
-            match self.is_local_directory(key, source) {
-                true => {
-                    format!("A local path must start with ./ or ../. Did you mean `./{source}`?")
-                }
-                false => reason,
+            if self.is_local_directory(key, source) {
+                format!("A local path must start with ./ or ../. Did you mean `./{source}`?")
+            } else {
+                reason
             }
         })?;
         let constraints = match (version, &source.package) {

@@ -15,8 +15,9 @@ pub(crate) fn action(plan: &Plan, object: &DeposedObject) -> Action {
         let changes_type = previous.resource.type_name != change.address.resource.type_name;
         *previous == object.address && (change.action == Action::Forget || changes_type)
     });
-    match is_forgotten {
-        true => Action::Forget,
-        false => Action::Delete,
+    if is_forgotten {
+        Action::Forget
+    } else {
+        Action::Delete
     }
 }

@@ -215,9 +215,10 @@ fn checks(printer: &mut Printer, plan: &Plan) {
         };
         printer.line(Symbol::UNCHANGED, &format!("{}: {status}", check.address));
         for instance in &check.instances {
-            let prefix = match instance.address == check.address {
-                true => String::new(),
-                false => format!("{}: ", instance.address),
+            let prefix = if instance.address == check.address {
+                String::new()
+            } else {
+                format!("{}: ", instance.address)
             };
             for line in instance.messages.iter().flat_map(|message| message.lines()) {
                 printer.line(Symbol::UNCHANGED, &format!("  {prefix}{line}"));

@@ -128,9 +128,10 @@ impl<'a> Writer<'a> {
             value: traced.value.clone(),
             origin: Origin::Constant,
         };
-        match (is_secret || traced.value.marks().sensitive) && !traced.value.is_null() {
-            true => self.secrets.add(path, to_json(&traced.value)),
-            false => self.parts(path, &constant, shape, false),
+        if (is_secret || traced.value.marks().sensitive) && !traced.value.is_null() {
+            self.secrets.add(path, to_json(&traced.value))
+        } else {
+            self.parts(path, &constant, shape, false)
         }
     }
 
@@ -206,9 +207,10 @@ impl<'a> Writer<'a> {
             Step::Index(index) => Json::from(*index),
         });
         let arguments = Vec::from_iter([Json::from(&*target.name)].into_iter().chain(steps));
-        Some(match is_id {
-            true => json!({ "get_resource": target.name }),
-            false => json!({ "get_attr": arguments }),
+        Some(if is_id {
+            json!({ "get_resource": target.name })
+        } else {
+            json!({ "get_attr": arguments })
         })
     }
 
@@ -235,13 +237,15 @@ impl<'a> Writer<'a> {
                 other => template.push_str(&other.to_string()),
             }
         }
-        let template = match is_secret {
-            true => self.secrets.add(path, template.into()),
-            false => template.into(),
+        let template = if is_secret {
+            self.secrets.add(path, template.into())
+        } else {
+            template.into()
         };
-        match params.is_empty() {
-            true => template,
-            false => json!({ "str_replace": { "template": template, "params": params } }),
+        if params.is_empty() {
+            template
+        } else {
+            json!({ "str_replace": { "template": template, "params": params } })
         }
     }
 }

@@ -105,9 +105,10 @@ impl Conversion {
         for resource in previewed {
             if let Some(object) = self.objects.iter_mut().find(|it| it.name == resource.name) {
                 let is_refused = resource.action == "refuse" && resource.properties.is_empty();
-                changed |= match is_refused && object.block.is_none() {
-                    true => object.include_all(),
-                    false => object.reconsider(&resource.properties),
+                changed |= if is_refused && object.block.is_none() {
+                    object.include_all()
+                } else {
+                    object.reconsider(&resource.properties)
                 };
             }
         }
@@ -170,16 +171,13 @@ impl Conversion {
         }
         Err(Error::with_hint(
             "import aborted: some objects would be changed".to_owned(),
-            match self.configuration.is_loaded {
-                true => {
-                    "apply or revert the pending Terraform changes, or pass --accept-changes to \
+            if self.configuration.is_loaded {
+                "apply or revert the pending Terraform changes, or pass --accept-changes to \
                      apply them during the import"
-                }
-                false => {
-                    "the changes may be caused by settings that state files do not record, such \
+            } else {
+                "the changes may be caused by settings that state files do not record, such \
                      as default_tags; pass the directory of the .tf files with --configuration. \
                      To apply the changes anyway, pass --accept-changes"
-                }
             },
         ))
     }

@@ -35,9 +35,10 @@ impl ObjectAddress<'_> {
         let parts = module.chain(kind).chain([self.name, &key]);
         let parts = parts.map(sanitize).filter(|part| !part.is_empty());
         let name = parts.collect::<Vec<_>>().join("_");
-        match name.is_empty() {
-            true => "resource".to_owned(),
-            false => name.chars().take(MAX_NAME_CHARS).collect(),
+        if name.is_empty() {
+            "resource".to_owned()
+        } else {
+            name.chars().take(MAX_NAME_CHARS).collect()
         }
     }
 }

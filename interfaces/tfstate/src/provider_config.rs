@@ -36,9 +36,10 @@ pub(crate) fn provider_names(objects: &[ImportedObject]) -> BTreeMap<&Provider, 
         let clashes =
             |other: &&Provider| terraform_name(other) == name && other.source != provider.source;
         let namespace = provider.source.rsplit('/').nth(1).unwrap_or_default();
-        match all.iter().any(clashes) {
-            true => (*provider, format!("{namespace}-{name}")),
-            false => (*provider, name),
+        if all.iter().any(clashes) {
+            (*provider, format!("{namespace}-{name}"))
+        } else {
+            (*provider, name)
         }
     });
     names.collect()

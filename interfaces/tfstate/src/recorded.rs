@@ -53,9 +53,10 @@ impl Writer<'_> {
         value: &Json,
         is_secret: bool,
     ) -> Option<Json> {
-        let extent = match attribute.required {
-            true => Extent::Full,
-            false => self.extent,
+        let extent = if attribute.required {
+            Extent::Full
+        } else {
+            self.extent
         };
         let is_omitted = extent == Extent::NonEmpty && is_zero_value(value);
         if attribute.is_read_only() || value.is_null() || is_omitted {

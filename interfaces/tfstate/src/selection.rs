@@ -89,9 +89,10 @@ impl ImportedObject {
 
     fn recorded(&self, name: &str) -> Source {
         let is_empty = self.values.get(name).is_none_or(is_zero_value);
-        Source::State(match is_empty {
-            true => Extent::Full,
-            false => Extent::NonEmpty,
+        Source::State(if is_empty {
+            Extent::Full
+        } else {
+            Extent::NonEmpty
         })
     }
 

@@ -78,9 +78,10 @@ fn render(
     let text = text.map_err(|error| Error::new(format!("cannot render the template: {error}")))?;
     let lines = text.split_inclusive('\n').map(|line| {
         let indent = " ".repeat(line.len() - line.trim_start().len());
-        match line.contains(DEFAULTS_MARKER) {
-            true => format!("{indent}{DEFAULTS_COMMENT}\n"),
-            false => line.to_owned(),
+        if line.contains(DEFAULTS_MARKER) {
+            format!("{indent}{DEFAULTS_COMMENT}\n")
+        } else {
+            line.to_owned()
         }
     });
     Ok(lines.collect())
@@ -125,9 +126,10 @@ fn properties(
             let is_marked = object.configured(name).map(|it| it.value.contains_marks());
             let is_secret = is_secret || is_marked == Some(true);
             let value = recorded::Writer { extent, secrets }.member(path, value, block, is_secret);
-            let into = match object.possible_defaults.contains(name) && object.block.is_none() {
-                true => &mut possible_defaults,
-                false => &mut *entries,
+            let into = if object.possible_defaults.contains(name) && object.block.is_none() {
+                &mut possible_defaults
+            } else {
+                &mut *entries
             };
             into.extend(value.map(|value| (name.clone(), value)));
         } else if let Some(traced) = object.configured(name) {

@@ -153,13 +153,12 @@ async fn start_rpc(
         .size_hint()
         .upper()
         .is_some_and(|size| size <= MAX_SMALL_BODY_BYTES);
-    let (limit, _permit) = match is_small {
-        true => (MAX_SMALL_BODY_BYTES as usize, None),
-        false => {
-            caller.authenticate().await?;
-            let permit = Arc::clone(&caller.services.large_bodies).acquire_owned();
-            (MAX_BODY_BYTES, permit.await.ok())
-        }
+    let (limit, _permit) = if is_small {
+        (MAX_SMALL_BODY_BYTES as usize, None)
+    } else {
+        caller.authenticate().await?;
+        let permit = Arc::clone(&caller.services.large_bodies).acquire_owned();
+        (MAX_BODY_BYTES, permit.await.ok())
     };
     let body = timeout(BODY_TIMEOUT, to_bytes(body, limit)).await;
     let body =

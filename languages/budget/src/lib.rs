@@ -204,14 +204,13 @@ fn charge(apply: impl FnOnce(&mut Usage, &Limits) -> Result<(), Exhausted>) -> C
     let charged = with_current(|budget| {
         let mut usage = budget.usage();
         if usage.exhausted.is_none() {
-            usage.exhausted = match budget.0.cancelled.load(Ordering::Relaxed) {
-                true => Some(Exhausted::Cancelled),
-                false => {
-                    let limits = &budget.0.limits;
-                    apply(&mut usage, limits)
-                        .and_then(|()| usage.measure(0, limits))
-                        .err()
-                }
+            usage.exhausted = if budget.0.cancelled.load(Ordering::Relaxed) {
+                Some(Exhausted::Cancelled)
+            } else {
+                let limits = &budget.0.limits;
+                apply(&mut usage, limits)
+                    .and_then(|()| usage.measure(0, limits))
+                    .err()
             };
         }
         usage.exhausted
@@ -289,9 +288,10 @@ pub fn admit(count: usize, expanded: bool) -> ChargeResult {
         if expanded {
             live.expanded = live.expanded.saturating_add(count);
         }
-        match live.expanded > limits.expanded_resources() {
-            true => Err(Exhausted::Expansion(limits.expanded_resources())),
-            false => Ok(()),
+        if live.expanded > limits.expanded_resources() {
+            Err(Exhausted::Expansion(limits.expanded_resources()))
+        } else {
+            Ok(())
         }
     })
 }
@@ -300,9 +300,10 @@ pub fn admit(count: usize, expanded: bool) -> ChargeResult {
 /// `Limits::expanded_resources`. Does not count the resources as used.
 pub fn check_expansion(count: usize) -> ChargeResult {
     charge(|usage, limits| {
-        match usage.live.expanded.saturating_add(count) > limits.expanded_resources() {
-            true => Err(Exhausted::Expansion(limits.expanded_resources())),
-            false => Ok(()),
+        if usage.live.expanded.saturating_add(count) > limits.expanded_resources() {
+            Err(Exhausted::Expansion(limits.expanded_resources()))
+        } else {
+            Ok(())
         }
     })
 }
@@ -368,11 +369,12 @@ pub fn enter_condition() -> Result<ConditionLevel, String> {
         live.condition_depth
     });
     let level = ConditionLevel;
-    match depth.unwrap_or(0) > MAX_CONDITION_DEPTH {
-        true => Err(format!(
+    if depth.unwrap_or(0) > MAX_CONDITION_DEPTH {
+        Err(format!(
             "conditions are nested more than {MAX_CONDITION_DEPTH} levels deep; simplify them"
-        )),
-        false => Ok(level),
+        ))
+    } else {
+        Ok(level)
     }
 }
 

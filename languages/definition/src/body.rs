@@ -213,11 +213,13 @@ fn write(value: &Value, order: KeyOrder, out: &mut String) {
                 // order of an argument. Keep the source order for those arguments, so that encoding
                 // the call does not change its result.
                 Value::Map(arguments) => {
-                    let child_order =
-                        |key: &str| match call.function.ordered_arguments.contains(&key) {
-                            true => KeyOrder::Preserved,
-                            false => order,
-                        };
+                    let child_order = |key: &str| {
+                        if call.function.ordered_arguments.contains(&key) {
+                            KeyOrder::Preserved
+                        } else {
+                            order
+                        }
+                    };
                     write_entries(arguments, child_order, order, out);
                 }
                 arguments => write(arguments, order, out),

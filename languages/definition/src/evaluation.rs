@@ -121,8 +121,9 @@ impl From<Exhausted> for EvaluateError {
 /// Appends an escaped component to a JSON pointer.
 pub fn push_pointer(pointer: &mut String, component: &str) {
     pointer.push('/');
-    match component.contains(['~', '/']) {
-        true => pointer.push_str(&component.replace('~', "~0").replace('/', "~1")),
-        false => pointer.push_str(component),
+    if component.contains(['~', '/']) {
+        pointer.push_str(&component.replace('~', "~0").replace('/', "~1"))
+    } else {
+        pointer.push_str(component)
     }
 }

@@ -100,9 +100,10 @@ impl Pattern {
             // `\w{1,255}` exceeds the size limit. Retry with a translation that compiles the class
             // once and matches it in a loop.
             let counted = translate_python(pattern, Repetitions::Counted);
-            match cost::unrolled_length(pattern) <= MAX_UNROLLED_BYTES {
-                true => Self::translated(&counted).map_err(|_| error),
-                false => Err(error),
+            if cost::unrolled_length(pattern) <= MAX_UNROLLED_BYTES {
+                Self::translated(&counted).map_err(|_| error)
+            } else {
+                Err(error)
             }
         })
     }

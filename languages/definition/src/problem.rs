@@ -469,9 +469,10 @@ impl Collector {
 }
 
 fn truncated(text: String) -> String {
-    match text.len() > MESSAGE_BYTES {
-        true => format!("{}…", &text[..text.floor_char_boundary(MESSAGE_BYTES)]),
-        false => text,
+    if text.len() > MESSAGE_BYTES {
+        format!("{}…", &text[..text.floor_char_boundary(MESSAGE_BYTES)])
+    } else {
+        text
     }
 }
 

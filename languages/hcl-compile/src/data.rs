@@ -89,9 +89,10 @@ pub(crate) fn from_plain(plain: &Plain, ty: &Type) -> Option<Value> {
             Value::object(entries?)
         }
     };
-    match value.ty() == ty {
-        true => Some(value),
-        false => convert(&value, ty).ok(),
+    if value.ty() == ty {
+        Some(value)
+    } else {
+        convert(&value, ty).ok()
     }
 }
 

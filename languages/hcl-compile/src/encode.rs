@@ -50,9 +50,10 @@ pub(crate) fn encode_nodes(
 }
 
 fn storable(value: &Value) -> Result<&Value, Obstacle> {
-    match value.deep_marks().ephemeral && !value.is_null() {
-        true => Err(Obstacle::EPHEMERAL),
-        false => Ok(value),
+    if value.deep_marks().ephemeral && !value.is_null() {
+        Err(Obstacle::EPHEMERAL)
+    } else {
+        Ok(value)
     }
 }
 
@@ -126,9 +127,10 @@ impl Table<'_> {
             }
             operands.push(self.add(&part)?);
         }
-        let mut position = match value.ty().is_mapping() {
-            true => self.push(&Operation::Object, &operands),
-            false => self.push(&Operation::Tuple, &operands),
+        let mut position = if value.ty().is_mapping() {
+            self.push(&Operation::Object, &operands)
+        } else {
+            self.push(&Operation::Tuple, &operands)
         }?;
         if value.ty().is_collection() {
             let constraint = Constraint::from(value.ty().clone());

@@ -228,9 +228,10 @@ impl Run<'_> {
             });
             return Ok(reference.unknown());
         };
-        Ok(match is_masked {
-            true => value.with_marks(Marks::SENSITIVE),
-            false => value,
+        Ok(if is_masked {
+            value.with_marks(Marks::SENSITIVE)
+        } else {
+            value
         })
     }
 }

@@ -152,9 +152,10 @@ impl ProvisionerInput {
     /// Returns the JSON to insert at `self.path`: the ephemeral `value`, or its type if `is_type`
     /// is set.
     pub fn encode(&self, value: &Value) -> Json {
-        match self.is_type {
-            true => json!({ VALUE_ATTRIBUTE: encode_type(value.ty()) }),
-            false => to_json(value),
+        if self.is_type {
+            json!({ VALUE_ATTRIBUTE: encode_type(value.ty()) })
+        } else {
+            to_json(value)
         }
     }
 }

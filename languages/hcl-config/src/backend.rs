@@ -151,11 +151,12 @@ impl<'a> Backend<'a> {
 
     fn http_address(&self) -> Result<String, String> {
         let address = self.required("address")?;
-        match address.contains('?') {
+        if address.contains('?') {
             // Reject a URL with a query string. The query cannot be dropped, because it may select
             // the state, and cannot be stored, because it may contain a token.
-            true => Err("`address` has a query".to_owned()),
-            false => Ok(format!("http:{}@{}", url_location(address), self.workspace)),
+            Err("`address` has a query".to_owned())
+        } else {
+            Ok(format!("http:{}@{}", url_location(address), self.workspace))
         }
     }
 
@@ -165,9 +166,10 @@ impl<'a> Backend<'a> {
             let mut pairs = connection.split_whitespace();
             pairs.find_map(|pair| pair.strip_prefix(name)).unwrap_or("")
         };
-        let database = match connection.starts_with("postgres") {
-            true => url_location(connection).to_owned(),
-            false => join(&["host=", "port=", "dbname="].map(keyword)),
+        let database = if connection.starts_with("postgres") {
+            url_location(connection).to_owned()
+        } else {
+            join(&["host=", "port=", "dbname="].map(keyword))
         };
         let schema = self.optional("schema_name")?;
         let schema = schema.unwrap_or("terraform_remote_state");

@@ -180,9 +180,12 @@ fn parse(
             (origin, None, value)
         }
         Assignment::File(expr, _) => {
-            let value = evaluate_constant(expr).map_err(|error| match has_secrets {
-                true => without_excerpt(error).into(),
-                false => error.into(),
+            let value = evaluate_constant(expr).map_err(|error| {
+                if has_secrets {
+                    without_excerpt(error).into()
+                } else {
+                    error.into()
+                }
             });
             let span = (!has_secrets).then(|| expr.span().clone());
             (expr.span().to_string(), span, value)

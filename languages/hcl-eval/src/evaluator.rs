@@ -254,9 +254,10 @@ impl<'a> Evaluator<'a> {
                 self.fail(span, "the JSON object already has this key");
             }
         }
-        match known {
-            true => within_limits(Value::object(attributes).with_marks(marks), expr.span()),
-            false => Ok(Value::dynamic()),
+        if known {
+            within_limits(Value::object(attributes).with_marks(marks), expr.span())
+        } else {
+            Ok(Value::dynamic())
         }
     }
 }

@@ -161,9 +161,10 @@ fn write_members(
     for (name, ty) in &members {
         new_line(out, indent + TYPE_INDENT);
         if let Some(name) = name {
-            match name.lines().all(is_inert) {
-                true => out.push_str(name),
-                false => write_quoted(out, name),
+            if name.lines().all(is_inert) {
+                out.push_str(name)
+            } else {
+                write_quoted(out, name)
             }
             out.push_str(": ");
         }

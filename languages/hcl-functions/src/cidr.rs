@@ -79,9 +79,10 @@ fn extended_length(parent: Network, new_bits: i64, index: usize) -> Result<u32> 
 
 fn host(call: &Call<'_>) -> Result<Value> {
     let (network, number) = (network(call, 0)?, whole_number(call, 1)?);
-    let offset = match number < BigInt::ZERO {
-        true => &number + network.host_mask() + 1,
-        false => number.clone(),
+    let offset = if number < BigInt::ZERO {
+        &number + network.host_mask() + 1
+    } else {
+        number.clone()
     };
     let offset = u128::try_from(offset)
         .ok()

@@ -75,16 +75,18 @@ fn require_list_or_tuple(args: &[Value], index: usize) -> Result<()> {
 }
 
 fn require_sequence(args: &[Value], index: usize) -> Result<()> {
-    match args[index].ty().is_sequence() {
-        true => Ok(()),
-        false => Err(Error::argument(index, "a list, set or tuple is required")),
+    if args[index].ty().is_sequence() {
+        Ok(())
+    } else {
+        Err(Error::argument(index, "a list, set or tuple is required"))
     }
 }
 
 fn require_any(args: &[Value]) -> Result<()> {
-    match args.is_empty() {
-        true => Err(Error::new("at least one argument is required")),
-        false => Ok(()),
+    if args.is_empty() {
+        Err(Error::new("at least one argument is required"))
+    } else {
+        Ok(())
     }
 }
 
@@ -104,9 +106,10 @@ fn list_or_tuple(ty: &Type, elements: Vec<Value>) -> Result<Value> {
 fn settled(declared: &Type, elements: &[Value]) -> Result<Type> {
     let mut types = elements.iter().map(Value::ty).filter(|ty| !ty.is_dynamic());
     let first = types.next().unwrap_or(declared);
-    match types.all(|ty| ty == first) {
-        true => Ok(first.clone()),
-        false => Err(mixed_types()),
+    if types.all(|ty| ty == first) {
+        Ok(first.clone())
+    } else {
+        Err(mixed_types())
     }
 }
 

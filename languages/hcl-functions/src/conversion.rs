@@ -25,9 +25,10 @@ pub(crate) fn functions() -> Vec<Function> {
         remark("ephemeralasnull", ephemeral_as_null),
         Function::new("issensitive", [anything("value")], Type::Bool, |call| {
             let value = &call.args[0];
-            Ok(match value.is_known() {
-                true => Value::bool(value.marks().sensitive),
-                false => call.unknown(),
+            Ok(if value.is_known() {
+                Value::bool(value.marks().sensitive)
+            } else {
+                call.unknown()
             })
         }),
     ]

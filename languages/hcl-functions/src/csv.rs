@@ -70,9 +70,10 @@ fn record(rest: &mut &str) -> std::result::Result<Option<Vec<String>>, &'static 
         *rest = after;
         fields.push(field(rest)?);
     }
-    match rest.is_empty() || rest.starts_with('\n') {
-        true => Ok(Some(fields)),
-        false => Err("a field with a quote must be quoted as a whole, with inner quotes doubled"),
+    if rest.is_empty() || rest.starts_with('\n') {
+        Ok(Some(fields))
+    } else {
+        Err("a field with a quote must be quoted as a whole, with inner quotes doubled")
     }
 }
 

@@ -136,12 +136,13 @@ fn expand_home(host: &dyn Host, path: &str) -> Result<String> {
 }
 
 fn absolute(host: &dyn Host, path: &str) -> Result<String> {
-    Ok(match path.starts_with('/') {
-        true => clean(path),
-        false => clean(&format!(
+    Ok(if path.starts_with('/') {
+        clean(path)
+    } else {
+        clean(&format!(
             "{}/{path}",
             host.working_directory().map_err(Error::new)?
-        )),
+        ))
     })
 }
 

@@ -268,13 +268,14 @@ impl Function {
                 &computed
             }
         };
-        let mut result = match unknown {
-            true => Value::unknown(return_type.clone()),
-            false => body(&Call {
+        let mut result = if unknown {
+            Value::unknown(return_type.clone())
+        } else {
+            body(&Call {
                 args: &prepared,
                 return_type,
                 host,
-            })?,
+            })?
         };
         result.check_limits()?;
         if unknown && self.unmarked_if_unknown {
@@ -290,9 +291,10 @@ impl Function {
 /// Converts `arg` to the parameter's type. Unless the parameter accepts marked values, also strips
 /// marks such as sensitivity and adds them to `marks`, to be applied to the function's result.
 fn prepare(arg: &Value, param: &Param, marks: &mut Marks) -> Result<Value> {
-    let mut arg = match param.ty.is_dynamic() || *arg.ty() == param.ty {
-        true => arg.clone(),
-        false => convert(arg, &param.ty)?,
+    let mut arg = if param.ty.is_dynamic() || *arg.ty() == param.ty {
+        arg.clone()
+    } else {
+        convert(arg, &param.ty)?
     };
     if !arg.ty().is_dynamic() && !arg.ty().conforms_to(&param.ty) {
         return Err(Error::new("the elements have the wrong type"));

@@ -102,9 +102,10 @@ fn power(base: f64, exponent: f64) -> f64 {
         let (next, carry) = libm::frexp(square * square);
         (square, square_scale, bits) = (next, 2 * square_scale + carry, bits / 2);
     }
-    match exponent < 0.0 {
-        true => libm::ldexp(result.recip(), -scale),
-        false => libm::ldexp(result, scale),
+    if exponent < 0.0 {
+        libm::ldexp(result.recip(), -scale)
+    } else {
+        libm::ldexp(result, scale)
     }
 }
 

@@ -127,9 +127,10 @@ fn title(text: &str) -> String {
     let mut starts_word = true;
     let capitalize = |c: char| {
         let mapped = if starts_word { titlecase(c) } else { c };
-        starts_word = match c.is_ascii() {
-            true => !c.is_ascii_alphanumeric() && c != '_',
-            false => c.is_whitespace(),
+        starts_word = if c.is_ascii() {
+            !c.is_ascii_alphanumeric() && c != '_'
+        } else {
+            c.is_whitespace()
         };
         mapped
     };
@@ -200,9 +201,10 @@ fn substr(call: &Call<'_>) -> Result<Value> {
     let characters = graphemes(call.string(0)?)?;
     let (offset, length) = (call.integer(1)?, call.integer(2)?);
     let magnitude = |number: i64| usize::try_from(number.unsigned_abs()).unwrap_or(usize::MAX);
-    let skipped = match offset < 0 {
-        true => characters.clone().count().saturating_sub(magnitude(offset)),
-        false => magnitude(offset),
+    let skipped = if offset < 0 {
+        characters.clone().count().saturating_sub(magnitude(offset))
+    } else {
+        magnitude(offset)
     };
     // OpenTofu also reads a length of zero as "to the end" if the offset is negative.
     let to_end = length < 0 || (length == 0 && offset < 0);

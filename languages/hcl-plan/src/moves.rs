@@ -156,9 +156,10 @@ impl<'a> Refactorings<'a> {
                 }
                 _ => return key.clone(),
             };
-            match self.mentioned.contains(&declaration) {
-                true => key.clone(),
-                false => implied,
+            if self.mentioned.contains(&declaration) {
+                key.clone()
+            } else {
+                implied
             }
         };
         let mut path = ModulePath::root();
@@ -237,9 +238,12 @@ fn apply_move(
     if !outer.iter().map(|step| &step.name).eq(base.names()) {
         return None;
     }
-    let new_key = |key: &InstanceKey| match moves_all_instances(moved) {
-        true => Some(key.clone()),
-        false => (key == last_key(&moved.from)).then(|| last_key(&moved.to).clone()),
+    let new_key = |key: &InstanceKey| {
+        if moves_all_instances(moved) {
+            Some(key.clone())
+        } else {
+            (key == last_key(&moved.from)).then(|| last_key(&moved.to).clone())
+        }
     };
     let (from, to) = (moved.from.module().steps(), moved.to.module().steps());
     if let Some(resource) = moved.from.resource() {

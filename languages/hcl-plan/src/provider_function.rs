@@ -38,9 +38,10 @@ pub fn call_provider_function(
     result
         .map(|value| value.with_marks(marks))
         .map_err(|reason| {
-            ProviderCallError::Failed(match marks.is_empty() {
-                true => Error::new(reason),
-                false => Error::new("the reason is hidden because an argument is sensitive"),
+            ProviderCallError::Failed(if marks.is_empty() {
+                Error::new(reason)
+            } else {
+                Error::new("the reason is hidden because an argument is sensitive")
             })
         })
 }

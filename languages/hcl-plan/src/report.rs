@@ -35,9 +35,10 @@ pub(crate) struct Report {
 
 impl Report {
     pub(crate) fn push(&self, diagnostic: Diagnostic) {
-        let (listed, repeats) = match diagnostic.is_error() {
-            true => (&self.listed_errors, MAX_REPEATS),
-            false => (&self.listed_warnings, 1),
+        let (listed, repeats) = if diagnostic.is_error() {
+            (&self.listed_errors, MAX_REPEATS)
+        } else {
+            (&self.listed_warnings, 1)
         };
         self.errors
             .update(|count| count + usize::from(diagnostic.is_error()));
@@ -95,9 +96,10 @@ impl Report {
 
 /// Describes why `value` does not convert. The path is omitted if it could reveal sensitive keys.
 pub(crate) fn explain(reason: &Error, value: &Value) -> String {
-    match value.contains_marks() {
-        true => reason.message.to_string(),
-        false => reason.to_string(),
+    if value.contains_marks() {
+        reason.message.to_string()
+    } else {
+        reason.to_string()
     }
 }
 

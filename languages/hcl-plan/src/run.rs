@@ -85,9 +85,10 @@ fn try_plan(
         .iter()
         .filter_map(|it| graph.providers.get(it).copied());
     let providers: Vec<_> = providers.collect();
-    let mode = match options.destroy {
-        true => Mode::Destroy,
-        false => Mode::Plan,
+    let mode = if options.destroy {
+        Mode::Destroy
+    } else {
+        Mode::Plan
     };
     let walk = Walk::new(&graph, report, mode, options, prior);
     Some(walk.plan(&refactorings, objects, &providers))

@@ -132,9 +132,10 @@ impl Constraint {
     /// the result. Missing optional attributes without a default become null.
     pub fn apply(&self, value: &Value) -> Result<Value, Error> {
         let filled = self.fill(value);
-        match filled.ty() == &self.ty {
-            true => Ok(filled),
-            false => convert(&filled, &self.target),
+        if filled.ty() == &self.ty {
+            Ok(filled)
+        } else {
+            convert(&filled, &self.target)
         }
     }
 

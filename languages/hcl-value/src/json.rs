@@ -49,10 +49,11 @@ fn assign_type(value: &Value, ty: &Type) -> Result<Value, Error> {
         | (Data::Object(_), Type::Map(element)) => {
             let children = value.steps().map(|(step, child)| at(step, child, element));
             let children = children.collect::<Result<Vec<_>, _>>()?;
-            let element = match element.has_dynamic() && !children.is_empty() {
-                true => common_type(&children)
-                    .ok_or_else(|| Error::new("the elements have different types"))?,
-                false => (**element).clone(),
+            let element = if element.has_dynamic() && !children.is_empty() {
+                common_type(&children)
+                    .ok_or_else(|| Error::new("the elements have different types"))?
+            } else {
+                (**element).clone()
             };
             Ok(match ty {
                 Type::List(_) => Value::list(element, children),

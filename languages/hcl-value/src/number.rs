@@ -119,9 +119,10 @@ impl Exact {
 
 impl Number {
     fn zero(negative: bool, precision: u32) -> Self {
-        let repr = match negative {
-            true => Repr::NegativeZero,
-            false => Repr::Small(0),
+        let repr = if negative {
+            Repr::NegativeZero
+        } else {
+            Repr::Small(0)
         };
         Self { repr, precision }
     }
@@ -252,9 +253,10 @@ impl Number {
     /// The language's `==`. Fractions are equal if they print the same, so the literal `0.1` equals
     /// the less precise `0.1` that a provider returns.
     pub fn is_equivalent(&self, other: &Self) -> bool {
-        match self.precision == other.precision || self.is_integer() || other.is_integer() {
-            true => self == other,
-            false => self.to_string() == other.to_string(),
+        if self.precision == other.precision || self.is_integer() || other.is_integer() {
+            self == other
+        } else {
+            self.to_string() == other.to_string()
         }
     }
 }
@@ -322,8 +324,9 @@ fn power_of_five(exponent: u64) -> BigUint {
 }
 
 fn signed(negative: bool, magnitude: BigUint) -> BigInt {
-    match negative && !magnitude.is_zero() {
-        true => BigInt::from_biguint(Sign::Minus, magnitude),
-        false => magnitude.into(),
+    if negative && !magnitude.is_zero() {
+        BigInt::from_biguint(Sign::Minus, magnitude)
+    } else {
+        magnitude.into()
     }
 }

@@ -38,9 +38,10 @@ pub enum Comparison {
 }
 
 fn operand(value: &Value, ty: &Type) -> Result<Value, Error> {
-    match value.is_null() {
-        true => Err(Error::new(format!("expected {ty}, found null"))),
-        false => convert(value, ty),
+    if value.is_null() {
+        Err(Error::new(format!("expected {ty}, found null")))
+    } else {
+        convert(value, ty)
     }
 }
 
@@ -194,9 +195,10 @@ fn by_name(mapping: &Value, name: &str, hide_name: bool) -> Result<Value, Error>
             Type::Object(_) => "the object has no attribute",
             _ => "the map has no element",
         };
-        match hide_name {
-            true => Error::new(format!("{missing} with the given name")),
-            false => Error::new(format!("{missing} named {name:?}")),
+        if hide_name {
+            Error::new(format!("{missing} with the given name"))
+        } else {
+            Error::new(format!("{missing} named {name:?}"))
         }
     })
 }

@@ -200,9 +200,10 @@ impl Value {
     /// Sets the type of an untyped null or unknown value to `ty`, so that the value fits in a
     /// collection of `ty`. Other values are returned unchanged.
     fn typed_as(self, ty: &Type) -> Self {
-        match self.ty().is_dynamic() && !ty.is_dynamic() {
-            true => Self::new(ty.clone(), self.data().clone()).with_marks(self.marks),
-            false => self,
+        if self.ty().is_dynamic() && !ty.is_dynamic() {
+            Self::new(ty.clone(), self.data().clone()).with_marks(self.marks)
+        } else {
+            self
         }
     }
 
@@ -401,11 +402,12 @@ pub(crate) fn too_deep() -> Error {
 }
 
 fn check_size(size: usize) -> Result<(), Error> {
-    match size > MAX_SIZE {
-        true => Err(Error::new(format!(
+    if size > MAX_SIZE {
+        Err(Error::new(format!(
             "the value has more than {MAX_SIZE} parts; use a smaller value"
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 
@@ -422,9 +424,10 @@ fn normalize_keys<K: Into<Name>>(entries: impl IntoIterator<Item = (K, Value)>) 
 
 /// Normalizes `text` to Unicode NFC.
 pub fn to_nfc(text: &str) -> Cow<'_, str> {
-    match text.is_ascii() {
-        true => Cow::Borrowed(text),
-        false => ComposingNormalizerBorrowed::new_nfc().normalize(text),
+    if text.is_ascii() {
+        Cow::Borrowed(text)
+    } else {
+        ComposingNormalizerBorrowed::new_nfc().normalize(text)
     }
 }
 

@@ -175,9 +175,10 @@ fn compile_into(
     let outputs = template.compile(&mut compiler, &mut expanded, &mut uses);
     *blocks = expanded.finish_expansion();
     let outputs = outputs?;
-    let rules = match expanded.composites.is_empty() {
-        true => compiler.rules(),
-        false => ImplicitRules::of_all(input.catalog),
+    let rules = if expanded.composites.is_empty() {
+        compiler.rules()
+    } else {
+        ImplicitRules::of_all(input.catalog)
     };
     let missing = match target {
         None => {

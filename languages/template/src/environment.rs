@@ -117,9 +117,10 @@ impl Environment {
             self.first_names = given.keys().cloned().collect();
         }
         for (name, given) in given {
-            let target = match is_default {
-                true => &mut self.defaults,
-                false => &mut self.parameters,
+            let target = if is_default {
+                &mut self.defaults
+            } else {
+                &mut self.parameters
             };
             // A null value counts as unset, so the value from an earlier environment is retained.
             if given.value.is_null() {
@@ -199,9 +200,10 @@ impl Environment {
             let Some(declared) = declared.iter().find(|declared| declared.name == *name) else {
                 continue;
             };
-            let target = match earlier.is_default {
-                true => &mut self.defaults,
-                false => &mut self.parameters,
+            let target = if earlier.is_default {
+                &mut self.defaults
+            } else {
+                &mut self.parameters
             };
             // Merge only values that come from environment files. A value that the caller passed
             // explicitly has no source position, and is left unchanged.

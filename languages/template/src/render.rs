@@ -132,9 +132,10 @@ pub fn hide_defaults(head: &str) -> Result<String, RenderError> {
         out.push_str("parameters:\n");
         for parameter in parameters {
             indent(INDENT, &mut out);
-            match is_hidden(parameter.value) {
-                true => write_without_default(parameter, &mut out),
-                false => write_entry(parameter.name(), parameter.value, INDENT, &mut out),
+            if is_hidden(parameter.value) {
+                write_without_default(parameter, &mut out)
+            } else {
+                write_entry(parameter.name(), parameter.value, INDENT, &mut out)
             }
         }
     }

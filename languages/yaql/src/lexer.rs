@@ -100,9 +100,10 @@ impl Lexer<'_> {
             digits.push('.');
             digits.push_str(&self.take_while(|c| c.is_ascii_digit()));
         }
-        let read = match is_float {
-            true => digits.parse().ok().map(Token::Float),
-            false => digits.parse().ok().map(Token::Int),
+        let read = if is_float {
+            digits.parse().ok().map(Token::Float)
+        } else {
+            digits.parse().ok().map(Token::Int)
         };
         match read {
             Some(number) if !self.rest.first().is_some_and(|c| is_identifier_char(*c)) => {

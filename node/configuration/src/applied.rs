@@ -106,9 +106,12 @@ fn without(value: &Value, path: &[String]) -> Value {
     let Some((first, rest)) = path.split_first() else {
         return Value::null(value.ty().clone());
     };
-    value.map_children(|step, part| match step_name(&step) == *first {
-        true => without(part, rest),
-        false => part.clone(),
+    value.map_children(|step, part| {
+        if step_name(&step) == *first {
+            without(part, rest)
+        } else {
+            part.clone()
+        }
     })
 }
 

@@ -71,9 +71,10 @@ impl<'a> WorkingDirectory<'a> {
         root.extend(root_module(configuration)?);
         let apply_root = root.display().to_string();
         Ok(Self {
-            cwd: match configuration.cwd.is_empty() {
-                true => apply_root.clone(),
-                false => configuration.cwd.clone(),
+            cwd: if configuration.cwd.is_empty() {
+                apply_root.clone()
+            } else {
+                configuration.cwd.clone()
             },
             plan_root: root,
             apply_root,
@@ -218,11 +219,12 @@ fn check_relative(path: &str) -> Result<(), SubmitError> {
         let first = Path::new(part).components().next();
         matches!(first, Some(Component::Normal(_))) && !part.contains('\0')
     };
-    match path.split('/').all(is_name) {
-        true => Ok(()),
-        false => Err(SubmitError::Argument(format!(
+    if path.split('/').all(is_name) {
+        Ok(())
+    } else {
+        Err(SubmitError::Argument(format!(
             "invalid path {path:?}: a path must be relative, without empty, `.` or `..` parts"
-        ))),
+        )))
     }
 }
 

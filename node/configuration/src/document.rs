@@ -63,13 +63,14 @@ pub(crate) fn write(
         destroy: configuration.destroy,
         omits_instances,
     };
-    let written = match configuration.terraform_json {
-        true => json::write_plan(&mut out, plan, context, inputs),
-        false => render::write_plan(&mut out, plan, style).and_then(|()| {
+    let written = if configuration.terraform_json {
+        json::write_plan(&mut out, plan, context, inputs)
+    } else {
+        render::write_plan(&mut out, plan, style).and_then(|()| {
             notes
                 .iter()
                 .try_for_each(|it| writeln!(out, "\nNote: {it}"))
-        }),
+        })
     };
     written.map_err(|error| Diagnostic::error(format!("cannot write the plan: {error}")))?;
     Ok(out)

@@ -196,9 +196,10 @@ impl LateInputs {
             variables: lock(&apply.variables).clone(),
             is_intact: apply.is_intact.load(Ordering::Relaxed),
         };
-        match request.provider.is_empty() {
-            true => session.resource(|reads| evaluation.run(reads)),
-            false => session.provider(request, |reads| evaluation.run(reads)),
+        if request.provider.is_empty() {
+            session.resource(|reads| evaluation.run(reads))
+        } else {
+            session.provider(request, |reads| evaluation.run(reads))
         }
     }
 }

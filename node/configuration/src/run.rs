@@ -171,9 +171,10 @@ impl Run<'_> {
         // If planning has to be retried, the next attempt reuses the data source results in
         // `reads`. Pass no results if there were warnings, because only a real read reports the
         // warnings again.
-        let reads = match has_warnings {
-            true => &no_results,
-            false => &record.run.data_sources,
+        let reads = if has_warnings {
+            &no_results
+        } else {
+            &record.run.data_sources
         };
         let unchanged =
             match self.check_interiors(&session, (&plan, changes.as_ref()), &record, reads) {

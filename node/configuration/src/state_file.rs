@@ -234,8 +234,9 @@ fn is_wrapper(part: &Value) -> bool {
 
 fn output_value(output: &Output) -> Result<Value, anneal_hcl_value::Error> {
     let value = json::decode_typed(&output.value.to_string(), &json::decode_type(&output.kind)?)?;
-    Ok(match output.sensitive {
-        true => value.with_marks(Marks::SENSITIVE),
-        false => value,
+    Ok(if output.sensitive {
+        value.with_marks(Marks::SENSITIVE)
+    } else {
+        value
     })
 }

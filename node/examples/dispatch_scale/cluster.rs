@@ -330,9 +330,10 @@ impl Cluster {
                 continue;
             };
             self.figures.assigned += 1;
-            let takes_ms = match picked.type_name.as_ref() == INLINE {
-                true => 0,
-                false => self.dice.within(CALL_MS.0, CALL_MS.1),
+            let takes_ms = if picked.type_name.as_ref() == INLINE {
+                0
+            } else {
+                self.dice.within(CALL_MS.0, CALL_MS.1)
             };
             let mut end_ms = self.now_ms + takes_ms;
             if let Some(chunk) = picked.item.chunk {

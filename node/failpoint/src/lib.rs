@@ -156,9 +156,10 @@ mod armed {
         let configured = fail::eval(WALL_CLOCK, |ms| ms.and_then(|ms| ms.parse().ok()));
         let offset_ms: i64 = configured.flatten().unwrap_or(0);
         let offset = Duration::from_millis(offset_ms.unsigned_abs());
-        match offset_ms < 0 {
-            true => SystemTime::now() - offset,
-            false => SystemTime::now() + offset,
+        if offset_ms < 0 {
+            SystemTime::now() - offset
+        } else {
+            SystemTime::now() + offset
         }
     }
 

@@ -68,12 +68,13 @@ pub fn add(
     let version = records::version(state, &id.config_key());
     let write_config = records::put(id.config_key(), &config, Some(version));
     if version != 0 {
-        return match request.replace {
-            true => Ok(vec![write_config]),
-            false => Err(WebhookError::Exists {
+        return if request.replace {
+            Ok(vec![write_config])
+        } else {
+            Err(WebhookError::Exists {
                 namespace: namespace.into(),
                 name: request.name.clone(),
-            }),
+            })
         };
     }
     if state.records(RecordKind::Webhook, Some(namespace)).count() >= MAX_WEBHOOKS {

@@ -249,9 +249,10 @@ impl Policy {
         // Check the name for special characters before putting it in the suggested command. The
         // name comes from a template, and an administrator may paste the command into a shell.
         let is_plain = |c: char| c.is_alphanumeric() || "_-.:/".contains(c);
-        let argument = match name.chars().all(is_plain) {
-            true => name,
-            false => "PATTERN",
+        let argument = if name.chars().all(is_plain) {
+            name
+        } else {
+            "PATTERN"
         };
         let remedy = format!("--allow-{noun} {argument}");
         self.violation(rule, format!("the {noun} {name}"), remedy)

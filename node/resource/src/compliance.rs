@@ -185,9 +185,10 @@ impl Compliance<'_> {
         parameters: &ParameterValues,
     ) -> Result<(), ComplianceError> {
         for (digest, type_name) in definitions {
-            let stored = match is_hosted(type_name) {
-                true => self.replica.rows().newest().definition(*digest)?,
-                false => None,
+            let stored = if is_hosted(type_name) {
+                self.replica.rows().newest().definition(*digest)?
+            } else {
+                None
             };
             let body = stored.map(|row| row.body).unwrap_or_default();
             let result = self.check_definition(type_name, &body, parameters);
@@ -372,9 +373,10 @@ impl ComplianceCache {
         };
         // The definition was checked when it was submitted, but the policy may have changed just
         // afterwards. Check the definition again.
-        let parameters = match is_hosted(call.type_name) {
-            true => compliance.parameters(Some(call.stack))?,
-            false => ParameterValues::new(),
+        let parameters = if is_hosted(call.type_name) {
+            compliance.parameters(Some(call.stack))?
+        } else {
+            ParameterValues::new()
         };
         compliance.check_definition(call.type_name, call.body, &parameters)?;
         for (kind, runs_on_delete) in provisioners(call.type_name, call.body) {

@@ -29,9 +29,10 @@ impl Secrets {
     /// Collects the secret values from `properties`. `pointers` holds the JSON pointer of each
     /// secret.
     pub fn at(properties: &Values, pointers: &[String]) -> Self {
-        let texts = match pointers.is_empty() {
-            true => Vec::new(),
-            false => texts_at(&properties.clone().into(), pointers),
+        let texts = if pointers.is_empty() {
+            Vec::new()
+        } else {
+            texts_at(&properties.clone().into(), pointers)
         };
         Self {
             texts,

@@ -99,9 +99,10 @@ impl Host {
         // level 0 can still be downgraded to that release. Use the unhashed id in that case, so
         // that the host id survives a downgrade.
         let may_downgrade = replica.level().get() == 0 && hashed(unhashed) == self.id;
-        match is_known || may_downgrade {
-            true => Ok(unhashed.clone()),
-            false => Ok(self.id.clone()),
+        if is_known || may_downgrade {
+            Ok(unhashed.clone())
+        } else {
+            Ok(self.id.clone())
         }
     }
 }

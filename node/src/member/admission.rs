@@ -83,12 +83,13 @@ impl AdmissionService {
     ) -> Result<(), Status> {
         let cluster_id = &self.replica.addressee().cluster_id;
         let channels = self.replica.channels();
-        match has_duplicate_at(channels, (cluster_id, member_id), process, last_address).await {
-            true => Err(Status::already_exists(already_running_message(
+        if has_duplicate_at(channels, (cluster_id, member_id), process, last_address).await {
+            Err(Status::already_exists(already_running_message(
                 member_id,
                 last_address,
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 

@@ -64,9 +64,10 @@ impl Connection {
     /// Fails if the connection was cancelled. Writes check this too, so that a client cannot keep
     /// the connection open by not reading.
     fn ensure_open(&self) -> io::Result<()> {
-        match self.slot.close.is_cancelled() {
-            true => Err(io::ErrorKind::ConnectionAborted.into()),
-            false => Ok(()),
+        if self.slot.close.is_cancelled() {
+            Err(io::ErrorKind::ConnectionAborted.into())
+        } else {
+            Ok(())
         }
     }
 }
@@ -104,9 +105,10 @@ impl IdleTimer {
         while self.ticks.poll_tick(context).is_ready() {
             self.idle_checks += 1;
         }
-        let limit = match self.received_bytes < PREFACE_BYTES {
-            true => PREFACE_TIMEOUT_CHECKS,
-            false => IDLE_TIMEOUT_CHECKS,
+        let limit = if self.received_bytes < PREFACE_BYTES {
+            PREFACE_TIMEOUT_CHECKS
+        } else {
+            IDLE_TIMEOUT_CHECKS
         };
         self.idle_checks >= limit
     }
@@ -136,9 +138,10 @@ impl AsyncRead for Connection {
                 .record_received(buffer.filled().len() - before);
             return read;
         }
-        match self.idle_timer.has_expired(context) && !self.slot.is_awaiting_response() {
-            true => Poll::Ready(Err(io::ErrorKind::TimedOut.into())),
-            false => Poll::Pending,
+        if self.idle_timer.has_expired(context) && !self.slot.is_awaiting_response() {
+            Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
+        } else {
+            Poll::Pending
         }
     }
 }

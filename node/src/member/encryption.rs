@@ -130,9 +130,10 @@ impl Encryption {
         let has_engine = config.capacity > 0;
         let (data, host) = run_blocking(move || {
             let data = Seals::open(&data_dir.join("KEYS"), &masters)?;
-            let host = match data.is_on() && has_engine {
-                true => host_seals(&default_host_dir(), &data, &masters)?,
-                false => Seals::default(),
+            let host = if data.is_on() && has_engine {
+                host_seals(&default_host_dir(), &data, &masters)?
+            } else {
+                Seals::default()
             };
             Ok((data, host))
         })

@@ -27,13 +27,15 @@ impl fmt::Display for MissingKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let created = UNIX_EPOCH + Duration::from_millis(self.created_ms);
         let created = humantime::format_rfc3339_seconds(created);
-        let id = match self.key_id.is_empty() {
-            true => String::new(),
-            false => format!(" with id {}", self.key_id),
+        let id = if self.key_id.is_empty() {
+            String::new()
+        } else {
+            format!(" with id {}", self.key_id)
         };
-        let given = match self.given_ids.is_empty() {
-            true => "no key was given".to_owned(),
-            false => format!("the given keys are: {}", self.given_ids.join(", ")),
+        let given = if self.given_ids.is_empty() {
+            "no key was given".to_owned()
+        } else {
+            format!("the given keys are: {}", self.given_ids.join(", "))
         };
         write!(
             f,

@@ -63,9 +63,10 @@ async fn run_with_timeout(command: &str, time_limit: Duration) -> Result<String,
         let stderr = stderr.trim();
         let skipped = stderr.chars().count().saturating_sub(MAX_STDERR_CHARS);
         let stderr: String = stderr.chars().skip(skipped).collect();
-        return Err(match stderr.is_empty() {
-            true => status.to_string(),
-            false => format!("{status}: {stderr}"),
+        return Err(if stderr.is_empty() {
+            status.to_string()
+        } else {
+            format!("{status}: {stderr}")
         });
     }
     String::from_utf8(stdout).map_err(|_| "the output is not valid UTF-8".to_owned())

@@ -23,9 +23,10 @@ use serde_json::Value;
 pub(super) struct Languages;
 
 fn evaluator(body: &[u8]) -> &'static dyn Evaluator {
-    match is_hcl_body(body) {
-        true => &HclEvaluator,
-        false => &Hot,
+    if is_hcl_body(body) {
+        &HclEvaluator
+    } else {
+        &Hot
     }
 }
 

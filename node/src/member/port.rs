@@ -169,12 +169,13 @@ impl PortService {
                 Ok(rejection.map(|body| TrackedBody::new(body, None))),
             ))
         };
-        let call = match is_public {
-            true => None,
-            false => match self.auth.admit_http(&mut request) {
+        let call = if is_public {
+            None
+        } else {
+            match self.auth.admit_http(&mut request) {
                 Ok(call) => call,
                 Err(reason) => return respond(anneal_heat::forbidden(&reason)),
-            },
+            }
         };
         if wants_ui {
             return respond(browser::redirect_to_ui());

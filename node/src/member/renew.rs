@@ -110,14 +110,11 @@ impl CertificateMonitor {
             }
             let at = humantime::format_rfc3339_seconds(end);
             let file_name = file.0.display();
-            match end <= now {
-                true => {
-                    tracing::error!(%file_name, name, %at, "a certificate has expired and can no longer be used for connections")
-                }
-                false => {
-                    tracing::warn!(%file_name, name, %at, "a certificate expires soon: replace the file with a new certificate, \
+            if end <= now {
+                tracing::error!(%file_name, name, %at, "a certificate has expired and can no longer be used for connections")
+            } else {
+                tracing::warn!(%file_name, name, %at, "a certificate expires soon: replace the file with a new certificate, \
                      which is loaded automatically")
-                }
             }
             self.warned.insert(file, (end, now));
         }

@@ -106,15 +106,16 @@ async fn check_members(context: &Context, unreachable_since: &mut BTreeMap<u64, 
     });
     let cluster_id = &replica.addressee().cluster_id;
     let messages = overdue.map(async |MemberView { id, address, .. }| {
-        match belongs_to_other_cluster(replica.channels(), address, cluster_id).await {
-            true => format!(
+        if belongs_to_other_cluster(replica.channels(), address, cluster_id).await {
+            format!(
                 "member {id} is unreachable, and a member of another cluster is listening at \
                  {address}: if that server was started with an empty data directory by mistake, \
                  stop it and restart it with --join"
-            ),
-            false => format!(
+            )
+        } else {
+            format!(
                 "member {id} is unreachable: restart it, or replace it if it is permanently lost"
-            ),
+            )
         }
     });
     let found = join_all(messages).await;

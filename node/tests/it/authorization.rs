@@ -43,9 +43,10 @@ async fn every_call_is_let_in_only_for_authorized_callers() {
                 for (method, needs) in *methods {
                     let result = caller.call(service, method).await;
                     let expected = is_allowed(&caller, *needs);
-                    match expected {
-                        true => allowed += 1,
-                        false => denied += 1,
+                    if expected {
+                        allowed += 1
+                    } else {
+                        denied += 1
                     }
                     if result.is_denied() == expected {
                         mismatches.push(format!("{}: {service}/{method}: {result:?}", caller.name));

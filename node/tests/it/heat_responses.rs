@@ -38,9 +38,10 @@ async fn call_as(world: &TestServer, token: &str, call: &str, body: Value) -> (u
 pub(crate) async fn until_status(world: &TestServer, path: &str, state: &str) -> Value {
     eventually_async(&format!("{path} is {state}"), async || {
         let (_, mut shown) = call(world, &format!("GET {path}"), Value::Null).await;
-        match shown["stack"]["stack_status"] == state {
-            true => Ok(shown["stack"].take()),
-            false => Err(shown.to_string()),
+        if shown["stack"]["stack_status"] == state {
+            Ok(shown["stack"].take())
+        } else {
+            Err(shown.to_string())
         }
     })
     .await

@@ -314,9 +314,10 @@ async fn until(
 ) -> v1::Stack {
     eventually_async(description, async || {
         let stack = world.show("web").await;
-        match predicate(&stack) {
-            true => Ok(stack),
-            false => Err(format!("{stack:?}")),
+        if predicate(&stack) {
+            Ok(stack)
+        } else {
+            Err(format!("{stack:?}"))
         }
     })
     .await

@@ -428,9 +428,10 @@ fn decode_object(ctx: &CallContext, object: proto::Made) -> Result<ObjectState, 
         })?,
     };
     Ok(ObjectState {
-        physical_id: match object.id.is_empty() {
-            true => ctx.instance_id.clone(),
-            false => object.id,
+        physical_id: if object.id.is_empty() {
+            ctx.instance_id.clone()
+        } else {
+            object.id
         },
         reference_id: None,
         attributes,

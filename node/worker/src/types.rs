@@ -192,9 +192,10 @@ fn property(property: &proto::Property) -> Result<PropertySchema, String> {
         Word::List => Kind::List,
         Word::Map => Kind::Map,
     };
-    let update = match property.in_place {
-        true => OnChange::InPlace,
-        false => OnChange::Replace,
+    let update = if property.in_place {
+        OnChange::InPlace
+    } else {
+        OnChange::Replace
     };
     let mut schema = PropertySchema::new(name, &[kind], &property.description).on_change(update);
     schema.required = property.required;

@@ -180,8 +180,9 @@ pub fn plan_by_digests<State: DeserializeOwned>(
 /// If the resource had no physical id, `request` holds the resource's name as a placeholder. In
 /// that case, generates an id.
 pub fn imported_id(ctx: &CallContext, request: &ImportRequest<'_>) -> String {
-    match *request.physical_id == *ctx.resource {
-        true => physical_name(ctx),
-        false => request.physical_id.to_owned(),
+    if *request.physical_id == *ctx.resource {
+        physical_name(ctx)
+    } else {
+        request.physical_id.to_owned()
     }
 }

@@ -64,9 +64,10 @@ impl<T: Objects> SimpleProvider<T> {
     fn plan_action(&self, prior: Prior<'_>, wanted: &Values) -> PlannedAction {
         let digests: PropertyDigests = from_private(prior.private).unwrap_or_default();
         let because = digests.changed(&self.schema[0], wanted);
-        match because.is_empty() {
-            true => PlannedAction::Nothing,
-            false => PlannedAction::Replace { because },
+        if because.is_empty() {
+            PlannedAction::Nothing
+        } else {
+            PlannedAction::Replace { because }
         }
     }
 }

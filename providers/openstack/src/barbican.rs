@@ -106,9 +106,10 @@ async fn read(call: &Call<'_>, collection: Collection, id: &str) -> Result<Optio
     let request = ServiceRequest::get(collection.service, object_path(collection, id)?);
     let response = call.cloud.execute(call.ctx, request).await?;
     Ok(response.into_optional_body()?.map(|mut object| {
-        object["id"] = match id.contains('/') {
-            true => id.into(),
-            false => object[collection.key].clone(),
+        object["id"] = if id.contains('/') {
+            id.into()
+        } else {
+            object[collection.key].clone()
         };
         object
     }))

@@ -103,9 +103,10 @@ async fn compare(
         let found = shortened(call, object.get("description"));
         found == shortened(call, properties.get("description"))
     };
-    match name == "description" && is_same_description() {
-        true => Ok(None),
-        false => by_fields(kind, call, object, properties, name).await,
+    if name == "description" && is_same_description() {
+        Ok(None)
+    } else {
+        by_fields(kind, call, object, properties, name).await
     }
 }
 
@@ -129,9 +130,10 @@ async fn update(
     }
     if !body.is_empty() {
         let (path, body) = (collection.object_path(id(object)?), Value::Object(body));
-        call.send(match collection.path == ZONES.path {
-            true => ServiceRequest::partial_update(Service::Dns, path, &body),
-            false => ServiceRequest::put(Service::Dns, path, &body),
+        call.send(if collection.path == ZONES.path {
+            ServiceRequest::partial_update(Service::Dns, path, &body)
+        } else {
+            ServiceRequest::put(Service::Dns, path, &body)
         })
         .await?;
     }
@@ -158,9 +160,10 @@ impl ResourceType for Zone {
     }
 
     fn check(&self, properties: &Values, unknown: &[PropertyPath]) -> Vec<Diagnostic> {
-        let (name, zone_type) = match is_secondary(properties) {
-            true => ("primaries", "SECONDARY"),
-            false => ("email", "PRIMARY"),
+        let (name, zone_type) = if is_secondary(properties) {
+            ("primaries", "SECONDARY")
+        } else {
+            ("email", "PRIMARY")
         };
         let is_relevant = |top| [name, "masters", "type"].contains(&top);
         let is_unknown = unknown.iter().any(|it| it.top().is_some_and(is_relevant));
@@ -183,9 +186,10 @@ impl ResourceType for Zone {
         let mut body = common_fields(call, &ZONE, properties, wanted).await?;
         // Drop the fields that do not apply to this zone's type (primary or secondary), as Heat
         // does. Designate would reject them.
-        let ignored: &[&str] = match is_secondary(properties) {
-            true => &["email", "ttl"],
-            false => &["masters"],
+        let ignored: &[&str] = if is_secondary(properties) {
+            &["email", "ttl"]
+        } else {
+            &["masters"]
         };
         body.retain(|field, _| !ignored.contains(&field.as_str()));
         Ok(body)
@@ -215,9 +219,10 @@ impl ResourceType for Zone {
         name: &str,
     ) -> Comparison {
         let only = BTreeSet::from([name.to_owned()]);
-        match self.fields(call, properties, Some(&only)).await?.is_empty() {
-            true => Ok(None),
-            false => compare(self, call, object, properties, name).await,
+        if self.fields(call, properties, Some(&only)).await?.is_empty() {
+            Ok(None)
+        } else {
+            compare(self, call, object, properties, name).await
         }
     }
 

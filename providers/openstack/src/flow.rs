@@ -360,9 +360,10 @@ impl Flow<'_> {
                  may hold data. Delete it in the cloud to have it recreated"
             )));
         }
-        let mut object = match has_failed {
-            true => object,
-            false => self.wait_ready(object).await?,
+        let mut object = if has_failed {
+            object
+        } else {
+            self.wait_ready(object).await?
         };
         if !changed.is_empty()
             && let UpdateOutcome::NeedsReplace(because) = self

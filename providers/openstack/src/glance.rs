@@ -170,9 +170,10 @@ impl ResourceType for WebImage {
         }
         let is_active = properties.get("active") != Some(&Value::Bool(false));
         if is_active != (image["status"] == "active") {
-            let action = match is_active {
-                true => "reactivate",
-                false => "deactivate",
+            let action = if is_active {
+                "reactivate"
+            } else {
+                "deactivate"
             };
             let path = format!("{}/actions/{action}", image_path(&image)?);
             call.send(ServiceRequest::post(Service::Image, path, &json!({})))

@@ -36,11 +36,12 @@ pub(crate) fn id_scope(request: IdScopeRequest<'_>) -> IdScope {
     let Some(endpoint) = stored.endpoint() else {
         return IdScope::Type;
     };
-    let account = match is_container {
-        true => stored.project.clone(),
+    let account = if is_container {
+        stored.project.clone()
+    } else {
         // Different users can have key pairs with the same name, so the user is part of the scope.
         // An ID of the form `USER/NAME` already includes the user.
-        false => stored.user.clone().filter(|_| !id.contains('/')),
+        stored.user.clone().filter(|_| !id.contains('/'))
     };
     IdScope::Exclusive {
         location: endpoint.to_owned(),

@@ -286,11 +286,12 @@ impl ProcessProvider {
                     .map_err(|error| Failure::refused(error.to_string()))?;
                 let state = record.state();
                 let restart_pending = state.process.is_none() && !state.over;
-                let healthy = match restart_pending {
+                let healthy = if restart_pending {
                     // The supervisor will restart the process after its backoff, so just wait for
                     // it.
-                    true => run::await_health(&self.companion, ctx, record, spec).await?,
-                    false => self.check_health(ctx, record, spec).await,
+                    run::await_health(&self.companion, ctx, record, spec).await?
+                } else {
+                    self.check_health(ctx, record, spec).await
                 };
                 if let Ok(state) = healthy {
                     return Ok(state);

@@ -131,12 +131,13 @@ pub(crate) fn provider_failure(provider: &str, provider_error: &str) -> Failure 
 /// determines the retry policy.
 pub(crate) fn classify_error(provider_error: &str) -> FailureClass {
     let lowercase = provider_error.to_lowercase();
-    match RATE_LIMIT_ERRORS
+    if RATE_LIMIT_ERRORS
         .iter()
         .any(|words| lowercase.contains(words))
     {
-        true => FailureClass::Quota,
-        false => FailureClass::Transient,
+        FailureClass::Quota
+    } else {
+        FailureClass::Transient
     }
 }
 

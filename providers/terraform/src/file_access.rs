@@ -23,9 +23,10 @@ const MAX_PLAIN_NAME_BYTES: usize = 100;
 /// Returns the name of the directory for a cluster, a namespace or a stack.
 pub fn directory_name(name: &str) -> String {
     let is_plain = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_');
-    match (1..=MAX_PLAIN_NAME_BYTES).contains(&name.len()) && name.chars().all(is_plain) {
-        true => name.to_owned(),
-        false => format!("+{}", &blake3::hash(name.as_bytes()).to_hex()[..32]),
+    if (1..=MAX_PLAIN_NAME_BYTES).contains(&name.len()) && name.chars().all(is_plain) {
+        name.to_owned()
+    } else {
+        format!("+{}", &blake3::hash(name.as_bytes()).to_hex()[..32])
     }
 }
 
@@ -74,9 +75,10 @@ impl FileAccess {
 
     /// Like [`fs::metadata`].
     pub fn metadata(&self, path: &Path) -> io::Result<Metadata> {
-        match self.sandbox.allows_host_access() {
-            true => fs::metadata(path),
-            false => self.resolve(path, OFlags::PATH)?.metadata(),
+        if self.sandbox.allows_host_access() {
+            fs::metadata(path)
+        } else {
+            self.resolve(path, OFlags::PATH)?.metadata()
         }
     }
 
@@ -86,9 +88,10 @@ impl FileAccess {
             return File::open(path);
         }
         let file = self.resolve(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY)?;
-        match file.metadata()?.is_file() {
-            true => Ok(file),
-            false => Err(io::Error::other("the path is not a regular file")),
+        if file.metadata()?.is_file() {
+            Ok(file)
+        } else {
+            Err(io::Error::other("the path is not a regular file"))
         }
     }
 

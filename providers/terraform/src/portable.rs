@@ -91,9 +91,10 @@ impl PortableState {
         let others = others.filter_map(|(name, value)| Some((name, value.as_str()?)));
         let others: BTreeMap<&String, &str> = others.collect();
         let is_name = id.chars().all(char::is_alphabetic) || others.values().any(|it| *it == id);
-        match is_name {
-            true => serde_json::to_string(&others).unwrap_or_default(),
-            false => String::new(),
+        if is_name {
+            serde_json::to_string(&others).unwrap_or_default()
+        } else {
+            String::new()
         }
     }
 

@@ -54,9 +54,10 @@ fn describe_type(name: &str, schema: &Schema) -> TypeSchema {
         may_share_name: defaults.may_share_name && !is_data_source,
         // `defaults.capabilities` describes how to recover from an interrupted call. A data source
         // needs no recovery, because its query has no side effects and is simply repeated.
-        capabilities: match is_data_source {
-            true => known.capabilities.clone(),
-            false => defaults.capabilities,
+        capabilities: if is_data_source {
+            known.capabilities.clone()
+        } else {
+            defaults.capabilities
         },
         ..known
     }
@@ -194,8 +195,8 @@ impl PluginProvider {
         })?;
         let of = schema.block.implied_type();
         let (name, is_data_source) = split_type_name(type_name);
-        Ok(match is_data_source {
-            true => CallTarget::DataSource(DataSource {
+        Ok(if is_data_source {
+            CallTarget::DataSource(DataSource {
                 sessions: &self.sessions,
                 session,
                 type_name: name,
@@ -203,8 +204,9 @@ impl PluginProvider {
                 state_type: of,
                 instance,
                 is_hcl: false,
-            }),
-            false => CallTarget::Resource(Resource {
+            })
+        } else {
+            CallTarget::Resource(Resource {
                 sessions: &self.sessions,
                 session,
                 type_name: name,
@@ -216,7 +218,7 @@ impl PluginProvider {
                 realm,
                 is_hcl: false,
                 provider_meta: None,
-            }),
+            })
         })
     }
 

@@ -157,12 +157,13 @@ impl Resource<'_> {
             )));
         }
         let state = self.upgrade(stored.schema_version, &stored.state).await?;
-        let unconfirmed = match stored.unconfirmed.is_empty() {
-            true => None,
-            false => Some(
+        let unconfirmed = if stored.unconfirmed.is_empty() {
+            None
+        } else {
+            Some(
                 self.upgrade(stored.schema_version, &stored.unconfirmed)
                     .await?,
-            ),
+            )
         };
         if !stored.key.is_empty() {
             self.session.acknowledge(&stored.key).await;
@@ -296,14 +297,15 @@ impl Resource<'_> {
         if let (false, Some(fault)) = (response.legacy_type_system, faults.first()) {
             return Err(self.refused(&format!("the provider produced an invalid plan: {fault}")));
         }
-        let because = match prior.is_null() {
-            true => Vec::new(),
-            false => replacement_paths(
+        let because = if prior.is_null() {
+            Vec::new()
+        } else {
+            replacement_paths(
                 &self.schema.block,
                 prior,
                 &state,
                 &response.requires_replace,
-            ),
+            )
         };
         Ok(ResourcePlan {
             state,
@@ -341,11 +343,12 @@ impl Resource<'_> {
             };
         }
         let changed = differences(&self.schema.block, &planned.prior, &planned.state);
-        match changed.is_empty() {
-            true => PlannedAction::Nothing,
-            false => PlannedAction::Update {
+        if changed.is_empty() {
+            PlannedAction::Nothing
+        } else {
+            PlannedAction::Update {
                 changed: changed.into_iter().map(|(path, _, _)| path).collect(),
-            },
+            }
         }
     }
 
@@ -437,9 +440,10 @@ impl Resource<'_> {
         // Read the object before deleting it in two cases: a failed update has left its state
         // uncertain, or its AWS account must be verified. Ignore a read error, because the delete
         // may still succeed.
-        let refreshed = match object.unconfirmed.is_some() || object.account().is_some() {
-            true => self.refresh(object).await.ok().flatten(),
-            false => None,
+        let refreshed = if object.unconfirmed.is_some() || object.account().is_some() {
+            self.refresh(object).await.ok().flatten()
+        } else {
+            None
         };
         self.check_account(object, refreshed.as_ref())?;
         // After a failed update, delete using the refreshed state, because the update may have

@@ -207,9 +207,10 @@ impl ConfigBuilder<'_> {
                 let read = values
                     .iter()
                     .map(|(name, json)| (&**name, self.item(&path.name(name), item, json)));
-                match of.has_dynamic() {
-                    true => Value::object(read),
-                    false => map_of(&of, read.collect()),
+                if of.has_dynamic() {
+                    Value::object(read)
+                } else {
+                    map_of(&of, read.collect())
                 }
             }
             _ => self.item(path, item, json),

@@ -127,9 +127,10 @@ impl ValueExt for Value {
     }
 
     fn part(&self, name: &str) -> &Self {
-        match self.is_unknown() {
-            true => unknown(),
-            false => self.get(name).unwrap_or(null()),
+        if self.is_unknown() {
+            unknown()
+        } else {
+            self.get(name).unwrap_or(null())
         }
     }
 }

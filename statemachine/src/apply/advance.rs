@@ -70,9 +70,10 @@ impl ApplyContext<'_> {
     /// `Advance` commands continue the work of those stacks.
     pub(crate) fn update_queue_membership(&mut self, id: StackId) {
         let stack = self.state.stack(id);
-        match stack.has_pending_changes() || !stack.expired_history.is_empty() {
-            true => self.state.queues.insert(id),
-            false => self.state.queues.remove(&id),
+        if stack.has_pending_changes() || !stack.expired_history.is_empty() {
+            self.state.queues.insert(id)
+        } else {
+            self.state.queues.remove(&id)
         };
     }
 

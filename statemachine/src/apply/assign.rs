@@ -91,9 +91,10 @@ impl ApplyContext<'_> {
     ) -> Result<(), AssignRejection> {
         let stack = self.state.resource(resource).row.stack;
         let stack = self.state.stack(stack);
-        let blocker = match is_probe {
-            true => stack.blocker(),
-            false => self.state.blocker(stack),
+        let blocker = if is_probe {
+            stack.blocker()
+        } else {
+            self.state.blocker(stack)
         };
         match blocker {
             Some(blocker) => Err(AssignRejection::Blocked(WaitReason::Stack(blocker))),

@@ -282,9 +282,10 @@ impl ApplyContext<'_> {
             after: None,
         });
         self.state.queues.insert(id);
-        let message = match abandon {
-            true => Message::Abandoning,
-            false => Message::Deleting,
+        let message = if abandon {
+            Message::Abandoning
+        } else {
+            Message::Deleting
         };
         self.emit(Some(id), EventKind::Deleting, message);
         self.process_queue(id, self.items_per_entry());

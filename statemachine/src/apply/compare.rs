@@ -111,9 +111,10 @@ impl ApplyContext<'_> {
     /// Checks `count` against the limit on resources per stack.
     pub(crate) fn check_size(&self, count: u64) -> Result<(), Rejection> {
         let limit = self.state.cluster.settings.max_resources;
-        match count <= limit {
-            true => Ok(()),
-            false => Err(Rejection::TooManyResources { count, limit }),
+        if count <= limit {
+            Ok(())
+        } else {
+            Err(Rejection::TooManyResources { count, limit })
         }
     }
 

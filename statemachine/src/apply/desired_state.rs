@@ -97,10 +97,7 @@ impl ApplyContext<'_> {
         }
         let keeps_edges = self.has_same_edges(id, desired.as_ref());
         self.unlink(id);
-        let dropped = match keeps_edges {
-            true => 0,
-            false => self.drop_edges(id),
-        };
+        let dropped = if keeps_edges { 0 } else { self.drop_edges(id) };
         let resource = self.state.resource_mut(id);
         if let Some(definition) = &resource.row.desired
             && definition.definition.is_some()
@@ -121,10 +118,7 @@ impl ApplyContext<'_> {
         let name = resource.row.name.clone();
         self.record_undo(stack, name, before, revision);
         self.link(id);
-        let added = match keeps_edges {
-            true => 0,
-            false => self.add_edges(id),
-        };
+        let added = if keeps_edges { 0 } else { self.add_edges(id) };
         if is_changed && is_submission {
             self.start_submitted_change(id, had_trigger);
         }

@@ -36,9 +36,10 @@ impl ApplyContext<'_> {
             offers: offers.into(),
             labels: engine.labels.into(),
             retry_policies: engine.retry_policies.into(),
-            lease: match self.state.cluster.drained.contains(&member) {
-                true => LeaseState::Draining,
-                false => LeaseState::Live,
+            lease: if self.state.cluster.drained.contains(&member) {
+                LeaseState::Draining
+            } else {
+                LeaseState::Live
             },
         };
         let host = row.host.clone();
@@ -93,14 +94,16 @@ impl ApplyContext<'_> {
         self.touch_cluster();
         let found = self.state.engines.get(&member);
         if found.is_some_and(|engine| !engine.expired()) {
-            let (lease, kind) = match drained {
-                true => (LeaseState::Draining, EventKind::EngineDraining),
-                false => (LeaseState::Live, EventKind::EngineRegistered),
+            let (lease, kind) = if drained {
+                (LeaseState::Draining, EventKind::EngineDraining)
+            } else {
+                (LeaseState::Live, EventKind::EngineRegistered)
             };
             self.set_lease(member, lease);
-            let message = match drained {
-                true => Message::MemberDrained { member },
-                false => Message::MemberUndrained { member },
+            let message = if drained {
+                Message::MemberDrained { member }
+            } else {
+                Message::MemberUndrained { member }
             };
             self.emit(None, kind, message);
         }

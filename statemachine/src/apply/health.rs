@@ -46,9 +46,10 @@ impl ApplyContext<'_> {
         match self.check_mark(stack, name, unhealthy) {
             Ok(instances) => {
                 for instance in instances {
-                    match unhealthy {
-                        true => self.mark_unhealthy(instance, mark),
-                        false => self.unmark(instance, &mark.reason),
+                    if unhealthy {
+                        self.mark_unhealthy(instance, mark)
+                    } else {
+                        self.unmark(instance, &mark.reason)
                     }
                 }
                 Outcome::Accepted
@@ -87,9 +88,10 @@ impl ApplyContext<'_> {
             .filter(|id| self.state.instance(*id).row.is_present())
             .filter(|id| self.state.wanted(*id) || (!unhealthy && self.is_clearable_taint(*id)))
             .collect();
-        match instances.is_empty() {
-            true => Err(Rejection::ActionInFlight { name }),
-            false => Ok(instances),
+        if instances.is_empty() {
+            Err(Rejection::ActionInFlight { name })
+        } else {
+            Ok(instances)
         }
     }
 
@@ -247,9 +249,10 @@ impl ApplyContext<'_> {
         let Some(permit) = Permit::to_replace(self.state, id) else {
             return false;
         };
-        let reason = match self.state.instance(id).row.has_planned_replacement() {
-            true => Message::external(&PLANNED_REPLACEMENT.into()),
-            false => Message::ReplacingUnhealthy,
+        let reason = if self.state.instance(id).row.has_planned_replacement() {
+            Message::external(&PLANNED_REPLACEMENT.into())
+        } else {
+            Message::ReplacingUnhealthy
         };
         self.edit_metadata(id, |row| row.drift = None);
         self.track_drift(id, false);

@@ -58,9 +58,10 @@ impl ApplyContext<'_> {
                 expired.insert(revision, history.items);
             }
         }
-        let mut budget = match in_progress {
-            true => 0,
-            false => self.items_per_entry(),
+        let mut budget = if in_progress {
+            0
+        } else {
+            self.items_per_entry()
         };
         let done = self.continue_expiring_revisions(id, &mut budget);
         self.update_queue_membership(id);

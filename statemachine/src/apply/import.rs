@@ -20,9 +20,10 @@ impl ApplyContext<'_> {
         let mut names = BTreeSet::new();
         for item in &items {
             let name = &item.resource;
-            let found = match names.insert(name) {
-                true => self.find_resource(stack, name),
-                false => Err(Rejection::DuplicateResource { name: name.clone() }),
+            let found = if names.insert(name) {
+                self.find_resource(stack, name)
+            } else {
+                Err(Rejection::DuplicateResource { name: name.clone() })
             };
             if let Err(rejection) = found.and_then(|id| self.check_import(id, &item.object)) {
                 return Outcome::Rejected(rejection);
@@ -187,12 +188,13 @@ impl ApplyContext<'_> {
             if self.state.wanted(current) && row.is_present() {
                 let physical_id = held.cloned().unwrap_or_default();
                 let type_name = self.type_name_of(current);
-                return match is_same_object(type_name, &physical_id, &object.physical_id) {
-                    true => Ok(()),
-                    false => Err(Rejection::HasObject {
+                return if is_same_object(type_name, &physical_id, &object.physical_id) {
+                    Ok(())
+                } else {
+                    Err(Rejection::HasObject {
                         name: name(),
                         physical_id: display_id(type_name, &physical_id).into(),
-                    }),
+                    })
                 };
             }
         }
@@ -206,9 +208,10 @@ impl ApplyContext<'_> {
             Some(host) => owned_on(Some(&host)),
             None => hosts.any(|host| owned_on(Some(host))),
         };
-        match is_owned {
-            true => Err(id_held_rejection(type_name, object)),
-            false => Ok(()),
+        if is_owned {
+            Err(id_held_rejection(type_name, object))
+        } else {
+            Ok(())
         }
     }
 
@@ -232,16 +235,15 @@ impl ApplyContext<'_> {
             }
         }
         self.retry(stack, name);
-        let message = match object.is_leftover() {
-            true => Message::AdoptionScheduled,
-            false => {
-                let definition = self.state.resource(id).definition();
-                let type_name =
-                    definition.map(|digest| &self.state.catalogue.definition(digest).type_name);
-                let type_name = type_name.map_or("", |type_name| &**type_name);
-                let physical_id = display_id(type_name, &object.physical_id).into();
-                Message::ImportScheduled { physical_id }
-            }
+        let message = if object.is_leftover() {
+            Message::AdoptionScheduled
+        } else {
+            let definition = self.state.resource(id).definition();
+            let type_name =
+                definition.map(|digest| &self.state.catalogue.definition(digest).type_name);
+            let type_name = type_name.map_or("", |type_name| &**type_name);
+            let physical_id = display_id(type_name, &object.physical_id).into();
+            Message::ImportScheduled { physical_id }
         };
         self.emit_resource(id, EventKind::Resolved, message);
         let extras = &mut self.state.resource_mut(id).row.extras;

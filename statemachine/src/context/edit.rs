@@ -254,16 +254,17 @@ impl ApplyContext<'_> {
     /// sorted and deduplicated.
     pub(crate) fn set_requires(&mut self, id: InstanceId, requires: Box<[InstanceId]>) {
         let instances = &self.state.instances;
-        let requires = match requires
+        let requires = if requires
             .iter()
             .all(|required| instances.contains_key(required))
         {
-            true => requires,
-            false => requires
+            requires
+        } else {
+            requires
                 .iter()
                 .copied()
                 .filter(|required| instances.contains_key(required))
-                .collect(),
+                .collect()
         };
         let instance = self.state.instance_mut(id);
         if instance.row.requires == requires {

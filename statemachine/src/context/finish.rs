@@ -37,9 +37,10 @@ impl ApplyContext<'_> {
         let touched = std::mem::take(&mut self.touched);
         for id in &touched.stacks {
             let stack = self.state.stacks.get(id);
-            match stack.is_some_and(|stack| stack.row.times_out_ms().is_some()) {
-                true => self.state.timed.insert(*id),
-                false => self.state.timed.remove(id),
+            if stack.is_some_and(|stack| stack.row.times_out_ms().is_some()) {
+                self.state.timed.insert(*id)
+            } else {
+                self.state.timed.remove(id)
             };
         }
         let state = &*self.state;

@@ -23,18 +23,20 @@ impl ApplyContext<'_> {
     pub(crate) fn realm_of(&self, id: InstanceId, definition: Digest) -> u32 {
         let row = &self.state.instance(id).row;
         let resource = self.state.resource(row.resource);
-        match resource.definition() == Some(definition) {
-            true => resource.traits().realm,
-            false => row.traits.realm,
+        if resource.definition() == Some(definition) {
+            resource.traits().realm
+        } else {
+            row.traits.realm
         }
     }
 
     /// Returns the location and account within which the instance's physical id is unique. Prefers
     /// a newly reported value to the stored value.
     pub(crate) fn scope_of(&self, id: InstanceId) -> IdScope {
-        match self.reported.scope.is_scoped() {
-            true => self.reported.scope,
-            false => self.state.instance(id).row.id_scope,
+        if self.reported.scope.is_scoped() {
+            self.reported.scope
+        } else {
+            self.state.instance(id).row.id_scope
         }
     }
 
@@ -88,9 +90,10 @@ impl ApplyContext<'_> {
             let scope = self.scope_of(id).in_any_account();
             return self.state.other_holders(id, physical_id, scope).next();
         }
-        match self.reported.shared {
-            true => None,
-            false => self.other_holder(id, physical_id),
+        if self.reported.shared {
+            None
+        } else {
+            self.other_holder(id, physical_id)
         }
     }
 

@@ -35,13 +35,12 @@ pub(crate) fn cascade_source(state: &State, id: InstanceId) -> Option<ResourceId
     let is_first = row.in_flight().is_some_and(|flight| flight.first_delete);
     let is_broken = row.tainted || (row.delete_begun && !is_first);
     let is_obsolete = !row.is_current() || owner.definition().is_none() || is_broken;
-    let first = match is_obsolete {
-        true => required.next(),
-        false => {
-            let definitions = owner.definition().into_iter().chain([row.definition]);
-            let names = LazyCell::new(|| state.referenced_names(definitions));
-            required.find(|required| names.contains(&state.resource(owner_of(*required)).row.name))
-        }
+    let first = if is_obsolete {
+        required.next()
+    } else {
+        let definitions = owner.definition().into_iter().chain([row.definition]);
+        let names = LazyCell::new(|| state.referenced_names(definitions));
+        required.find(|required| names.contains(&state.resource(owner_of(*required)).row.name))
     }?;
     let may_delete =
         is_obsolete || !(is_exempt_from_cascade(state, row.resource) || is_up_to_date(state, id));
@@ -216,9 +215,10 @@ impl ApplyContext<'_> {
             deletes_before_create(self.state, id) && !is_never_deleted(self.state, id);
         let stack = self.stack_of(id);
         let list = &mut self.state.stack_mut(stack).early_deletes;
-        let has_changed = match deletes_before_create {
-            true => list.insert(id),
-            false => list.remove(&id),
+        let has_changed = if deletes_before_create {
+            list.insert(id)
+        } else {
+            list.remove(&id)
         };
         if has_changed {
             self.wake_cascade_dependents(id);

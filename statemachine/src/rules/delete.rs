@@ -235,9 +235,10 @@ impl ApplyContext<'_> {
         let owner: ResourceId = instance.row.resource;
         let stack = self.state.resource(owner).row.stack;
         let count = &mut self.state.stack_mut(stack).unwanted;
-        match unwanted {
-            true => *count += 1,
-            false => *count -= 1,
+        if unwanted {
+            *count += 1
+        } else {
+            *count -= 1
         }
         self.schedule_stack_check(stack);
         self.wake_blocked(id);

@@ -62,9 +62,10 @@ impl ApplyContext<'_> {
         }
         let report_only = drift_policy(self.state, id) == DriftPolicy::Report
             && self.state.wanted_unless_cascaded(id);
-        let hold = match report_only {
-            true => None,
-            false => self.check_brakes(id, drift),
+        let hold = if report_only {
+            None
+        } else {
+            self.check_brakes(id, drift)
         };
         let is_unrepaired = report_only || hold.is_some();
         if is_unrepaired && self.state.instance(id).row.drift == Some(drift) {
@@ -160,9 +161,10 @@ impl ApplyContext<'_> {
         let owner = self.state.instance(id).row.resource;
         let stack = self.state.resource(owner).row.stack;
         let list = &mut self.state.stack_mut(stack).drifted;
-        match drifted {
-            true => list.insert(id),
-            false => list.remove(&id),
+        if drifted {
+            list.insert(id)
+        } else {
+            list.remove(&id)
         };
     }
 }

@@ -192,9 +192,10 @@ impl ApplyContext<'_> {
             RetrySubject::Resource(id) => self.state.resource(id).current,
         };
         let is_present = |id: InstanceId| self.state.instance(id).row.is_present();
-        match current.is_some_and(is_present) {
-            true => StackAction::Update,
-            false => StackAction::Create,
+        if current.is_some_and(is_present) {
+            StackAction::Update
+        } else {
+            StackAction::Create
         }
     }
 

@@ -159,9 +159,10 @@ impl ApplyContext<'_> {
             self.drop_definition(before.definition);
         }
         let list = &mut self.state.stack_mut(stack).fallbacks;
-        match in_fallback {
-            true => list.insert(id),
-            false => list.remove(&id),
+        if in_fallback {
+            list.insert(id)
+        } else {
+            list.remove(&id)
         };
         self.touch_resource(id);
         self.enqueue(id);

@@ -45,9 +45,10 @@ pub(crate) fn hold_reason(state: &State, id: InstanceId) -> Option<HoldReason> {
         // A tainted object of a Terraform configuration waits for the next plan, and a missing
         // object waits for its successor.
         let is_kept = state.has(Feature::Permits)
-            && match row.is_current() {
-                true => row.tainted && state.stack(resource.row.stack).row.is_configuration(),
-                false => row.consent.is_missing,
+            && if row.is_current() {
+                row.tainted && state.stack(resource.row.stack).row.is_configuration()
+            } else {
+                row.consent.is_missing
             };
         let is_held = !is_kept && Permit::to_delete(state, id).is_none();
         return is_held.then(|| match cascade_source(state, id) {

@@ -87,9 +87,10 @@ impl ApplyContext<'_> {
         };
         let has_hooks = hooks.is_some_and(|hooks| !hooks.is_empty());
         let has_contents = has_hooks && contents(self.state, id).any(has_existed);
-        let passed = match has_contents || has_existed(id) {
-            true => [Hook::PreCreate, Hook::PostCreate],
-            false => [Hook::PreUpdate, Hook::PostUpdate],
+        let passed = if has_contents || has_existed(id) {
+            [Hook::PreCreate, Hook::PostCreate]
+        } else {
+            [Hook::PreUpdate, Hook::PostUpdate]
         };
         let pending = passed
             .into_iter()

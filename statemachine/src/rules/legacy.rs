@@ -190,9 +190,10 @@ impl ApplyContext<'_> {
     /// approved.
     pub(crate) fn force_replacement(&mut self, id: InstanceId) {
         let row = &self.state.instance(id).row;
-        match row.is_present() && !is_protected(self.state, row.resource) {
-            true => self.schedule_replacement(id),
-            false => self.approve_destruction(id),
+        if row.is_present() && !is_protected(self.state, row.resource) {
+            self.schedule_replacement(id)
+        } else {
+            self.approve_destruction(id)
         }
     }
 

@@ -68,9 +68,10 @@ pub(crate) fn move_targets(state: &State, id: ResourceId) -> impl Iterator<Item 
     let bound = |target| (row.name.clone(), ResourceId(target));
     // Most stacks have no renames, so skip the range lookup for them. The lookup would clone the
     // resource's name, which costs a cache miss.
-    let targets = match moved.is_empty() {
-        true => Default::default(),
-        false => moved.range(bound(0)..=bound(u64::MAX)),
+    let targets = if moved.is_empty() {
+        Default::default()
+    } else {
+        moved.range(bound(0)..=bound(u64::MAX))
     };
     targets.map(|(_, target)| *target)
 }

@@ -229,9 +229,10 @@ impl ApplyContext<'_> {
         let Some((step, is_first)) = deletion_step(self.state, id) else {
             return;
         };
-        let is_pending = match is_first {
-            true => is_deleted_first(self.state, id),
-            false => !self.state.wanted(id),
+        let is_pending = if is_first {
+            is_deleted_first(self.state, id)
+        } else {
+            !self.state.wanted(id)
         };
         let owner = self.state.instance(id).row.resource;
         self.set_pending(owner, step, Work::Delete(id), is_pending);

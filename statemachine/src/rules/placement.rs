@@ -47,12 +47,11 @@ pub(crate) fn instance_host(state: &State, id: InstanceId) -> Option<Text> {
     if let Some(host) = row.pinned_host() {
         return Some(host.clone());
     }
-    match row.traits.host_bound {
-        true => row.host.clone(),
-        false => {
-            let policy = state.resource(row.resource).policy();
-            policy.and_then(|policy| policy.placement.host.clone())
-        }
+    if row.traits.host_bound {
+        row.host.clone()
+    } else {
+        let policy = state.resource(row.resource).policy();
+        policy.and_then(|policy| policy.placement.host.clone())
     }
 }
 

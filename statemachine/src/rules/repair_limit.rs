@@ -32,9 +32,10 @@ const CHECK_SLACK_MS: u64 = 10_000;
 /// Returns the provider part of a type name, such as `OS` or `aws`. Returns the whole name for an
 /// `Anneal::` type, because each of those has its own provider.
 fn provider_of(type_name: &str) -> &str {
-    match type_name.starts_with("Anneal::") {
-        true => type_name,
-        false => type_name.split([':', '_', '.']).next().unwrap_or(type_name),
+    if type_name.starts_with("Anneal::") {
+        type_name
+    } else {
+        type_name.split([':', '_', '.']).next().unwrap_or(type_name)
     }
 }
 

@@ -161,9 +161,10 @@ impl ApplyContext<'_> {
 /// stay unscheduled.
 fn unless_blocked(is_blocked: bool, readiness: impl Fn() -> Readiness) -> Readiness {
     debug_assert!(!(is_blocked && is_schedulable(&readiness())));
-    match is_blocked {
-        true => Readiness::Idle,
-        false => readiness(),
+    if is_blocked {
+        Readiness::Idle
+    } else {
+        readiness()
     }
 }
 

@@ -14,9 +14,12 @@ impl ApplyContext<'_> {
         let is_paused = self.state.cluster.paused;
         let row = self.edit_stack(stack);
         let timeout_ms = row.options.timeout_ms;
-        row.deadline = timeout_ms.map(|ms| match is_paused {
-            true => Deadline::Remaining(ms),
-            false => Deadline::At(now_ms.saturating_add(ms)),
+        row.deadline = timeout_ms.map(|ms| {
+            if is_paused {
+                Deadline::Remaining(ms)
+            } else {
+                Deadline::At(now_ms.saturating_add(ms))
+            }
         });
     }
 
@@ -53,9 +56,10 @@ impl ApplyContext<'_> {
             && !row.deleting
             && !row.rolling_back
             && !is_drift_repair;
-        let stop = match should_roll_back {
-            true => StopReason::RollbackDue,
-            false => StopReason::TimedOut,
+        let stop = if should_roll_back {
+            StopReason::RollbackDue
+        } else {
+            StopReason::TimedOut
         };
         self.stop_stack(stack, stop, Message::StackTimedOut);
     }

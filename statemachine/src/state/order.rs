@@ -68,9 +68,10 @@ impl OrderIndex {
     /// Returns the later steps that became blocked or unblocked as a result.
     pub(crate) fn set_pending(&mut self, step: usize, work: Work, is_pending: bool) -> Vec<usize> {
         let pending = &mut self.steps[step].pending;
-        let has_flipped = match is_pending {
-            true => pending.insert(work) && pending.len() == 1,
-            false => pending.remove(&work) && pending.is_empty(),
+        let has_flipped = if is_pending {
+            pending.insert(work) && pending.len() == 1
+        } else {
+            pending.remove(&work) && pending.is_empty()
         };
         if !has_flipped {
             return Vec::new();
@@ -78,9 +79,10 @@ impl OrderIndex {
         let mut followers = self.steps[step].followers.clone();
         followers.retain(|follower| {
             let blocked_by = &mut self.steps[*follower].blocked_by;
-            match is_pending {
-                true => blocked_by.insert(step) && blocked_by.len() == 1,
-                false => blocked_by.remove(&step) && blocked_by.is_empty(),
+            if is_pending {
+                blocked_by.insert(step) && blocked_by.len() == 1
+            } else {
+                blocked_by.remove(&step) && blocked_by.is_empty()
             }
         });
         followers

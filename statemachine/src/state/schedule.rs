@@ -44,13 +44,15 @@ impl Schedule {
         if before == after {
             return;
         }
-        match after == ScheduleKey::default() {
-            true => self.active.remove(&id),
-            false => self.active.insert(id),
+        if after == ScheduleKey::default() {
+            self.active.remove(&id)
+        } else {
+            self.active.insert(id)
         };
-        match after.has_ready {
-            true => self.ready.insert(id),
-            false => self.ready.remove(&id),
+        if after.has_ready {
+            self.ready.insert(id)
+        } else {
+            self.ready.remove(&id)
         };
         if let Some(from_ms) = before.earliest_ms {
             self.timed.remove(&(from_ms, id));
@@ -71,9 +73,10 @@ impl Schedule {
         let due = self.timed.range(..=(now_ms, StackId(u64::MAX)));
         let due = due.take(MAX_SORTED_STACKS + 1).map(|(_, id)| *id);
         let (scanned, mut due) =
-            match self.ready.len() < stacks.len() && due.clone().count() <= MAX_SORTED_STACKS {
-                true => (&self.ready, due.filter(|id| within.contains(id)).collect()),
-                false => (stacks, BTreeSet::new()),
+            if self.ready.len() < stacks.len() && due.clone().count() <= MAX_SORTED_STACKS {
+                (&self.ready, due.filter(|id| within.contains(id)).collect())
+            } else {
+                (stacks, BTreeSet::new())
             };
         let mut scanned = scanned.range(within).peekable();
         let merged = std::iter::from_fn(move || {

@@ -110,8 +110,9 @@ pub(crate) fn check_chunk_follower(
     }
     let is_satisfied =
         |required: &ResourceId| state.sees_as_settled(*required, id) || creates.contains(required);
-    match resource.row.requires.iter().all(is_satisfied) {
-        true => Ok(()),
-        false => Err(ChunkRejection::Dependency),
+    if resource.row.requires.iter().all(is_satisfied) {
+        Ok(())
+    } else {
+        Err(ChunkRejection::Dependency)
     }
 }

@@ -236,9 +236,10 @@ impl StateMachine {
             }
             in_chunk.push(used_instance);
         }
-        Some(match in_chunk.is_empty() {
-            true => Dependencies::Settled,
-            false => Dependencies::InChunk(in_chunk),
+        Some(if in_chunk.is_empty() {
+            Dependencies::Settled
+        } else {
+            Dependencies::InChunk(in_chunk)
         })
     }
 

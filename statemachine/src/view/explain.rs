@@ -278,9 +278,10 @@ impl StateMachine {
             readiness,
             Readiness::Now(Action::Probe) | Readiness::Later(Action::Probe, ..)
         );
-        let blocker = match is_probe {
-            true => state.stack(stack).blocker(),
-            false => state.blocker(state.stack(stack)),
+        let blocker = if is_probe {
+            state.stack(stack).blocker()
+        } else {
+            state.blocker(state.stack(stack))
         };
         let offer = |type_name| state.offer_for(stack, type_name);
         match (readiness, blocker) {
@@ -293,20 +294,22 @@ impl StateMachine {
                 (Some(type_name), host)
                     if !state.reachable(offer(type_name), None) && host.is_none() =>
                 {
-                    match state.types.contains_key(offer(type_name)) {
-                        true => WaitReason::NoWorker(type_name.clone()),
-                        false => WaitReason::TypeNotOffered(type_name.clone()),
+                    if state.types.contains_key(offer(type_name)) {
+                        WaitReason::NoWorker(type_name.clone())
+                    } else {
+                        WaitReason::TypeNotOffered(type_name.clone())
                     }
                 }
                 (Some(type_name), Some(host))
                     if !state.reachable(offer(type_name), Some(&host)) =>
                 {
-                    match state.is_live(&host) {
-                        true => WaitReason::TypeNotOfferedOn {
+                    if state.is_live(&host) {
+                        WaitReason::TypeNotOfferedOn {
                             host,
                             type_name: type_name.clone(),
-                        },
-                        false => WaitReason::HostGone(host),
+                        }
+                    } else {
+                        WaitReason::HostGone(host)
                     }
                 }
                 (Some(type_name), host) if !state.is_served(offer(type_name), host.as_deref()) => {

@@ -44,9 +44,10 @@ impl StateMachine {
     /// behind another action is shown as `Waiting` instead of `InFlight`.
     pub fn displayed_phase(&self, id: ResourceId, phase: Phase) -> Phase {
         let queued = || self.queued_behind(self.state.resources.get(&id)?.current?);
-        match phase == Phase::InFlight && queued().is_some() {
-            true => Phase::Waiting,
-            false => phase,
+        if phase == Phase::InFlight && queued().is_some() {
+            Phase::Waiting
+        } else {
+            phase
         }
     }
 

@@ -73,12 +73,13 @@ pub(crate) fn action_start(state: &State, id: InstanceId, now: Stamp) -> Option<
                 .map(|dependency| &dependency.row)
                 .try_fold(first, |last, row| {
                     let applied_ms = u64::from(row.created_s.max(row.updated_s)) * 1000;
-                    let last = match row.last_change > last.index {
-                        true => ActionStart {
+                    let last = if row.last_change > last.index {
+                        ActionStart {
                             index: row.last_change,
                             wall_ms: applied_ms,
-                        },
-                        false => last,
+                        }
+                    } else {
+                        last
                     };
                     row.in_flight().is_none().then_some(last)
                 })

@@ -63,9 +63,10 @@ pub(crate) fn status_of(state: &State, stack: &Stack) -> Status {
     if stack.row.paused {
         return Status::Paused;
     }
-    match can_progress(state, stack) {
-        true => Status::Converging,
-        false => Status::Failed,
+    if can_progress(state, stack) {
+        Status::Converging
+    } else {
+        Status::Failed
     }
 }
 

@@ -133,11 +133,12 @@ impl Measurement {
             ),
         ];
         println!("{}", row(&cells));
-        match peak <= allowed {
-            true => Ok(()),
-            false => Err(format!(
+        if peak <= allowed {
+            Ok(())
+        } else {
+            Err(format!(
                 "{peak} concurrent calls exceed the limit of {allowed}"
-            )),
+            ))
         }
     }
 }

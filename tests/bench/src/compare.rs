@@ -93,13 +93,14 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     for shape in &flags.shapes {
         regressions.extend(compare_shape(flags, *shape, &released)?);
     }
-    match regressions.is_empty() {
-        true => Ok(()),
-        false => Err(format!(
+    if regressions.is_empty() {
+        Ok(())
+    } else {
+        Err(format!(
             "these costs exceed {} times those of the release: {}",
             flags.max_ratio,
             regressions.join("; ")
-        )),
+        ))
     }
 }
 

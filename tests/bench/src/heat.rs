@@ -187,12 +187,13 @@ impl HeatQuery {
             return Ok(());
         };
         let found = response[list].as_array().map_or(0, Vec::len);
-        match found == expected {
-            true => Ok(()),
-            false => Err(format!(
+        if found == expected {
+            Ok(())
+        } else {
+            Err(format!(
                 "{}: expected {expected} {list}, found {found}",
                 self.name
-            )),
+            ))
         }
     }
 }

@@ -172,9 +172,10 @@ fn samples(data: &Path) -> Result<BTreeMap<&'static str, u64>, String> {
         .ok_or("failed to capture the output of `perf script`")?;
     let counted = count_samples(BufReader::new(output));
     let status = script.wait().map_err(|error| error.to_string())?;
-    match status.success() {
-        true => counted.map_err(|error| error.to_string()),
-        false => Err(format!("`perf script` failed: {status}")),
+    if status.success() {
+        counted.map_err(|error| error.to_string())
+    } else {
+        Err(format!("`perf script` failed: {status}"))
     }
 }
 

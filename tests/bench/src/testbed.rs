@@ -246,9 +246,10 @@ pub(super) fn is_interrupted() -> bool {
 }
 
 pub(super) fn check_interrupted() -> Result<(), String> {
-    match is_interrupted() {
-        true => Err("interrupted".to_owned()),
-        false => Ok(()),
+    if is_interrupted() {
+        Err("interrupted".to_owned())
+    } else {
+        Ok(())
     }
 }
 

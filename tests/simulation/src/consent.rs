@@ -86,9 +86,10 @@ impl ConsentOracle {
         for (id, ledger) in &mut self.ledgers {
             ledger.expire(*id, entry.after);
         }
-        match is_enforced {
-            true => Ok(()),
-            false => check_no_consent_is_stored(entry.after),
+        if is_enforced {
+            Ok(())
+        } else {
+            check_no_consent_is_stored(entry.after)
         }
     }
 
@@ -223,8 +224,9 @@ fn check_no_consent_is_stored(model: &ReferenceModel) -> Result<(), Violation> {
         && model.resources.values().all(|row| {
             row.cause.is_none() && row.repairs.is_none() && row.automatic == Default::default()
         });
-    match is_empty {
-        true => Ok(()),
-        false => violated("old feature levels store no consent", "a row has consent"),
+    if is_empty {
+        Ok(())
+    } else {
+        violated("old feature levels store no consent", "a row has consent")
     }
 }

@@ -68,9 +68,10 @@ fn compare_access(machine: &StateMachine, model: &ReferenceModel) -> Result<(), 
     let tokens = machine.tokens().eq(model.tokens.values().copied());
     let revoked = machine.revoked_certificates();
     let revoked = revoked.eq(model.revoked.values().copied());
-    match tokens && revoked && machine.access_changed() == model.access_changed {
-        true => Ok(()),
-        false => violated(INVARIANT, "access control state differs"),
+    if tokens && revoked && machine.access_changed() == model.access_changed {
+        Ok(())
+    } else {
+        violated(INVARIANT, "access control state differs")
     }
 }
 

@@ -236,9 +236,10 @@ impl InstanceCheck<'_> {
             self.coverage.record("a failed deletion is undone");
         }
         if new.consent.is_missing && new.role != Role::Current {
-            return match is_deleted {
-                true => self.fail("a missing object is never deleted"),
-                false => Ok(()),
+            return if is_deleted {
+                self.fail("a missing object is never deleted")
+            } else {
+                Ok(())
             };
         }
         // One entry can put a deposed instance back into use and replace it again.

@@ -414,9 +414,10 @@ impl World {
     /// Deleting a guarded object is reported as a violation.
     pub fn guard(&mut self, tag: u64, physical: &str, is_guarded: bool) {
         let object = (tag, physical.to_owned());
-        match is_guarded {
-            true => self.guarded.insert(object),
-            false => self.guarded.remove(&object),
+        if is_guarded {
+            self.guarded.insert(object)
+        } else {
+            self.guarded.remove(&object)
         };
     }
 
@@ -445,9 +446,10 @@ impl World {
     /// Identifies the service that issues physical ids for `instance`. Returns 0 if all instances
     /// of the provider kind share one service.
     pub fn location(&self, kind: usize, instance: u64) -> u64 {
-        match self.kinds[kind].scoped_ids {
-            true => instance,
-            false => 0,
+        if self.kinds[kind].scoped_ids {
+            instance
+        } else {
+            0
         }
     }
 

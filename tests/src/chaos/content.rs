@@ -218,9 +218,10 @@ fn dependency_attributes(item: &Item, attribute: &str) -> Vec<Value> {
 fn hosted(name: &str, item: &Item, stack: &str) -> Value {
     // The test provider replaces an object when its `place` changes. For an immutable item, include
     // the value in `place`, so that every new value forces a replacement.
-    let place = match item.mutable {
-        true => "here".to_owned(),
-        false => format!("at {}", item.value),
+    let place = if item.mutable {
+        "here".to_owned()
+    } else {
+        format!("at {}", item.value)
     };
     let properties = json!({
         "stack": stack,

@@ -164,9 +164,10 @@ fn write<T: Serialize>(path: &Path, records: &[T]) -> std::io::Result<()> {
 /// Reads a file with at most one record. Returns `None` if the file is missing, because older
 /// versions of the harness did not write it.
 fn read_optional<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, String> {
-    match path.exists() {
-        true => Ok(read(path)?.pop()),
-        false => Ok(None),
+    if path.exists() {
+        Ok(read(path)?.pop())
+    } else {
+        Ok(None)
     }
 }
 

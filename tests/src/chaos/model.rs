@@ -128,9 +128,10 @@ impl LiveStack {
     /// Returns the stack's state after `content` is submitted, and whether a new revision was
     /// created. Unchanged content creates no revision, unless the stack is being deleted.
     fn declared(&self, content: &Content) -> (Stack, bool) {
-        match content == self.content() && !self.deleting {
-            true => (Stack::Present(self.clone()), false),
-            false => (self.revised(content, false), true),
+        if content == self.content() && !self.deleting {
+            (Stack::Present(self.clone()), false)
+        } else {
+            (self.revised(content, false), true)
         }
     }
 

@@ -170,11 +170,12 @@ impl Run {
         let flags = settings.flags();
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
         let (size, learners) = (settings.members, settings.learners);
-        let network = match settings.partitions {
+        let network = if settings.partitions {
             // Size the network for the largest possible cluster, including two extra members that
             // faults may add temporarily.
-            true => Some(Network::create(size.max(GROWN_VOTERS) + learners + 2)?),
-            false => None,
+            Some(Network::create(size.max(GROWN_VOTERS) + learners + 2)?)
+        } else {
+            None
         };
         let host = match &network {
             Some(network) => network.cloud(),
@@ -241,9 +242,10 @@ impl Run {
     /// Returns the fault injection settings that the simulated cloud uses while faults are enabled.
     pub(super) fn faulty_behaviour(&self) -> Behaviour {
         let bad = Behaviour::faulty(self.settings.seed);
-        match self.settings.careless {
-            true => bad.without_guarantees(),
-            false => bad,
+        if self.settings.careless {
+            bad.without_guarantees()
+        } else {
+            bad
         }
     }
 

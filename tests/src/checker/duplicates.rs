@@ -25,12 +25,15 @@ struct Instance<'a> {
 /// new cluster may not know the earlier objects.
 pub fn duplicate_creates(journal: &[Record], recovery_points: &[RecoveryPoint]) -> Vec<String> {
     let calls = calls(journal);
-    let cluster = |call: &Call| match is_by_provider(&call.instance) {
-        true => recovery_points
-            .iter()
-            .filter(|one| one.at_us <= call.in_us)
-            .count(),
-        false => 0,
+    let cluster = |call: &Call| {
+        if is_by_provider(&call.instance) {
+            recovery_points
+                .iter()
+                .filter(|one| one.at_us <= call.in_us)
+                .count()
+        } else {
+            0
+        }
     };
     let mut instances: BTreeMap<(usize, &str), Instance<'_>> = BTreeMap::new();
     let mut owners: BTreeMap<&str, (usize, &str)> = BTreeMap::new();

@@ -72,9 +72,10 @@ impl World {
                 Operation::Create => self.token_by_name.get(&call.resource).copied(),
                 _ => None,
             };
-            let seen = match call.instance.is_empty() {
-                true => self.token_by_name.entry(call.resource.clone()).or_default(),
-                false => self.token_by_tag.entry(call.instance.clone()).or_default(),
+            let seen = if call.instance.is_empty() {
+                self.token_by_name.entry(call.resource.clone()).or_default()
+            } else {
+                self.token_by_tag.entry(call.instance.clone()).or_default()
             };
             let least = lookup_token.unwrap_or_default().max(*seen);
             if token < least {
@@ -85,9 +86,12 @@ impl World {
         match call.operation {
             Operation::Find => {
                 let (stack, name) = &call.resource;
-                let is_match = |object: &&Object| match call.instance.is_empty() {
-                    true => object.body.stack == *stack && object.body.name == *name,
-                    false => object.instance == call.instance,
+                let is_match = |object: &&Object| {
+                    if call.instance.is_empty() {
+                        object.body.stack == *stack && object.body.name == *name
+                    } else {
+                        object.instance == call.instance
+                    }
                 };
                 let visible = self.objects.values();
                 let visible = visible.filter(|object| !self.hidden.contains(&object.id));
@@ -154,9 +158,10 @@ impl World {
 
     /// Starts or stops reporting an object as missing in reads and lookups. Writes are unaffected.
     pub fn set_hidden(&mut self, id: &str, is_hidden: bool) {
-        match is_hidden {
-            true => self.hidden.insert(id.to_owned()),
-            false => self.hidden.remove(id),
+        if is_hidden {
+            self.hidden.insert(id.to_owned())
+        } else {
+            self.hidden.remove(id)
         };
     }
 

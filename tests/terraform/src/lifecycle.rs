@@ -586,11 +586,12 @@ fn is_legacy(type_name: &str) -> bool {
 }
 
 fn check_identity(sent: Option<&ResourceIdentityData>) -> ProviderResult<()> {
-    match sent == identity::current().as_ref() {
-        true => Ok(()),
-        false => Err(error_diagnostic(
+    if sent == identity::current().as_ref() {
+        Ok(())
+    } else {
+        Err(error_diagnostic(
             "the identity is missing or outdated",
             None,
-        )),
+        ))
     }
 }

@@ -149,12 +149,13 @@ async fn handle(
             })
         }
         "ReadDataSource" => call!(request, async |message: ReadDataSourceRequest| {
-            match message.type_name == LOGIN {
-                true => ReadDataSourceResponse {
+            if message.type_name == LOGIN {
+                ReadDataSourceResponse {
                     state: login::log_in(message.config.as_ref()),
                     ..ReadDataSourceResponse::default()
-                },
-                false => provider.read_data(message).await,
+                }
+            } else {
+                provider.read_data(message).await
             }
         }),
         "MoveResourceState" => call!(request, async |message| provider.move_state(message)),

@@ -142,9 +142,10 @@ fn other_local_users_need_a_token_and_get_its_role() {
     let root = anneal.with_variables(vec![("ANNEAL_TOKEN".to_owned(), short.trim().to_owned())]);
     eventually("the token expires", TEST_TIMEOUT, || {
         let result = root.run(&list);
-        match result.err.contains("expired at") {
-            true => Ok(()),
-            false => Err(format!("{result:?}")),
+        if result.err.contains("expired at") {
+            Ok(())
+        } else {
+            Err(format!("{result:?}"))
         }
     });
 }

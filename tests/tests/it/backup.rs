@@ -60,9 +60,10 @@ fn pending_actions(cluster: &Cluster) -> Vec<(String, String)> {
 fn is_paused(cluster: &Cluster) -> bool {
     eventually("a leader is elected", TEST_TIMEOUT, || {
         let status = cluster.anneal().json(&["cluster", "status"])?;
-        match status["leader"].is_u64() {
-            true => Ok(status["paused"] == true),
-            false => Err(status.to_string()),
+        if status["leader"].is_u64() {
+            Ok(status["paused"] == true)
+        } else {
+            Err(status.to_string())
         }
     })
 }
@@ -76,9 +77,10 @@ fn assert_stale_member_exits(cluster: &mut Cluster, member: usize) {
         || {
             let member = &mut cluster.members[member];
             let log = member.log();
-            match member.has_exited() && log.contains("was re-bootstrapped") {
-                true => Ok(()),
-                false => Err(log),
+            if member.has_exited() && log.contains("was re-bootstrapped") {
+                Ok(())
+            } else {
+                Err(log)
             }
         },
     );
@@ -209,9 +211,10 @@ fn objects_created_after_backup_are_adopted_not_recreated() {
     cluster.anneal().ok(&["cluster", "resume"]);
     eventually("the stack converges", TEST_TIMEOUT, || {
         let stack = cluster.anneal().json(&["stack", "show", "late"])?;
-        match stack["status"] == "converged" {
-            true => Ok(()),
-            false => Err(stack.to_string()),
+        if stack["status"] == "converged" {
+            Ok(())
+        } else {
+            Err(stack.to_string())
         }
     });
     assert_eq!(
@@ -372,12 +375,13 @@ fn recovery_is_rejected_while_original_cluster_is_healthy() {
         TEST_TIMEOUT,
         || {
             let logs = [0, 1].map(|member| cluster.members[member].log());
-            match logs
+            if logs
                 .iter()
                 .all(|log| log.contains("belongs to a restored copy"))
             {
-                true => Ok(()),
-                false => Err(logs.concat()),
+                Ok(())
+            } else {
+                Err(logs.concat())
             }
         },
     );
@@ -390,9 +394,10 @@ fn recovery_is_rejected_while_original_cluster_is_healthy() {
         || {
             let rejected = restored.run(&["cluster", "resume"]);
             assert_ne!(rejected.code, 0, "{}", rejected.out);
-            match rejected.err.contains("Both clusters would manage the same") {
-                true => Ok(()),
-                false => Err(rejected.err),
+            if rejected.err.contains("Both clusters would manage the same") {
+                Ok(())
+            } else {
+                Err(rejected.err)
             }
         },
     );

@@ -53,9 +53,10 @@ async fn await_held(cluster: &Cluster, expected: &[&str]) -> Vec<v1::HeldAction>
         let describe = |held: &v1::HeldAction| format!("{} {}", held.action, held.resource);
         let mut actions: Vec<_> = held.iter().map(describe).collect();
         actions.sort();
-        match actions == expected {
-            true => Ok(held),
-            false => Err(format!("{actions:?}")),
+        if actions == expected {
+            Ok(held)
+        } else {
+            Err(format!("{actions:?}"))
         }
     })
     .await

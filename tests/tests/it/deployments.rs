@@ -76,9 +76,10 @@ impl World {
 
     async fn status(&self, name: &str) -> Value {
         let mut stack = self.get(name).await;
-        match stack["code"] == 404 {
-            true => "DELETE_COMPLETE".into(),
-            false => stack["stack"]["stack_status"].take(),
+        if stack["code"] == 404 {
+            "DELETE_COMPLETE".into()
+        } else {
+            stack["stack"]["stack_status"].take()
         }
     }
 
@@ -122,9 +123,10 @@ impl World {
             let configs = body.pointer(pointer).and_then(Value::as_array);
             let configs = configs.ok_or_else(|| body.to_string())?;
             let found: Vec<String> = configs.iter().map(summary).collect();
-            match found == expected {
-                true => Ok(configs.last().cloned().unwrap_or_default()),
-                false => Err(format!("{found:?}")),
+            if found == expected {
+                Ok(configs.last().cloned().unwrap_or_default())
+            } else {
+                Err(format!("{found:?}"))
             }
         })
         .await

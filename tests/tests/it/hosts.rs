@@ -49,9 +49,10 @@ fn hosts(anneal: &Anneal, engines: usize) -> Vec<String> {
         let live = live.filter(|engine| engine["lease"] == "live");
         let host = |engine: &Value| engine["host_id"].as_str().unwrap_or_default().to_owned();
         let hosts: Vec<String> = live.map(host).collect();
-        match hosts.len() == engines {
-            true => Ok(hosts),
-            false => Err(listing.to_string()),
+        if hosts.len() == engines {
+            Ok(hosts)
+        } else {
+            Err(listing.to_string())
         }
     })
 }
@@ -112,12 +113,13 @@ fn cloned_machine_build(machine: &Machine) -> Result<Build, String> {
     write_executable(&wrapper, script);
     let probe = Command::new(&wrapper).arg("--version").output();
     let probe = probe.map_err(|it| it.to_string())?;
-    match probe.status.success() {
-        true => Ok(Build {
+    if probe.status.success() {
+        Ok(Build {
             binary: wrapper.into(),
             flags: Vec::new(),
-        }),
-        false => Err(String::from_utf8_lossy(&probe.stderr).into_owned()),
+        })
+    } else {
+        Err(String::from_utf8_lossy(&probe.stderr).into_owned())
     }
 }
 

@@ -202,9 +202,10 @@ fn stacks_use_submitter_credentials_even_after_token_expires() {
         let current = networks(&cloud, "own");
         let is_recreated =
             |(new, project): &(String, String)| new != id && *project == demo.project;
-        match current.iter().any(is_recreated) {
-            true => Ok(()),
-            false => Err(format!("{current:?}")),
+        if current.iter().any(is_recreated) {
+            Ok(())
+        } else {
+            Err(format!("{current:?}"))
         }
     });
 }

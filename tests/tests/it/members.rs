@@ -119,9 +119,10 @@ fn removed_member_exits_with_explanation_even_after_restart() {
         for member in removed {
             let member = &mut cluster.members[member];
             eventually("the removed member exits", TEST_TIMEOUT, || {
-                match member.has_exited() {
-                    true => Ok(()),
-                    false => Err(member.log()),
+                if member.has_exited() {
+                    Ok(())
+                } else {
+                    Err(member.log())
                 }
             });
             assert_eq!(
@@ -149,14 +150,13 @@ fn member_removed_while_down_does_not_register_engine() {
         let mut engines = engines.as_array().into_iter().flatten();
         engines.any(|it| it["member_id"].as_u64() == id.parse().ok() && it["lease"] != "expired")
     };
-    eventually(
-        "the engine's lease expires",
-        TEST_TIMEOUT,
-        || match has_engine(&cluster) {
-            true => Err("the lease is still live".to_owned()),
-            false => Ok(()),
-        },
-    );
+    eventually("the engine's lease expires", TEST_TIMEOUT, || {
+        if has_engine(&cluster) {
+            Err("the lease is still live".to_owned())
+        } else {
+            Ok(())
+        }
+    });
     cluster.members[removed].restart();
     eventually("the removed member exits", TEST_TIMEOUT, || {
         assert!(!has_engine(&cluster));
@@ -321,9 +321,10 @@ resources: {{made: {{type: 'Anneal::File', properties: {{path: {file:?}, content
         TEST_TIMEOUT,
         || {
             let explanation = anneal.json(&["stack", "explain", "shop"])?.to_string();
-            match explanation.contains("every eligible engine is drained") {
-                true => Ok(()),
-                false => Err(explanation),
+            if explanation.contains("every eligible engine is drained") {
+                Ok(())
+            } else {
+                Err(explanation)
             }
         },
     );

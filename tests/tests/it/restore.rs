@@ -22,10 +22,10 @@ fn restore(cluster: &mut Cluster, data_dir: &str, flags: &[&str]) -> String {
 fn wait_for_whoami(anneal: &Anneal, expected_error: &str) {
     eventually("the member answers as expected", TEST_TIMEOUT, || {
         let result = anneal.run(&["whoami"]);
-        match (result.code == 0) == expected_error.is_empty() && result.err.contains(expected_error)
-        {
-            true => Ok(()),
-            false => Err(format!("{result:?}")),
+        if (result.code == 0) == expected_error.is_empty() && result.err.contains(expected_error) {
+            Ok(())
+        } else {
+            Err(format!("{result:?}"))
         }
     });
 }

@@ -159,9 +159,10 @@ fn secret_appears_in_no_cluster_file_or_process_list() {
                 let reason = anneal.json(&["resource", "show", "secrets", "talkative"])?["reason"]
                     .to_string();
                 assert!(!reason.contains(secret), "{reason}");
-                match stack["counts"]["settled"] == 4 && reason.contains("is wrong") {
-                    true => Ok(()),
-                    false => Err(format!("{stack} {reason}")),
+                if stack["counts"]["settled"] == 4 && reason.contains("is wrong") {
+                    Ok(())
+                } else {
+                    Err(format!("{stack} {reason}"))
                 }
             },
         );

@@ -60,9 +60,10 @@ fn python_tests_pass_and_leave_no_members() {
     eventually("no member is left", TEST_TIMEOUT, || {
         let remaining = Command::new("pgrep").args(["-fa", temp_dir]).output();
         let remaining = remaining.expect("pgrep runs").stdout;
-        match remaining.is_empty() {
-            true => Ok(()),
-            false => Err(String::from_utf8_lossy(&remaining).into_owned()),
+        if remaining.is_empty() {
+            Ok(())
+        } else {
+            Err(String::from_utf8_lossy(&remaining).into_owned())
         }
     });
 }

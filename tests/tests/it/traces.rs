@@ -168,9 +168,10 @@ resources:
         |span: &Span| span.name == "delete Anneal::File" && hex(&span.trace_id) != trace;
     eventually("the deletion has its own trace", TEST_TIMEOUT, || {
         let spans = collector.0.lock().expect("no panic");
-        match spans.iter().any(is_delete_in_new_trace) {
-            true => Ok(()),
-            false => Err(format!("{} spans", spans.len())),
+        if spans.iter().any(is_delete_in_new_trace) {
+            Ok(())
+        } else {
+            Err(format!("{} spans", spans.len()))
         }
     });
 }

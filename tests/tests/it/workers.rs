@@ -80,9 +80,10 @@ impl Shop {
     fn wait_for_journal(&self, journal: &[&str]) {
         eventually("the journal has the expected entries", TEST_TIMEOUT, || {
             let actual = self.journal();
-            match actual == journal {
-                true => Ok(()),
-                false => Err(format!("{actual:?}")),
+            if actual == journal {
+                Ok(())
+            } else {
+                Err(format!("{actual:?}"))
             }
         });
     }
@@ -91,9 +92,10 @@ impl Shop {
         let anneal = self.cluster.anneal();
         eventually("the stack converges", TEST_TIMEOUT, || {
             let stack = anneal.json(&["stack", "show", "work"])?;
-            match stack["status"] == "converged" {
-                true => Ok(()),
-                false => Err(stack.to_string()),
+            if stack["status"] == "converged" {
+                Ok(())
+            } else {
+                Err(stack.to_string())
             }
         });
     }
@@ -183,9 +185,10 @@ fn worker_types_are_validated_everywhere_and_resources_wait_for_worker() {
         TEST_TIMEOUT,
         || {
             let message = anneal.ok(&["stack", "explain", "work"]).out;
-            match message.contains("shop::Invoice") && message.contains("worker") {
-                true => Ok(()),
-                false => Err(message),
+            if message.contains("shop::Invoice") && message.contains("worker") {
+                Ok(())
+            } else {
+                Err(message)
             }
         },
     );
@@ -226,9 +229,10 @@ fn worker_fails_over_when_its_member_is_killed() {
             let live = engines.as_array().into_iter().flatten();
             let mut live = live.filter(|engine| engine["lease"] == "live");
             let found = live.any(|it| it["host_id"] == "worker shop" && it["in_flight"] != 0);
-            match found {
-                true => Ok(()),
-                false => Err(engines.to_string()),
+            if found {
+                Ok(())
+            } else {
+                Err(engines.to_string())
             }
         },
     );
@@ -249,9 +253,10 @@ fn worker_finishes_running_calls_before_shutdown() {
     let anneal = shop.cluster.anneal();
     eventually("the worker's engine is draining", TEST_TIMEOUT, || {
         let engines = anneal.json(&["engine", "list"])?;
-        match engines.to_string().contains("\"draining\"") {
-            true => Ok(()),
-            false => Err(engines.to_string()),
+        if engines.to_string().contains("\"draining\"") {
+            Ok(())
+        } else {
+            Err(engines.to_string())
         }
     });
     fs::write(shop.path("go"), "").expect("a file");

@@ -74,9 +74,10 @@ pub(crate) fn validity(identity: &Identity, now: i64) -> String {
         );
     }
     let span = span(identity.not_after.abs_diff(now));
-    match now <= identity.not_after {
-        true => format!("expires in {span}"),
-        false => format!("expired {span} ago"),
+    if now <= identity.not_after {
+        format!("expires in {span}")
+    } else {
+        format!("expired {span} ago")
     }
 }
 

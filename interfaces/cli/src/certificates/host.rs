@@ -30,13 +30,14 @@ impl Host {
             None => text.parse().ok(),
         };
         if let Some(address) = address {
-            return match address.is_unspecified() {
-                true => Err(
+            return if address.is_unspecified() {
+                Err(
                     "a wildcard address is not reachable; use the address that clients and other \
                  members connect to"
                         .into(),
-                ),
-                false => Ok(Self::Address(address)),
+                )
+            } else {
+                Ok(Self::Address(address))
             };
         }
         // Strip a trailing dot: the name is equivalent, but certificates match only the form

@@ -114,9 +114,10 @@ fn add_zsh_name_completion(script: &str) -> String {
             && ["stack -- ", "name -- ", "resource -- "]
                 .iter()
                 .any(|name| spec.starts_with(name));
-        match is_name {
-            true => text.push_str(&line.replace(ZSH_SUBSTITUTION.0, ZSH_SUBSTITUTION.1)),
-            false => text.push_str(line),
+        if is_name {
+            text.push_str(&line.replace(ZSH_SUBSTITUTION.0, ZSH_SUBSTITUTION.1))
+        } else {
+            text.push_str(line)
         }
         text.push('\n');
     }

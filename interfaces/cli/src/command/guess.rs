@@ -46,12 +46,11 @@ pub(super) async fn confirm_only_stack(
          to delete it explicitly, run `anneal down {}`",
         stack.name
     ));
-    match confirm::is_attended() {
-        true => {
-            let question = format!("Delete stack {stack} and all its resources?");
-            confirmation.require(session, &question).await
-        }
-        false => Ok(()),
+    if confirm::is_attended() {
+        let question = format!("Delete stack {stack} and all its resources?");
+        confirmation.require(session, &question).await
+    } else {
+        Ok(())
     }
 }
 

@@ -249,20 +249,22 @@ impl Serve {
         };
         member.replica().alarms().raise_on_panic();
         let banner = format!("anneal serves on {}, data in {data_dir}", member.address());
-        match log::is_json_only() {
-            true => output::note(&banner),
+        if log::is_json_only() {
+            output::note(&banner)
+        } else {
             // Keep serving even if the parent process has closed stdout.
-            false => drop(writeln!(std::io::stdout(), "{banner}")),
+            drop(writeln!(std::io::stdout(), "{banner}"))
         }
         tokio::select! {
-            () = interrupts.next() => {}
-            never = test_clock::serve(member.replica(), clock_file.as_deref()) => match never {},
-            never = hang_ups.on_each(|| member.reload()) => match never {},
-            reason = member.failed() => return Err(match member.is_left_out() {
-                true => Failure::Excluded(reason),
-                false => fatal(&reason),
-            }),
-        }
+                    () = interrupts.next() => {}
+                    never = test_clock::serve(member.replica(), clock_file.as_deref()) => match never {},
+                    never = hang_ups.on_each(|| member.reload()) => match never {},
+                    reason = member.failed() => return Err(if member.is_left_out() {
+        Failure::Excluded(reason)
+        } else {
+        fatal(&reason)
+        }),
+                }
         output::note(
             "shutting down after running actions finish; send a second signal to exit immediately",
         );
@@ -433,9 +435,10 @@ fn signal_url(text: &str) -> Result<String, String> {
         .or_else(|| text.strip_prefix("http://"));
     let rest = rest.ok_or(expected)?;
     let is_plain = |letter: char| letter.is_ascii_graphic() && !"'\"?#\\".contains(letter);
-    match rest.starts_with('/') || rest.is_empty() || !rest.chars().all(is_plain) {
-        true => Err(expected.into()),
-        false => Ok(text.trim_end_matches('/').to_string()),
+    if rest.starts_with('/') || rest.is_empty() || !rest.chars().all(is_plain) {
+        Err(expected.into())
+    } else {
+        Ok(text.trim_end_matches('/').to_string())
     }
 }
 

@@ -222,9 +222,10 @@ pub(crate) fn default_stack_name(file: &Path) -> Outcome<String> {
 /// Returns a phrase that tells the user where [`default_stack_name`] took the stack name from. The
 /// phrase is "the directory of FILE" for `anneal.yaml`, and the file's path for any other template.
 pub(super) fn name_origin(file: &Path) -> String {
-    match file.ends_with(DEFAULT_TEMPLATE) {
-        true => format!("the directory of {}", file.display()),
-        false => file.display().to_string(),
+    if file.ends_with(DEFAULT_TEMPLATE) {
+        format!("the directory of {}", file.display())
+    } else {
+        file.display().to_string()
     }
 }
 

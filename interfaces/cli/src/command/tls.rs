@@ -164,9 +164,12 @@ pub(crate) fn hidden_connection_args() -> Vec<Arg> {
     let connection_args = common
         .get_arguments()
         .filter(|arg| arg.get_id() != "output");
-    let reject_if_tls = |arg: Arg| match arg.get_id().as_str().starts_with("tls_") {
-        true => arg.env(None::<&'static str>).value_parser(reject_tls_flag),
-        false => arg,
+    let reject_if_tls = |arg: Arg| {
+        if arg.get_id().as_str().starts_with("tls_") {
+            arg.env(None::<&'static str>).value_parser(reject_tls_flag)
+        } else {
+            arg
+        }
     };
     connection_args
         .cloned()
@@ -290,9 +293,10 @@ impl Signing {
         }
         let authority = Authority::read(&ca)?;
         let issued = authority.sign(subject, self.days)?;
-        match self.renew {
-            true => files.replace(&issued)?,
-            false => files.create(&issued)?,
+        if self.renew {
+            files.replace(&issued)?
+        } else {
+            files.create(&issued)?
         }
         Ok(SignedCertificate {
             files,
@@ -351,9 +355,10 @@ impl Directory {
     /// Returns the `--dir` flag for a suggested command, or an empty string for the default
     /// directory.
     fn flag(&self) -> String {
-        match self.path.as_path() == Path::new(DEFAULT_DIRECTORY) {
-            true => String::new(),
-            false => format!(" --dir {}", shell_quote(&self.path.display().to_string())),
+        if self.path.as_path() == Path::new(DEFAULT_DIRECTORY) {
+            String::new()
+        } else {
+            format!(" --dir {}", shell_quote(&self.path.display().to_string()))
         }
     }
 }
@@ -434,8 +439,9 @@ fn ensure_same_kind(files: &CertificateFiles, subject: &CertificateSubject) -> O
 /// Quotes `text` as a single shell word, if necessary.
 fn shell_quote(text: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "/._-+,:@%=".contains(c);
-    match !text.is_empty() && text.chars().all(is_plain) {
-        true => text.to_owned(),
-        false => format!("'{}'", text.replace('\'', r"'\''")),
+    if !text.is_empty() && text.chars().all(is_plain) {
+        text.to_owned()
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
     }
 }

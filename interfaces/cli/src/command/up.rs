@@ -103,9 +103,10 @@ impl Up {
         submission.plan_id = self.plan.plan;
         let mut request = PlanRequest::new(submission, options);
         request.named_after = target.named_after();
-        let purpose = match self.preview {
-            true => Purpose::ReadObjects,
-            false => Purpose::ChangeThenExecute,
+        let purpose = if self.preview {
+            Purpose::ReadObjects
+        } else {
+            Purpose::ChangeThenExecute
         };
         let session = ctx.open_or_create(purpose).await?;
         let outcome = async {
@@ -167,9 +168,10 @@ async fn refresh_and_wait(
         // Report "No changes" only if the events show that no resource changed.
         && is_untouched_since(&session.client, stack, reply.index).await
     {
-        let headline = match refreshed.is_incomplete {
-            true => Headline::NoChangesUnverified,
-            false => Headline::NoChanges,
+        let headline = if refreshed.is_incomplete {
+            Headline::NoChangesUnverified
+        } else {
+            Headline::NoChanges
         };
         return report_reached(
             ctx,

@@ -98,9 +98,10 @@ impl Validate {
         let mut problems = found.problems;
         let stack = default_stack_name(&file).unwrap_or_else(|_| "stack".into());
         let limits = self.inputs.limits.limits();
-        let checked = match found.has_invalid_encoding {
-            true => ValidationResult::default(),
-            false => check(bundle, &stack, ctx.namespace(), &limits, &mut problems),
+        let checked = if found.has_invalid_encoding {
+            ValidationResult::default()
+        } else {
+            check(bundle, &stack, ctx.namespace(), &limits, &mut problems)
         };
         let failed = problems.iter().any(|problem| problem.severity != "warning");
         let mut out = Out::new();

@@ -217,9 +217,10 @@ fn table_row(webhook: &v1::WebhookInfo) -> Vec<String> {
         (0, time_ms) => format!("delivered at {}", text::time(time_ms)),
         (attempts, _) => format!("attempt {attempts} failed: {}", status.last_error),
     };
-    let events = match webhook.events.len() == Event::value_variants().len() {
-        true => "all".to_owned(),
-        false => event_names(webhook).join(","),
+    let events = if webhook.events.len() == Event::value_variants().len() {
+        "all".to_owned()
+    } else {
+        event_names(webhook).join(",")
     };
     vec![
         webhook.name.clone(),
@@ -263,9 +264,10 @@ fn flag_value(protocol_name: &str) -> String {
 }
 
 fn read_input(path: &Path) -> Outcome<String> {
-    let input = match path == Path::new("-") {
-        true => io::read_to_string(io::stdin().take(MAX_INPUT_BYTES)),
-        false => File::open(path).and_then(|file| io::read_to_string(file.take(MAX_INPUT_BYTES))),
+    let input = if path == Path::new("-") {
+        io::read_to_string(io::stdin().take(MAX_INPUT_BYTES))
+    } else {
+        File::open(path).and_then(|file| io::read_to_string(file.take(MAX_INPUT_BYTES)))
     };
     let input =
         input.map_err(|error| Failure::new(format!("cannot read {}: {error}", path.display())))?;

@@ -109,9 +109,10 @@ impl FailureReport {
             self.on_hold.get_or_insert_with(|| resource.name.clone());
         }
         let states_cause = is_held || resource.phase == "settled";
-        let reason = match states_cause || classify::reason_states_failure(&resource) {
-            true => without_attempts(&resource).unwrap_or(resource.reason),
-            false => format!("{}: {}", resource.phase.replace('_', " "), resource.reason),
+        let reason = if states_cause || classify::reason_states_failure(&resource) {
+            without_attempts(&resource).unwrap_or(resource.reason)
+        } else {
+            format!("{}: {}", resource.phase.replace('_', " "), resource.reason)
         };
         self.add(resource.name, resource.r#type, reason);
     }

@@ -192,9 +192,10 @@ pub(crate) async fn deletion_state(
     wait_mode: WaitMode,
 ) -> Outcome<DeletionState> {
     let result = client.show_stack(stack, Read::default()).await;
-    Ok(match result.is_ok_and(|stack| stack.status == "deleting") {
-        true => DeletionState(true, watch_before_delete(client, stack, wait_mode).await?),
-        false => DeletionState(false, None),
+    Ok(if result.is_ok_and(|stack| stack.status == "deleting") {
+        DeletionState(true, watch_before_delete(client, stack, wait_mode).await?)
+    } else {
+        DeletionState(false, None)
     })
 }
 
@@ -209,18 +210,17 @@ pub(crate) async fn finish_resource_change(
     DeletionState(is_deleting, deletion_watch): DeletionState,
     wait_mode: WaitMode,
 ) -> Outcome {
-    match is_deleting {
-        true => {
-            finish_with_goal(
-                ctx,
-                session,
-                change.with_watch(deletion_watch),
-                Goal::Deleted,
-                wait_mode,
-            )
-            .await
-        }
-        false => finish_change(ctx, session, change, wait_mode).await,
+    if is_deleting {
+        finish_with_goal(
+            ctx,
+            session,
+            change.with_watch(deletion_watch),
+            Goal::Deleted,
+            wait_mode,
+        )
+        .await
+    } else {
+        finish_change(ctx, session, change, wait_mode).await
     }
 }
 
@@ -360,20 +360,21 @@ async fn wait_for_goal(
             let mut next = pin!(follow.next());
             loop {
                 tokio::select! {
-                    step = &mut next => break step,
-                    () = sleep_until(deadline) => break 'waiting WaitResult::TimedOut,
-                    () = interrupts.next() => break 'waiting WaitResult::Interrupted,
-                    _ = polls.tick(), if progress.needs_polling() || progress.shows_output() => {
-                        let running = match progress.can_list_running() {
-                            true => running(client, change.stack).await,
-                            false => None,
-                        };
-                        if let Some(running) = &running {
-                            printer.poll(running, &mut progress).await?;
-                        }
-                        progress.running(running)?;
-                    }
-                }
+                                    step = &mut next => break step,
+                                    () = sleep_until(deadline) => break 'waiting WaitResult::TimedOut,
+                                    () = interrupts.next() => break 'waiting WaitResult::Interrupted,
+                                    _ = polls.tick(), if progress.needs_polling() || progress.shows_output() => {
+                                        let running = if progress.can_list_running() {
+                running(client, change.stack).await
+                } else {
+                None
+                };
+                                        if let Some(running) = &running {
+                                            printer.poll(running, &mut progress).await?;
+                                        }
+                                        progress.running(running)?;
+                                    }
+                                }
             }
         };
         let is_other_stack = match &step {

@@ -103,9 +103,10 @@ async fn check_stack(client: &Client, stack: &StackName) -> RefreshResult {
             with_addresses(&failure.resource)
         )
     });
-    print_notes(&checked.drifts, |drift| match drift.vanished {
-        true => format!("{} no longer exists", with_addresses(&drift.resource)),
-        false => {
+    print_notes(&checked.drifts, |drift| {
+        if drift.vanished {
+            format!("{} no longer exists", with_addresses(&drift.resource))
+        } else {
             let differences = table::differences(drift).join("\n  ");
             format!(
                 "{} differs from the template\n  {differences}",

@@ -238,9 +238,10 @@ pub(crate) async fn report_reached(
             print_summary(&mut out, summary)?;
             if !stack.outputs.is_empty() {
                 out.line("\nOutputs:")?;
-                out.text(&match stack.language.is_empty() {
-                    true => table::outputs(&stack.outputs, false),
-                    false => outputs::listing(&stack.outputs),
+                out.text(&if stack.language.is_empty() {
+                    table::outputs(&stack.outputs, false)
+                } else {
+                    outputs::listing(&stack.outputs)
                 })?;
             }
             // A converged stack has a `reason` only if drift was left unrepaired or a repair awaits
@@ -303,12 +304,13 @@ async fn report_superseded(
             format!("{stack}: the stack is being deleted, so {operation} will not complete")
         }
         _ => {
-            let next = match session.continues_in_background() {
-                false => continuation_hint(stack, Goal::Converged { revision: 0 }),
-                true => format!(
+            let next = if session.continues_in_background() {
+                format!(
                     "to follow the newer change, run: anneal stack watch {}",
                     stack.name
-                ),
+                )
+            } else {
+                continuation_hint(stack, Goal::Converged { revision: 0 })
             };
             format!("{stack}: {operation} was superseded by another change: {by}\n  {next}")
         }
@@ -329,12 +331,13 @@ async fn report_detached(
     if ctx.format() == OutputFormat::Json {
         print_current_stack(session, change).await?;
     }
-    let hint = match session.continues_in_background() {
-        false => continuation_hint(stack, goal),
-        true => format!(
+    let hint = if session.continues_in_background() {
+        format!(
             "the change continues in the cluster; to follow it, run: anneal stack watch {}",
             stack.name
-        ),
+        )
+    } else {
+        continuation_hint(stack, goal)
     };
     let mut message = format!("{stack}: {reason}\n  {hint}");
     if goal == Goal::Deleted {
@@ -394,14 +397,16 @@ async fn report_failed(
         print_current_stack(session, change).await?;
     }
     let failures = FailureReport::of_stack(&session.client, change.stack).await;
-    let verdict = match failures.only_needs_approval() {
-        true => "needs approval",
-        false => "failed",
+    let verdict = if failures.only_needs_approval() {
+        "needs approval"
+    } else {
+        "failed"
     };
     let mut message = format!("{}: {verdict}", change.stack);
-    let reason = match failures.is_empty() {
-        true => observed.reason,
-        false => output::classify::reason_without_resources(&observed),
+    let reason = if failures.is_empty() {
+        observed.reason
+    } else {
+        output::classify::reason_without_resources(&observed)
     };
     if !reason.is_empty() {
         message.push_str(&format!(": {}", text::indented(&reason, 2)));

@@ -131,11 +131,12 @@ impl<'l> IncludedFiles<'l> {
         let max_bytes = self.limits.text_bytes.saturating_mul(TOTAL_SIZE_FACTOR);
         self.bytes += bytes;
         self.is_full = self.read.len() >= MAX_FILES || self.bytes > max_bytes;
-        match self.is_full {
-            true => Err(format!(
+        if self.is_full {
+            Err(format!(
                 "the template includes more than {MAX_FILES} files or {max_bytes} bytes; include fewer"
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 

@@ -78,20 +78,20 @@ fn exporter(endpoint: &str) -> Outcome<SpanExporter> {
         }
         None => endpoint.trim_end_matches('/').ends_with(GRPC_PORT),
     };
-    let exporter = match is_grpc {
-        true => {
-            let exporter = SpanExporter::builder().with_tonic();
-            match endpoint.starts_with("https:") {
-                true => exporter
-                    .with_tls_config(ClientTlsConfig::new().with_native_roots())
-                    .build(),
-                false => exporter.build(),
-            }
+    let exporter = if is_grpc {
+        let exporter = SpanExporter::builder().with_tonic();
+        if endpoint.starts_with("https:") {
+            exporter
+                .with_tls_config(ClientTlsConfig::new().with_native_roots())
+                .build()
+        } else {
+            exporter.build()
         }
-        false => SpanExporter::builder()
+    } else {
+        SpanExporter::builder()
             .with_http()
             .with_http_client(OtlpHttpClient(Handle::current()))
-            .build(),
+            .build()
     };
     exporter
         .map_err(|reason| Failure::Usage(format!("cannot export traces to {endpoint}: {reason}")))

@@ -213,11 +213,12 @@ impl NestedEventBuilder {
             .expect("the entry was inserted above");
         nested_action.last_event = heat_event.clone();
         let relative_name = heat_event.event.resource[path.len()..].to_owned();
-        match heat_event.state.has_failed() {
-            true => nested_action
+        if heat_event.state.has_failed() {
+            nested_action
                 .failures
-                .insert(relative_name, heat_event.event.message()),
-            false => nested_action.failures.remove(&relative_name),
+                .insert(relative_name, heat_event.event.message())
+        } else {
+            nested_action.failures.remove(&relative_name)
         };
     }
 
@@ -225,9 +226,10 @@ impl NestedEventBuilder {
     fn finish_actions(&mut self) {
         for (path, nested_action) in std::mem::take(&mut self.in_progress) {
             let level = path.matches('/').count() as u64;
-            let status = match nested_action.failures.is_empty() {
-                true => "complete",
-                false => "failed",
+            let status = if nested_action.failures.is_empty() {
+                "complete"
+            } else {
+                "failed"
             };
             let state = HeatState::new(&nested_action.action, status);
             let failure = nested_action.failures.iter().next();
@@ -273,9 +275,10 @@ impl NestedEventBuilder {
         };
         // Heat reports a nested stack twice: as a resource in its parent (`outer`), and as a stack
         // (`inner`). Order the two events so that the resource starts first and finishes last.
-        let (outer, inner) = match state.is_in_progress() {
-            true => (first_slot, first_slot + 1),
-            false => (first_slot + 1, first_slot),
+        let (outer, inner) = if state.is_in_progress() {
+            (first_slot, first_slot + 1)
+        } else {
+            (first_slot + 1, first_slot)
         };
         let reason = outer_reason.unwrap_or_else(|| "state changed".to_owned());
         self.events.push(make_event(resource, outer, reason));

@@ -95,9 +95,10 @@ pub(super) fn translate_event(event: v1::Event) -> Vec<HeatEvent> {
     if state.is_in_progress() && event.begun_index > 0 {
         return vec![start_event(&state, event)];
     }
-    let rank = match state.is_in_progress() {
-        true => Rank::Start,
-        false => Rank::End,
+    let rank = if state.is_in_progress() {
+        Rank::Start
+    } else {
+        Rank::End
     };
     let end = HeatEvent {
         position: event_position(&event, rank, 0),
@@ -122,9 +123,10 @@ fn start_event(state: &HeatState, mut event: v1::Event) -> HeatEvent {
     let state = HeatState::new(&state.action, "in_progress");
     HeatEvent {
         position,
-        reason: match event.resource.is_empty() {
-            true => stack_reason(&state, ""),
-            false => STATE_CHANGED.to_owned(),
+        reason: if event.resource.is_empty() {
+            stack_reason(&state, "")
+        } else {
+            STATE_CHANGED.to_owned()
         },
         state,
         event,

@@ -75,9 +75,10 @@ fn heat_text(problem: &Problem) -> Option<String> {
 fn reference_place(field: &str) -> String {
     let place = field.strip_prefix("resources.").unwrap_or(field);
     let function = place.rsplit('.').next().unwrap_or_default();
-    let place = match function.starts_with("get_") || function == "Ref" {
-        true => place.trim_end_matches(function).trim_end_matches('.'),
-        false => place,
+    let place = if function.starts_with("get_") || function == "Ref" {
+        place.trim_end_matches(function).trim_end_matches('.')
+    } else {
+        place
     };
     place.replacen(".properties", ".Properties", 1)
 }

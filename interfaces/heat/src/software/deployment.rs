@@ -131,9 +131,10 @@ async fn submit_deployment(
     stack: (&str, SubmitMode),
     spec: JsonObject,
 ) -> Result<u64, ApiError> {
-    let config = match has_secret_config(&spec) {
-        true => json!({ "get_param": SECRET_CONFIG }),
-        false => spec_field("definition"),
+    let config = if has_secret_config(&spec) {
+        json!({ "get_param": SECRET_CONFIG })
+    } else {
+        spec_field("definition")
     };
     let properties = json!({
         "server": spec_field("server_id"),

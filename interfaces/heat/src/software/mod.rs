@@ -86,9 +86,10 @@ fn standalone_id(uids: UuidCodec, stack: u64) -> String {
 /// objects, so the id must be the API's UUID from `software_id`.
 pub(crate) fn physical_id(uids: UuidCodec, stack: &HeatStack, resource: &v1::Resource) -> String {
     let mut software = CONFIG_TYPES.iter().chain(&DEPLOYMENT_TYPES);
-    match !resource.physical_id.is_empty() && software.any(|name| *name == resource.r#type) {
-        true => software_id(uids, stack, resource),
-        false => resource.physical_id.clone(),
+    if !resource.physical_id.is_empty() && software.any(|name| *name == resource.r#type) {
+        software_id(uids, stack, resource)
+    } else {
+        resource.physical_id.clone()
     }
 }
 
@@ -244,9 +245,10 @@ impl Call {
             ..Default::default()
         };
         let resources = self.list_resources(&stack, request).await?;
-        let stack = match is_standalone && stack.parameters.is_empty() && !resources.is_empty() {
-            true => self.stack_by_id(&stack.name, (stack.id, 0)).await?,
-            false => stack,
+        let stack = if is_standalone && stack.parameters.is_empty() && !resources.is_empty() {
+            self.stack_by_id(&stack.name, (stack.id, 0)).await?
+        } else {
+            stack
         };
         let software = resources.into_iter().map(|resource| Software {
             id: software_id(self.uids, &stack, &resource),

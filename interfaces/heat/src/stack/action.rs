@@ -15,9 +15,10 @@ pub(crate) async fn run_action(call: Call) -> ApiResult {
     let body = call.body()?;
     let mut names = body.keys();
     let (Some(action), None) = (names.next(), names.next()) else {
-        let text = match body.is_empty() {
-            true => "No action specified",
-            false => "Multiple actions specified",
+        let text = if body.is_empty() {
+            "No action specified"
+        } else {
+            "Multiple actions specified"
         };
         return Err(ApiError::bad_request(text));
     };

@@ -64,9 +64,12 @@ fn render_level(call: &Call, root: &HeatStack, path: &str, preview: &Preview) ->
         let direct = resource.name.strip_prefix(path);
         direct.is_some_and(|direct| !direct.contains('/'))
     });
-    let rendered = direct.map(|resource| match resource.nests {
-        true => render_level(call, root, &format!("{}/", resource.name), preview).into(),
-        false => render_resource(call, root, resource, preview).into(),
+    let rendered = direct.map(|resource| {
+        if resource.nests {
+            render_level(call, root, &format!("{}/", resource.name), preview).into()
+        } else {
+            render_resource(call, root, resource, preview).into()
+        }
     });
     rendered.collect()
 }

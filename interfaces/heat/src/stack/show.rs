@@ -58,9 +58,10 @@ pub(super) async fn status_reason(call: &Call, stack: &HeatStack) -> Result<Stri
     {
         return Ok(stack_reason(state, &findings));
     }
-    let failed = match stack.is_nested() {
-        true => first_nested_failure(call, stack).await?,
-        false => first_root_failure(call, stack).await?,
+    let failed = if stack.is_nested() {
+        first_nested_failure(call, stack).await?
+    } else {
+        first_root_failure(call, stack).await?
     };
     Ok(match failed {
         Some(failed) => stack_reason(&failed.0, &failed.1),
@@ -107,9 +108,10 @@ fn failure_of(stack: &HeatStack, resource: &v1::Resource) -> (HeatState, String)
     // If the environment's `restricted_actions` forbids a change to a resource, the stack is
     // blocked although the resource has not failed. Report the stack's action as failed in that
     // case, such as `UPDATE_FAILED`.
-    let state = match state.has_failed() {
-        true => state,
-        false => HeatState::new(&stack.state.action, "failed"),
+    let state = if state.has_failed() {
+        state
+    } else {
+        HeatState::new(&stack.state.action, "failed")
     };
     (state, resource_reason(&stack.path, resource))
 }
@@ -205,23 +207,25 @@ pub(crate) fn render_details(call: &Call, stack: &HeatStack, reason: &str) -> Js
 /// Returns the stack's parameters as strings, together with the pseudo parameters.
 fn parameters(call: &Call, stack: &HeatStack) -> JsonObject {
     let declared = stack.parameters.iter().map(|parameter| {
-        let value = match parameter.hidden {
-            true => "******".to_owned(),
-            false => formatting::format_parameter(&parameter.json),
+        let value = if parameter.hidden {
+            "******".to_owned()
+        } else {
+            formatting::format_parameter(&parameter.json)
         };
         (parameter.name.clone(), value.into())
     });
-    let pseudo = match stack.cloudformation {
-        true => [
+    let pseudo = if stack.cloudformation {
+        [
             ("AWS::StackId", call.arn(stack)),
             ("AWS::StackName", stack.name.clone()),
             ("AWS::Region", REGION.to_owned()),
-        ],
-        false => [
+        ]
+    } else {
+        [
             ("OS::stack_id", stack.uid.clone()),
             ("OS::stack_name", stack.name.clone()),
             ("OS::project_id", stack.namespace.clone()),
-        ],
+        ]
     };
     let pseudo = pseudo.map(|(name, value)| (name.to_owned(), value.into()));
     pseudo.into_iter().chain(declared).collect()

@@ -309,13 +309,14 @@ impl Migration<'_> {
         software::add_outputs(&self.heat, &mut backup.export).await?;
         let mut plan = Plan::new(name, Progress::Interrupted);
         self.preview(backup, &mut plan).await?;
-        match plan.blockers.is_empty() {
-            true => Ok(()),
-            false => Err(Error::refused(
+        if plan.blockers.is_empty() {
+            Ok(())
+        } else {
+            Err(Error::refused(
                 format!("{name} cannot be adopted: {}", plan.blockers.join("; ")),
                 "fix these problems and run the command again, or adopt the saved export with \
                  `anneal stack adopt`",
-            )),
+            ))
         }
     }
 

@@ -79,9 +79,10 @@ impl Input {
             (_, [b')' | b']' | b'}', ..]) => self.close(1),
             (_, [b'<', b'<', b'-', marker @ ..] | [b'<', b'<', marker @ ..]) => {
                 let marker = String::from_utf8_lossy(marker);
-                match anneal_hcl_syntax::is_identifier(&marker) {
-                    true => self.begin(Open::Heredoc(marker.into_owned()), rest.len()),
-                    false => rest.len(),
+                if anneal_hcl_syntax::is_identifier(&marker) {
+                    self.begin(Open::Heredoc(marker.into_owned()), rest.len())
+                } else {
+                    rest.len()
                 }
             }
             _ => 1,

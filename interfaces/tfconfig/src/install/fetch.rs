@@ -40,9 +40,10 @@ pub(super) struct Fetcher {
 /// Formats an error of the HTTP client. Omits any advice about installing providers, which does not
 /// apply to modules.
 fn describe(error: Error) -> String {
-    match error.suggests_provider_mirror() {
-        true => error.message().to_owned(),
-        false => error.to_string(),
+    if error.suggests_provider_mirror() {
+        error.message().to_owned()
+    } else {
+        error.to_string()
     }
 }
 

@@ -164,9 +164,10 @@ fn remote_package(address: &str) -> Result<(Package, String), String> {
     {
         return Ok(found);
     }
-    let url = match address.starts_with('/') {
-        true => format!("file://{address}"),
-        false => address.to_owned(),
+    let url = if address.starts_with('/') {
+        format!("file://{address}")
+    } else {
+        address.to_owned()
     };
     let scheme = url.split_once("://").map_or("", |(scheme, _)| scheme);
     let is_url = Url::parse(&url).is_ok_and(|url| !url.authority().starts_with('-'));

@@ -142,9 +142,10 @@ impl<'a> ModuleScope<'_, 'a> {
             }
             // Validation does not open the paths in arguments.
             for (name, expr) in sites.paths.iter().filter(|_| self.scanner.inputs.is_some()) {
-                let value = match name.contains("command") {
-                    true => self.known_parts(expr, &bindings),
-                    false => self.evaluate(expr, &bindings),
+                let value = if name.contains("command") {
+                    self.known_parts(expr, &bindings)
+                } else {
+                    self.evaluate(expr, &bindings)
                 };
                 for path in value
                     .items()

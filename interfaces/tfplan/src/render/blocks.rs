@@ -19,9 +19,10 @@ pub(super) fn body(printer: &mut Printer, schema: &Block, diff: &Diff<'_>, abrid
         if part.is_absent() {
             continue;
         }
-        match abridged && part.is_unremarkable() && !values::is_identifying(name, &part) {
-            true => hidden += 1,
-            false => attributes.push((name.as_str(), part)),
+        if abridged && part.is_unremarkable() && !values::is_identifying(name, &part) {
+            hidden += 1
+        } else {
+            attributes.push((name.as_str(), part))
         }
     }
     let width = Label::width(attributes.iter().map(|(name, _)| *name)).unwrap_or(0);

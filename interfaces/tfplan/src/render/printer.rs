@@ -70,9 +70,10 @@ impl Printer {
         let is_plain = text.bytes().all(|byte| (b' '..=b'~').contains(&byte));
         let escaped = (!is_plain).then(|| printable(text));
         let text = escaped.as_deref().unwrap_or(text);
-        match self.color && !color.is_empty() {
-            true => self.buffer.extend(["\x1b[", color, "m", text, "\x1b[0m"]),
-            false => self.buffer.push_str(text),
+        if self.color && !color.is_empty() {
+            self.buffer.extend(["\x1b[", color, "m", text, "\x1b[0m"])
+        } else {
+            self.buffer.push_str(text)
         }
     }
 

@@ -113,9 +113,12 @@ fn attributes(printer: &mut Printer, change: &ResourceChange) {
     // Unchanged attributes are normally hidden. Show them all for an import, because the user has
     // not seen this object before.
     let abridged = change.import_id.is_none();
-    printer.nested("}", |printer| match diff.is_masked() {
-        true => printer.line(Symbol::UNCHANGED, "(sensitive value)"),
-        false => blocks::body(printer, &change.schema.block, &diff, abridged),
+    printer.nested("}", |printer| {
+        if diff.is_masked() {
+            printer.line(Symbol::UNCHANGED, "(sensitive value)")
+        } else {
+            blocks::body(printer, &change.schema.block, &diff, abridged)
+        }
     });
     printer.blank();
 }

@@ -106,17 +106,21 @@ pub(super) fn collection(
     symbol: Symbol,
     notes: &[&str],
 ) {
-    let Label { prefix, suffix } = match diff.is_mapping() {
-        true => label.around("{", "}"),
-        false => label.around("[", "]"),
+    let Label { prefix, suffix } = if diff.is_mapping() {
+        label.around("{", "}")
+    } else {
+        label.around("[", "]")
     };
     if diff.sides().all(|value| value.children().next().is_none()) {
         return printer.annotated(symbol, &(prefix + &suffix), notes);
     }
     printer.annotated(symbol, &prefix, notes);
-    printer.nested(&suffix, |printer| match diff.is_mapping() {
-        true => mapping(printer, diff),
-        false => sequence(printer, diff),
+    printer.nested(&suffix, |printer| {
+        if diff.is_mapping() {
+            mapping(printer, diff)
+        } else {
+            sequence(printer, diff)
+        }
     });
 }
 

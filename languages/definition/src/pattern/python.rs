@@ -215,9 +215,10 @@ impl<'p> Translator<'p> {
             self.out.push_str("(?>");
         } else if self.eat("?(") {
             let condition = self.take_through(')').trim_end_matches(')');
-            match condition.bytes().all(|c| c.is_ascii_digit()) {
-                true => self.out.extend(["(?(", condition, ")"]),
-                false => self.out.extend(["(?(<", condition, ">)"]),
+            if condition.bytes().all(|c| c.is_ascii_digit()) {
+                self.out.extend(["(?(", condition, ")"])
+            } else {
+                self.out.extend(["(?(<", condition, ">)"])
             }
         } else if !self.eat("?") {
             self.out.push('(');
@@ -258,9 +259,10 @@ impl<'p> Translator<'p> {
         let closed = std::mem::replace(&mut self.group, outer);
         let consumes = closed.consumes && !closed.is_look_around;
         self.group.consumes |= consumes;
-        let atom = match consumes {
-            true => Atom::Other,
-            false => Atom::EmptyGroup,
+        let atom = if consumes {
+            Atom::Other
+        } else {
+            Atom::EmptyGroup
         };
         self.atom = Some((closed.start, atom));
     }

@@ -25,12 +25,13 @@ fn check_budget(result: ChargeResult, position: Position) -> Result<(), SyntaxEr
 }
 
 fn check_memory(bytes: usize, limits: &Limits, position: Position) -> Result<(), SyntaxError> {
-    match limits.memory.grants(bytes) {
-        true => Ok(()),
-        false => Err(SyntaxError::new(
+    if limits.memory.grants(bytes) {
+        Ok(())
+    } else {
+        Err(SyntaxError::new(
             position,
             "not enough memory to parse the document",
-        )),
+        ))
     }
 }
 
@@ -392,9 +393,10 @@ impl<'l> TreeBuilder<'l> {
         }
         check_budget(budget::spend(nodes), position)?;
         if is_key {
-            let key = match anchored.is_detached {
-                true => self.detached[anchored.start],
-                false => self.tree.nodes[anchored.start],
+            let key = if anchored.is_detached {
+                self.detached[anchored.start]
+            } else {
+                self.tree.nodes[anchored.start]
             };
             self.push(
                 NodeKind::Text,
@@ -407,9 +409,10 @@ impl<'l> TreeBuilder<'l> {
         let tree = &mut self.tree.nodes;
         reserve(tree, nodes, self.limits, position)?;
         let range = anchored.start..anchored.end;
-        match anchored.is_detached {
-            true => tree.extend_from_slice(&self.detached[range]),
-            false => tree.extend_from_within(range),
+        if anchored.is_detached {
+            tree.extend_from_slice(&self.detached[range])
+        } else {
+            tree.extend_from_within(range)
         }
         Ok(())
     }

@@ -316,9 +316,10 @@ impl Scope for Machine {
         match (position.and_then(|at| self.natives.get(at)), arguments) {
             (Some(Operation::Convert(constraint)), [value]) => (constraint.apply(value))
                 .map_err(|error| ProviderCallError::Failed(Error::new(error.to_string()))),
-            (Some(Operation::Default), [value, default]) => Ok(match value.is_null() {
-                true => default.clone(),
-                false => value.clone(),
+            (Some(Operation::Default), [value, default]) => Ok(if value.is_null() {
+                default.clone()
+            } else {
+                value.clone()
             }),
             (Some(Operation::Bcrypt(salt)), _) => {
                 let effects = FixedEffects {

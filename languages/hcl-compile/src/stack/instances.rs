@@ -71,9 +71,10 @@ pub(super) fn collect<'a>(
             let found = planned.get_key_value(&wanted);
             let found = found.filter(|_| plan.covers_instance(&wanted));
             let Some((&address, &(provider, value))) = found else {
-                match plan.covers_instance(&wanted) {
-                    true => return Err(not_planned(&wanted)),
-                    false => continue,
+                if plan.covers_instance(&wanted) {
+                    return Err(not_planned(&wanted));
+                } else {
+                    continue;
                 }
             };
             if !live.contains(&declaration) && value.is_wholly_known() {

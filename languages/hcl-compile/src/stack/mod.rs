@@ -407,9 +407,10 @@ fn rejection(obstacle: Obstacle) -> Diagnostic {
 }
 
 fn check_depth(depth: usize) -> Result<(), Diagnostic> {
-    match depth > body::MAX_DEPTH {
-        true => Err(Diagnostic::error(body::too_deep_message())),
-        false => Ok(()),
+    if depth > body::MAX_DEPTH {
+        Err(Diagnostic::error(body::too_deep_message()))
+    } else {
+        Ok(())
     }
 }
 

@@ -220,8 +220,9 @@ fn planned_result(instance: &Instance<'_>) -> Result<Term, Obstacle> {
 }
 
 fn type_of(term: &Term) -> Term {
-    match term.is_failure() {
-        true => term.clone(),
-        false => Term::apply(Operation::TypeOf, vec![term.clone()]),
+    if term.is_failure() {
+        term.clone()
+    } else {
+        Term::apply(Operation::TypeOf, vec![term.clone()])
     }
 }

@@ -14,9 +14,10 @@ pub(super) fn meta(block: &Resource, creates_first: bool, base: &Meta) -> Meta {
         pointer.into()
     };
     Meta {
-        replacement_policy: match creates_first {
-            true => ReplacementPolicy::CreateFirst,
-            false => ReplacementPolicy::DeleteFirst,
+        replacement_policy: if creates_first {
+            ReplacementPolicy::CreateFirst
+        } else {
+            ReplacementPolicy::DeleteFirst
         },
         // For `prevent_destroy`, set `stateful` and `allow_destructive_repair` so that automatic
         // drift repair cannot replace the object.

@@ -53,9 +53,10 @@ fn without_write_only(attribute: &Attribute, term: Term) -> Term {
 /// Replaces each part of a collection or object. `replace` receives the part's key, if any.
 fn map_parts(term: &Term, replace: impl Fn(Option<&str>, Term) -> Term) -> Term {
     let Some(parts) = term.parts() else {
-        return match is_absent(term) || term.is_failure() {
-            true => term.clone(),
-            false => Term::blocked(Obstacle::WRITE_ONLY),
+        return if is_absent(term) || term.is_failure() {
+            term.clone()
+        } else {
+            Term::blocked(Obstacle::WRITE_ONLY)
         };
     };
     let replaced = match term.estimate().as_entries() {

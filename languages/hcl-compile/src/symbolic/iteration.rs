@@ -136,9 +136,10 @@ impl<'a> Symbolic<'a> {
         })?;
         // Replace the error message for a sensitive collection. Iteration variables are not marked
         // sensitive, so the original message could reveal an element.
-        Ok(match result.is_failure() && marks.sensitive {
-            true => Term::failure("the expression failed for an element of a sensitive collection"),
-            false => result.marked(marks),
+        Ok(if result.is_failure() && marks.sensitive {
+            Term::failure("the expression failed for an element of a sensitive collection")
+        } else {
+            result.marked(marks)
         })
     }
 

@@ -53,9 +53,10 @@ impl Term {
     /// Interprets the `key` in `self[key]` as a map key or a list index, depending on the type of
     /// `self`. Returns `None` if `key` is unknown or cannot be converted.
     pub(super) fn step_for(&self, key: &Self) -> Option<Step> {
-        Some(match self.estimate().ty().is_mapping() {
-            true => Step::Key(as_key(key.known()?)?),
-            false => Step::Index(key.integer()?.try_into().ok()?),
+        Some(if self.estimate().ty().is_mapping() {
+            Step::Key(as_key(key.known()?)?)
+        } else {
+            Step::Index(key.integer()?.try_into().ok()?)
         })
     }
 
@@ -100,9 +101,10 @@ impl Term {
             || *chosen.estimate().ty() == Type::String
             || other.is_failure()
             || (other.estimate().is_null() && other.estimate().ty().is_dynamic());
-        match is_settled {
-            true => chosen.fit(result.estimate()),
-            false => result,
+        if is_settled {
+            chosen.fit(result.estimate())
+        } else {
+            result
         }
     }
 }

@@ -40,9 +40,10 @@ impl Term {
             Some(default) if self.is_open() && !self.estimate().is_definitely_not_null() => {
                 // `self` may turn out to be null during the apply, so the result could be either
                 // value. If their types differ, the result's type is unknown.
-                let estimate = match default.ty() == self.estimate().ty() {
-                    true => self.estimate().clone(),
-                    false => Value::dynamic().with_marks(self.estimate().marks()),
+                let estimate = if default.ty() == self.estimate().ty() {
+                    self.estimate().clone()
+                } else {
+                    Value::dynamic().with_marks(self.estimate().marks())
                 };
                 let operands = vec![self, default.clone().into()];
                 Self::new(Kind::Pending(Operation::Default, operands), estimate)
@@ -58,11 +59,11 @@ impl Term {
     /// The operand must then take the type of the whole expression. `estimate` is that expression's
     /// value, as far as known at compile time.
     pub(super) fn fit(self, estimate: &Value) -> Self {
-        match estimate.is_wholly_known() {
-            true => estimate.clone().into(),
-            false => self
-                .convert(&estimate.ty().clone().into())
-                .marked(estimate.marks()),
+        if estimate.is_wholly_known() {
+            estimate.clone().into()
+        } else {
+            self.convert(&estimate.ty().clone().into())
+                .marked(estimate.marks())
         }
     }
 
@@ -75,12 +76,13 @@ impl Term {
         if estimate.is_unknown() || matches!(estimate.ty(), Type::Set(_)) {
             return None;
         }
-        let parts = estimate
-            .steps()
-            .map(|(step, expected)| match expected.is_wholly_known() {
-                true => Some(expected.clone().into()),
-                false => Some(part(&step)?.fit(expected)).filter(|part| !part.is_failure()),
-            });
+        let parts = estimate.steps().map(|(step, expected)| {
+            if expected.is_wholly_known() {
+                Some(expected.clone().into())
+            } else {
+                Some(part(&step)?.fit(expected)).filter(|part| !part.is_failure())
+            }
+        });
         let parts: Vec<Self> = parts.collect::<Option<_>>()?;
         if estimate.ty().is_collection() && parts.iter().any(|part| part.0.is_untyped) {
             return None;

@@ -161,9 +161,10 @@ fn has_untyped_element(list: &Term) -> bool {
 
 fn flatten(list: &Term, into: &mut Vec<Term>) -> Option<()> {
     for part in list.parts()? {
-        match part.estimate().ty().is_sequence() && !part.estimate().is_null() {
-            true => flatten(&part, into)?,
-            false => into.push(part),
+        if part.estimate().ty().is_sequence() && !part.estimate().is_null() {
+            flatten(&part, into)?
+        } else {
+            into.push(part)
         }
     }
     Some(())

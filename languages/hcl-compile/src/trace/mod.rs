@@ -193,9 +193,10 @@ impl ExistingObject {
         // write `var.x != null ? var.x : ...`. The result can be traced back to the attribute only
         // if that condition can be evaluated.
         let estimate = self.value.map_children(|_, attribute| {
-            let unknown = match attribute.is_null() {
-                true => Value::unknown(attribute.ty().clone()),
-                false => Value::unknown_not_null(attribute.ty().clone()),
+            let unknown = if attribute.is_null() {
+                Value::unknown(attribute.ty().clone())
+            } else {
+                Value::unknown_not_null(attribute.ty().clone())
             };
             unknown.with_marks(attribute.marks())
         });

@@ -143,13 +143,15 @@ impl Tracer<'_> {
                 evaluate_nodes(&nodes, &mut read).map_err(|_| MISSING_INPUT)?
             }
         };
-        let origin = match objects.is_empty() {
-            true => Origin::Constant,
-            false => Origin::Computed(objects),
+        let origin = if objects.is_empty() {
+            Origin::Constant
+        } else {
+            Origin::Computed(objects)
         };
-        match value.is_wholly_known() {
-            true => Ok(Traced { value, origin }),
-            false => Err(MISSING_INPUT.to_owned()),
+        if value.is_wholly_known() {
+            Ok(Traced { value, origin })
+        } else {
+            Err(MISSING_INPUT.to_owned())
         }
     }
 

@@ -114,9 +114,10 @@ impl Evaluator<'_> {
         }
         values.extend(arguments.expanded);
         values.iter().for_each(|value| self.add_work(value));
-        match self.error_count == errors {
-            true => body(self, &values).inspect(|result| self.add_work(result)),
-            false => Ok(Value::dynamic()),
+        if self.error_count == errors {
+            body(self, &values).inspect(|result| self.add_work(result))
+        } else {
+            Ok(Value::dynamic())
         }
     }
 
@@ -169,9 +170,12 @@ impl Evaluator<'_> {
     /// Implements `try`. If the first successful argument has unknown parts, the result is unknown,
     /// because that argument could still fail once those parts are known.
     fn first_success(&mut self, arguments: Arguments<'_>, span: &Span) -> Evaluation {
-        let decided = |value: Value| match value.is_wholly_known() {
-            true => value,
-            false => Value::dynamic(),
+        let decided = |value: Value| {
+            if value.is_wholly_known() {
+                value
+            } else {
+                Value::dynamic()
+            }
         };
         let mut failures = Vec::new();
         for argument in arguments.written {

@@ -109,15 +109,16 @@ fn mismatch(then: &Type, otherwise: &Type) -> String {
     let advice = "Give both branches the same structure, or convert them with `tolist` or \
          `tomap`.";
     let verb = if first == then { "is" } else { "contains" };
-    match first.to_string() == second.to_string() {
-        true => format!(
+    if first.to_string() == second.to_string() {
+        format!(
             "The true and false branches both use {first} values, but their elements do not \
              match. {advice}"
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "The true branch {verb} a value of type {first}, but the false branch {verb} a value \
              of type {second}. {advice}"
-        ),
+        )
     }
 }
 

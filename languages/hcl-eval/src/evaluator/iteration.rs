@@ -175,12 +175,13 @@ impl Evaluator<'_> {
             group.push(value);
             return Ok(());
         }
-        let summary = match key.marks().is_empty() {
-            true => format!(
+        let summary = if key.marks().is_empty() {
+            format!(
                 "the `for` expression produces the key {} twice",
                 quote(name)
-            ),
-            false => "the `for` expression produces a sensitive key twice".to_owned(),
+            )
+        } else {
+            "the `for` expression produces a sensitive key twice".to_owned()
         };
         let error = Diagnostic::error(summary)
             .with_detail("Make the keys unique, or add `...` after the value to group by key.");

@@ -66,15 +66,16 @@ fn low_bits(count: u32) -> u128 {
 
 impl Address {
     pub(super) fn parse(text: &str) -> Option<Self> {
-        Some(match text.contains(':') {
-            true => Self {
+        Some(if text.contains(':') {
+            Self {
                 bits: Ipv6Addr::from(parse_v6(text)?).to_bits(),
                 width: V6_WIDTH,
-            },
-            false => Self {
+            }
+        } else {
+            Self {
                 bits: u32::from_be_bytes(parse_v4(text)?).into(),
                 width: V4_WIDTH,
-            },
+            }
         })
     }
 

@@ -54,11 +54,11 @@ fn length(call: &Call<'_>) -> Result<Value> {
             let text = value.range().prefix;
             budget::spend(text.len() / 8)?;
             let count = text.graphemes(true).count();
-            match value.is_known() {
-                true => Value::number(count),
-                false => call
-                    .unknown()
-                    .refine(|range| range.min = Some(Bound::inclusive(count))),
+            if value.is_known() {
+                Value::number(count)
+            } else {
+                call.unknown()
+                    .refine(|range| range.min = Some(Bound::inclusive(count)))
             }
         }
         Type::Bool | Type::Number => {
@@ -89,9 +89,10 @@ fn anytrue(call: &Call<'_>) -> Result<Value> {
     let found = elements
         .iter()
         .any(|element| element.as_bool() == Some(true));
-    Ok(match found || call.args[0].is_wholly_known() {
-        true => Value::bool(found),
-        false => call.unknown(),
+    Ok(if found || call.args[0].is_wholly_known() {
+        Value::bool(found)
+    } else {
+        call.unknown()
     })
 }
 
@@ -162,9 +163,10 @@ fn coalescelist_type(args: &[Value]) -> Result<Type> {
         }
         require_list_or_tuple(args, position)?;
     }
-    Ok(match args.iter().all(|arg| arg.ty() == args[0].ty()) {
-        true => args[0].ty().clone(),
-        false => Type::Dynamic,
+    Ok(if args.iter().all(|arg| arg.ty() == args[0].ty()) {
+        args[0].ty().clone()
+    } else {
+        Type::Dynamic
     })
 }
 

@@ -126,9 +126,10 @@ fn flatten_type(args: &[Value]) -> Result<Type> {
 
 fn flatten(call: &Call<'_>) -> Result<Value> {
     let (mut leaves, mut marks) = (Vec::new(), Marks::NONE);
-    let result = match collect_leaves(&call.args[0], &mut leaves, &mut marks)? {
-        true => Value::tuple(leaves),
-        false => call.unknown(),
+    let result = if collect_leaves(&call.args[0], &mut leaves, &mut marks)? {
+        Value::tuple(leaves)
+    } else {
+        call.unknown()
     };
     Ok(result.with_marks(marks))
 }

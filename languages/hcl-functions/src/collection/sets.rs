@@ -49,9 +49,10 @@ fn common_set_type(args: &[Value]) -> Result<Type> {
         .filter(is_typed)
         .filter_map(|set| set.ty().element())
         .collect();
-    let element = match elements.is_empty() {
-        true => Some(Type::Dynamic),
-        false => unify_all(elements),
+    let element = if elements.is_empty() {
+        Some(Type::Dynamic)
+    } else {
+        unify_all(elements)
     };
     element.map(Type::set).ok_or_else(mixed_types)
 }
@@ -67,9 +68,10 @@ fn converted_sets(call: &Call<'_>) -> Result<Vec<Value>> {
 /// Fails unless all `sets` have the same type. Converting the arguments does not guarantee this if
 /// the target element type is `Type::Dynamic`.
 fn require_same_type(sets: &[Value]) -> Result<()> {
-    match sets.iter().all(|set| set.ty() == sets[0].ty()) {
-        true => Ok(()),
-        false => Err(mixed_types()),
+    if sets.iter().all(|set| set.ty() == sets[0].ty()) {
+        Ok(())
+    } else {
+        Err(mixed_types())
     }
 }
 
@@ -121,12 +123,11 @@ fn product_type(args: &[Value]) -> Result<Type> {
             .map(element)
             .collect::<Result<Vec<_>>>()?,
     );
-    Ok(
-        match args.iter().any(|arg| matches!(arg.ty(), Type::Set(_))) {
-            true => Type::set(tuple),
-            false => Type::list(tuple),
-        },
-    )
+    Ok(if args.iter().any(|arg| matches!(arg.ty(), Type::Set(_))) {
+        Type::set(tuple)
+    } else {
+        Type::list(tuple)
+    })
 }
 
 fn product(call: &Call<'_>) -> Result<Value> {

@@ -105,9 +105,12 @@ impl Matcher<'_> {
             return None;
         }
         let oldest = position.saturating_sub(WINDOW).max(self.buffer_start);
-        let earlier = |candidate: &usize| match *candidate > oldest {
-            true => self.chain[candidate % WINDOW].checked_sub(1),
-            false => None,
+        let earlier = |candidate: &usize| {
+            if *candidate > oldest {
+                self.chain[candidate % WINDOW].checked_sub(1)
+            } else {
+                None
+            }
         };
         let candidates = std::iter::successors(Some(latest), earlier);
         let mut best = None;

@@ -262,9 +262,10 @@ impl Translator<'_> {
             'w' => "0-9A-Za-z_".into(),
             _ => {
                 const INVALID: &str = "the name of a Unicode class is invalid";
-                let split = match self.eat("{") {
-                    true => self.rest.split_once('}'),
-                    false => self.rest.split_at_checked(1),
+                let split = if self.eat("{") {
+                    self.rest.split_once('}')
+                } else {
+                    self.rest.split_at_checked(1)
                 };
                 let (name, rest) = split.ok_or(INVALID)?;
                 self.rest = rest;

@@ -105,9 +105,10 @@ impl Emitter {
 
     /// Writes the space or the indented new line that precedes an entry of a collection.
     fn start_entry(&mut self, index: usize, position: Position, indent: usize) {
-        match index == 0 && position == Position::AfterIndicator {
-            true => self.put(' '),
-            false => self.start_line(indent),
+        if index == 0 && position == Position::AfterIndicator {
+            self.put(' ')
+        } else {
+            self.start_line(indent)
         }
     }
 
@@ -168,9 +169,10 @@ impl Emitter {
     fn string(&mut self, text: &str, position: Position, outer: usize) -> Result<()> {
         output::charge_parsing(text.len())?;
         self.separate(position);
-        match suits_block(text) {
-            true => self.block(text, outer + INDENT),
-            false => self.quoted(text, Some(outer + INDENT)),
+        if suits_block(text) {
+            self.block(text, outer + INDENT)
+        } else {
+            self.quoted(text, Some(outer + INDENT))
         }
     }
 

@@ -24,9 +24,10 @@ pub(super) fn for_each_event(
 ) -> Result<()> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let unpadded = text.trim_end_matches(' ');
-    let (source, added_break) = match unpadded.ends_with('\n') {
-        true => (unpadded.to_owned(), false),
-        false => (format!("{text}\n"), true),
+    let (source, added_break) = if unpadded.ends_with('\n') {
+        (unpadded.to_owned(), false)
+    } else {
+        (format!("{text}\n"), true)
     };
     reject_comma_after_tag(&source)?;
     parse(&source, |mut event| {

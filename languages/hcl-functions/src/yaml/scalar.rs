@@ -94,8 +94,9 @@ fn number(text: &str) -> Result<Option<Number>> {
         && [whole, fraction, exponent]
             .iter()
             .all(|part| all_digits(part, 10));
-    match is_decimal {
-        true => Number::parse(text).map(Some).ok_or_else(out_of_range),
-        false => Ok(None),
+    if is_decimal {
+        Number::parse(text).map(Some).ok_or_else(out_of_range)
+    } else {
+        Ok(None)
     }
 }

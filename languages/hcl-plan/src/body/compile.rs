@@ -32,9 +32,10 @@ impl Template {
         let content = body.content(labels, diagnostics);
         let mut arguments = BTreeMap::new();
         for attribute in &content.attributes {
-            match schema.attributes.contains_key(attribute.name.as_str()) {
-                true => drop(arguments.insert(attribute.name.as_str(), &attribute.expr)),
-                false => diagnostics.push(unknown_member(&attribute.name, false, schema)),
+            if schema.attributes.contains_key(attribute.name.as_str()) {
+                drop(arguments.insert(attribute.name.as_str(), &attribute.expr))
+            } else {
+                diagnostics.push(unknown_member(&attribute.name, false, schema))
             }
         }
         let mut blocks = group_blocks(&content.blocks, schema, diagnostics);

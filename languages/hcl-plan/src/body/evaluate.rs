@@ -61,9 +61,10 @@ impl Template {
             ))
         });
         let object = Value::object(members);
-        match evaluator.errors.is_empty() {
-            true => Ok(object),
-            false => Err(evaluator.errors),
+        if evaluator.errors.is_empty() {
+            Ok(object)
+        } else {
+            Err(evaluator.errors)
         }
     }
 

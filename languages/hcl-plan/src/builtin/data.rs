@@ -87,17 +87,19 @@ pub(super) fn plan(request: &PlanRequest) -> Response<PlannedObject> {
     let value = if request.config.is_null() {
         request.config.clone()
     } else if prior.is_null() || is_replaced {
-        let output = match input.is_null() {
-            true => null(),
-            false => unknown_output(),
+        let output = if input.is_null() {
+            null()
+        } else {
+            unknown_output()
         };
         let id = Value::unknown_not_null(Type::String);
         object([id, input, output, triggers])
     } else {
         let [id, old_input, output, _] = attributes(prior);
-        let output = match old_input == input {
-            true => output,
-            false => unknown_output(),
+        let output = if old_input == input {
+            output
+        } else {
+            unknown_output()
         };
         object([id, input, output, triggers])
     };

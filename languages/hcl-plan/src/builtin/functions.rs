@@ -88,9 +88,10 @@ fn encode(value: &Value, depth: usize) -> String {
 /// Writes a line per entry, and aligns the `=` of consecutive single-line entries.
 fn assignments(entries: &Entries, depth: usize) -> String {
     let encoded = entries.iter().map(|(name, value)| {
-        let key = match is_identifier(name) {
-            true => name.to_string(),
-            false => quote(name),
+        let key = if is_identifier(name) {
+            name.to_string()
+        } else {
+            quote(name)
         };
         (key, encode(value, depth))
     });

@@ -32,31 +32,37 @@ fn dispatch<R: Clone, T>(
     let is_builtin = |request: &R| provider(request).config.provider.is_builtin();
     let forwarded = requests.iter().filter(|request| !is_builtin(request));
     let forwarded: Vec<R> = forwarded.cloned().collect();
-    let responses = match forwarded.is_empty() {
-        true => Vec::new(),
-        false => plugins(&forwarded),
+    let responses = if forwarded.is_empty() {
+        Vec::new()
+    } else {
+        plugins(&forwarded)
     };
     let mut responses = responses.into_iter();
-    let respond = |request| match is_builtin(request) {
-        true => builtin(request),
-        false => (responses.next())
-            .unwrap_or_else(|| Response::error("the provider did not respond", "")),
+    let respond = |request| {
+        if is_builtin(request) {
+            builtin(request)
+        } else {
+            (responses.next())
+                .unwrap_or_else(|| Response::error("the provider did not respond", ""))
+        }
     };
     requests.iter().map(respond).collect()
 }
 
 impl Providers for WithBuiltin<'_> {
     fn provider_schema(&self, provider: &ProviderAddress) -> Result<Arc<Schema>, String> {
-        match provider.is_builtin() {
-            true => Ok(Arc::default()),
-            false => self.0.provider_schema(provider),
+        if provider.is_builtin() {
+            Ok(Arc::default())
+        } else {
+            self.0.provider_schema(provider)
         }
     }
 
     fn meta_schema(&self, provider: &ProviderAddress) -> Result<Option<Arc<Schema>>, String> {
-        match provider.is_builtin() {
-            true => Ok(None),
-            false => self.0.meta_schema(provider),
+        if provider.is_builtin() {
+            Ok(None)
+        } else {
+            self.0.meta_schema(provider)
         }
     }
 
@@ -76,23 +82,26 @@ impl Providers for WithBuiltin<'_> {
     }
 
     fn resource_types(&self, provider: &ProviderAddress, mode: ResourceMode) -> Vec<String> {
-        match provider.is_builtin() {
-            true => Vec::from_iter(schemas::resource_type(mode).map(str::to_owned)),
-            false => self.0.resource_types(provider, mode),
+        if provider.is_builtin() {
+            Vec::from_iter(schemas::resource_type(mode).map(str::to_owned))
+        } else {
+            self.0.resource_types(provider, mode)
         }
     }
 
     fn validate_provider(&self, provider: &ProviderAddress, config: &Value) -> Response<()> {
-        match provider.is_builtin() {
-            true => Response::ok(()),
-            false => self.0.validate_provider(provider, config),
+        if provider.is_builtin() {
+            Response::ok(())
+        } else {
+            self.0.validate_provider(provider, config)
         }
     }
 
     fn configure(&self, instance: &ProviderInstance, config: &Value) -> Response<()> {
-        match instance.config.provider.is_builtin() {
-            true => Response::ok(()),
-            false => self.0.configure(instance, config),
+        if instance.config.provider.is_builtin() {
+            Response::ok(())
+        } else {
+            self.0.configure(instance, config)
         }
     }
 
@@ -129,9 +138,10 @@ impl Providers for WithBuiltin<'_> {
     }
 
     fn move_state(&self, request: &MoveRequest) -> Response<ProviderObject> {
-        match request.provider.config.provider.is_builtin() {
-            true => data::move_state(request),
-            false => self.0.move_state(request),
+        if request.provider.config.provider.is_builtin() {
+            data::move_state(request)
+        } else {
+            self.0.move_state(request)
         }
     }
 
@@ -140,9 +150,10 @@ impl Providers for WithBuiltin<'_> {
         provider: &ProviderAddress,
         name: &str,
     ) -> Result<Option<Arc<FunctionSchema>>, String> {
-        match provider.is_builtin() {
-            true => Ok(functions::schema(name).map(Arc::new)),
-            false => self.0.function_schema(provider, name),
+        if provider.is_builtin() {
+            Ok(functions::schema(name).map(Arc::new))
+        } else {
+            self.0.function_schema(provider, name)
         }
     }
 
@@ -152,9 +163,10 @@ impl Providers for WithBuiltin<'_> {
         name: &str,
         arguments: &[Value],
     ) -> Result<Value, String> {
-        match provider.is_builtin() {
-            true => functions::call(name, arguments),
-            false => self.0.call_function(provider, name, arguments),
+        if provider.is_builtin() {
+            functions::call(name, arguments)
+        } else {
+            self.0.call_function(provider, name, arguments)
         }
     }
 }

@@ -289,9 +289,10 @@ impl Linker<'_, '_> {
             (Referent::SelfObject, _) => names.has_self,
             _ => true,
         };
-        match is_defined {
-            true => Ok(None),
-            false => Err(unavailable_name(traversal)),
+        if is_defined {
+            Ok(None)
+        } else {
+            Err(unavailable_name(traversal))
         }
     }
 

@@ -29,9 +29,10 @@ impl Graph<'_> {
             done += 1;
             let is_resource = self.nodes[id].resource().is_some();
             stages.resize_with(stages.len().max(earliest[id] + 1), Stage::default);
-            match is_resource {
-                true => stages[earliest[id]].resources.push(id),
-                false => stages[earliest[id]].values.push(id),
+            if is_resource {
+                stages[earliest[id]].resources.push(id)
+            } else {
+                stages[earliest[id]].values.push(id)
             }
             let next = earliest[id] + usize::from(is_resource);
             for &dependent in &dependents[id] {
@@ -105,9 +106,10 @@ impl Graph<'_> {
             NodeKind::Resource(it) => (it.block.address.to_string(), &it.block.span),
             NodeKind::UntypedResource(block) => (block.address.to_string(), &block.span),
         };
-        match path.is_root() {
-            true => (name, Some(span)),
-            false => (format!("{path}.{name}"), Some(span)),
+        if path.is_root() {
+            (name, Some(span))
+        } else {
+            (format!("{path}.{name}"), Some(span))
         }
     }
 }

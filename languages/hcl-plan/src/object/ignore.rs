@@ -32,9 +32,10 @@ fn restore(config: &Value, prior: &Value, path: &[StepKind]) -> Value {
             Some(value) => entries.insert(name.clone(), value.clone().with_marks(prior.marks())),
             None => entries.remove(name),
         };
-        return match entries.is_empty() && config.is_null() {
-            true => config.clone(),
-            false => Value::map((**element).clone(), entries).with_marks(config.marks()),
+        return if entries.is_empty() && config.is_null() {
+            config.clone()
+        } else {
+            Value::map((**element).clone(), entries).with_marks(config.marks())
         };
     }
     let step = match (config.data(), name.parse()) {

@@ -40,9 +40,10 @@ impl ResourceType {
             marks.sensitive
         });
         let value = value.mark_paths(&paths);
-        match self.has_secrets {
-            true => Members::from(&self.schema.block).mark(&value),
-            false => value,
+        if self.has_secrets {
+            Members::from(&self.schema.block).mark(&value)
+        } else {
+            value
         }
     }
 

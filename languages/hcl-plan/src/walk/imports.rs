@@ -127,9 +127,10 @@ fn items(import: &Import, scope: &InstanceScope<'_>) -> Result<Vec<Item>, Diagno
         return Ok(items.collect());
     }
     let repetition = Repetition::ForEach(expr.clone());
-    let items = match is_list && value.is_unknown() {
-        true => None,
-        false => expand(&repetition, scope)?,
+    let items = if is_list && value.is_unknown() {
+        None
+    } else {
+        expand(&repetition, scope)?
     };
     items.ok_or_else(|| unknown_error(&repetition))
 }

@@ -35,9 +35,10 @@ impl Walk<'_> {
                 .filter(|it| !self.is_interior[**it])
             {
                 let module = &graph.modules[graph.nodes[outer].module];
-                match outer == module.close {
-                    true => boundary.extend(module.outputs.values()),
-                    false => boundary.extend([outer]),
+                if outer == module.close {
+                    boundary.extend(module.outputs.values())
+                } else {
+                    boundary.extend([outer])
                 }
             }
             if let Some(resource) = node.resource()
@@ -72,9 +73,10 @@ impl Walk<'_> {
                 NodeKind::Resource(it) => InputName::Resource(it.block.address.clone()),
                 _ => continue,
             };
-            let instances = match node.module == site.module {
-                true => Some(site.instance..site.instance + 1),
-                false => (self.values.calls[node.module].get(site.instance).cloned()).flatten(),
+            let instances = if node.module == site.module {
+                Some(site.instance..site.instance + 1)
+            } else {
+                (self.values.calls[node.module].get(site.instance).cloned()).flatten()
             };
             inputs.extend(instances.into_iter().flatten().map(|instance| Input {
                 module: self.values.instances[node.module][instance].address.clone(),

@@ -88,10 +88,13 @@ impl<'a> Walk<'a> {
             Some(_) if reason.is_some() && block.lifecycle.prevent_destroy => {
                 return Err(prevented_destroy("replaces"));
             }
-            Some(_) if reason.is_some() => match self.create_before_destroy[task.detail.id] {
-                true => Action::CreateThenDelete,
-                false => Action::DeleteThenCreate,
-            },
+            Some(_) if reason.is_some() => {
+                if self.create_before_destroy[task.detail.id] {
+                    Action::CreateThenDelete
+                } else {
+                    Action::DeleteThenCreate
+                }
+            }
             Some(prior) if is_unchanged(&prior.value, &after) => Action::NoOp,
             Some(_) => Action::Update,
         };
@@ -119,10 +122,10 @@ impl<'a> Walk<'a> {
                 return Ok(Some(ActionReason::ReplaceByTriggers));
             }
         }
-        Ok(match prior.tainted {
-            true => Some(ActionReason::ReplaceBecauseTainted),
-            false => (self.options.replace.contains(&task.address))
-                .then_some(ActionReason::ReplaceByRequest),
+        Ok(if prior.tainted {
+            Some(ActionReason::ReplaceBecauseTainted)
+        } else {
+            (self.options.replace.contains(&task.address)).then_some(ActionReason::ReplaceByRequest)
         })
     }
 
@@ -217,9 +220,12 @@ fn replacement_request(task: &InstanceTask<'_>) -> Option<PlanRequest> {
 /// because it is unknown. A missing value counts as null.
 fn differs(before: &Value, after: &Value, path: &Path) -> bool {
     fn part<'v>(value: &'v Value, path: &Path) -> Option<&'v Value> {
-        let descend = |value: &'v Value, step| match value.is_unknown() {
-            true => Some(value),
-            false => value.child(step),
+        let descend = |value: &'v Value, step| {
+            if value.is_unknown() {
+                Some(value)
+            } else {
+                value.child(step)
+            }
         };
         (path.0.iter().try_fold(value, descend)).filter(|part| !part.is_null())
     }

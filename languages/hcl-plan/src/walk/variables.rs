@@ -156,9 +156,10 @@ fn convert(variable: &Variable, given: &VariableInput<'_>) -> Result<Value, Diag
     }
     let marked = given.value.clone().with_marks(variable.marks());
     let value = (variable.convert(&marked)).map_err(|reason| error(&explain(&reason, &marked)))?;
-    match value.is_null() && !variable.nullable {
-        true => (variable.default.clone()).ok_or_else(|| error("the variable is not nullable")),
-        false => Ok(value),
+    if value.is_null() && !variable.nullable {
+        (variable.default.clone()).ok_or_else(|| error("the variable is not nullable"))
+    } else {
+        Ok(value)
     }
 }
 

@@ -90,9 +90,10 @@ fn summarize(plan: &Plan) -> String {
 fn describe(change: &ResourceChange) -> String {
     let mut shown = change.after.entries().clone();
     shown.retain(|name, value| SHOWN.contains(&&**name) && !value.is_null());
-    let after = match change.after.is_null() {
-        true => render(&change.after),
-        false => render(&Value::object(shown)),
+    let after = if change.after.is_null() {
+        render(&change.after)
+    } else {
+        render(&Value::object(shown))
     };
     let mut words = vec![
         change.address.to_string(),

@@ -22,9 +22,10 @@ pub fn unify(types: &[Type]) -> Option<Type> {
     let decided = || types.iter().filter(|ty| !ty.is_dynamic());
     let sample = decided().next()?;
     if !sample.is_primitive() && decided().all(|ty| discriminant(ty) == discriminant(sample)) {
-        return match types.iter().any(Type::is_dynamic) {
-            true => Some(Type::Dynamic),
-            false => unify_same_kind(sample, types),
+        return if types.iter().any(Type::is_dynamic) {
+            Some(Type::Dynamic)
+        } else {
+            unify_same_kind(sample, types)
         };
     }
     let all = |test: fn(&Type) -> bool| !sample.is_primitive() && decided().all(test);
@@ -92,9 +93,12 @@ fn unify_with_collections(types: &[Type], collection: fn(Type) -> Type) -> Optio
         .cloned()
         .collect();
     let flattened = flatten_into(&structures, collection)?;
-    let replaced = types.iter().map(|ty| match is_structural(ty) {
-        true => flattened.clone(),
-        false => ty.clone(),
+    let replaced = types.iter().map(|ty| {
+        if is_structural(ty) {
+            flattened.clone()
+        } else {
+            ty.clone()
+        }
     });
     unify(&replaced.collect::<Vec<_>>()).filter(Type::is_collection)
 }

@@ -16,9 +16,10 @@ pub fn decode(text: &str) -> Result<Value, Error> {
     let value = parser.value(0)?;
     parser.skip_space();
     // OpenTofu ignores everything from a surplus closing bracket onwards.
-    match parser.rest.is_empty() || parser.rest.starts_with([']', '}']) {
-        true => Ok(value),
-        false => Err(parser.expected("expected the end of the text")),
+    if parser.rest.is_empty() || parser.rest.starts_with([']', '}']) {
+        Ok(value)
+    } else {
+        Err(parser.expected("expected the end of the text"))
     }
 }
 
@@ -82,9 +83,10 @@ impl Parser<'_> {
         if self.eat_after_space(close) {
             return Ok(false);
         }
-        match is_first || self.eat(",") {
-            true => Ok(true),
-            false => Err(self.expected(&format!("expected `,` or `{close}`"))),
+        if is_first || self.eat(",") {
+            Ok(true)
+        } else {
+            Err(self.expected(&format!("expected `,` or `{close}`")))
         }
     }
 

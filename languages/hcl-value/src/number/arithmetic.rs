@@ -125,11 +125,12 @@ impl Number {
     }
 
     fn in_range(self) -> Result<Self, Error> {
-        match self.is_in_range() {
-            true => Ok(self),
-            false => Err(Error::new(
+        if self.is_in_range() {
+            Ok(self)
+        } else {
+            Err(Error::new(
                 "the result is out of range: numbers can have about 4,900 digits",
-            )),
+            ))
         }
     }
 
@@ -156,9 +157,10 @@ impl Number {
     /// Removes the sign.
     #[must_use]
     pub fn abs(&self) -> Self {
-        match self.has_minus_sign() {
-            true => self.negate(),
-            false => self.clone(),
+        if self.has_minus_sign() {
+            self.negate()
+        } else {
+            self.clone()
         }
     }
 

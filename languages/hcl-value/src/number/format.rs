@@ -16,9 +16,10 @@ struct Decimal {
 impl Decimal {
     /// Converts `mantissa * 2^exponent` without rounding.
     fn exact(mantissa: &BigUint, exponent: i64) -> Self {
-        let scaled = match exponent < 0 {
-            true => mantissa * power_of_five(exponent.unsigned_abs()),
-            false => mantissa << exponent,
+        let scaled = if exponent < 0 {
+            mantissa * power_of_five(exponent.unsigned_abs())
+        } else {
+            mantissa << exponent
         };
         let digits = scaled.to_string().into_bytes();
         let point = digits.len() as i64 + exponent.min(0);
@@ -58,9 +59,10 @@ impl Decimal {
 
     fn trimmed(mut self) -> Self {
         while self.digits.pop_if(|digit| *digit == b'0').is_some() {}
-        match self.digits.is_empty() {
-            true => Self::default(),
-            false => self,
+        if self.digits.is_empty() {
+            Self::default()
+        } else {
+            self
         }
     }
 
@@ -81,9 +83,10 @@ impl Decimal {
     fn round(self, place: i64) -> Self {
         let next = self.digit(place - 1);
         let is_tie = next == b'5' && self.last_place() == place - 1;
-        let up = match is_tie {
-            true => self.digit(place) % 2 == 1,
-            false => next >= b'5',
+        let up = if is_tie {
+            self.digit(place) % 2 == 1
+        } else {
+            next >= b'5'
         };
         self.cut(place, up)
     }

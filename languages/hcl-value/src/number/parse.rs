@@ -47,9 +47,10 @@ impl Number {
             exponent: twos,
         };
         let scale = Exact::integer(power_of_five(fives.unsigned_abs()));
-        match fives < 0 {
-            true => exact = exact.divide(&scale, LITERAL_PRECISION),
-            false => exact.mantissa *= scale.mantissa,
+        if fives < 0 {
+            exact = exact.divide(&scale, LITERAL_PRECISION)
+        } else {
+            exact.mantissa *= scale.mantissa
         }
         Some(exact.round(LITERAL_PRECISION)).filter(Self::is_in_range)
     }

@@ -46,9 +46,10 @@ impl Value {
         if self.has_undecided_type() || other.has_undecided_type() {
             return (!a.conforms_to(b) && !b.conforms_to(a)).then_some(false);
         }
-        match a == b {
-            true => self.equals_with_same_type(other),
-            false => Some(false),
+        if a == b {
+            self.equals_with_same_type(other)
+        } else {
+            Some(false)
         }
     }
 
@@ -79,11 +80,12 @@ impl Value {
                 let mut results = self.children().zip(other.children()).map(|(a, b)| {
                     (a.equals_as_null_or_unknown(b)).unwrap_or_else(|| a.equals_with_same_type(b))
                 });
-                match self.ty().is_sequence() {
+                if self.ty().is_sequence() {
                     // As in OpenTofu, stop at the first unknown comparison, even if later elements
                     // differ.
-                    true => results.find(|result| *result != Some(true)),
-                    false => results.min_by_key(|result| (*result != Some(false), *result)),
+                    results.find(|result| *result != Some(true))
+                } else {
+                    results.min_by_key(|result| (*result != Some(false), *result))
                 }
                 .unwrap_or(Some(true))
             }

@@ -65,9 +65,10 @@ impl<'t> ConditionResolver<'t> for SkippedOperand<'_, 't> {
         at: NodeRef<'t>,
         folder: &mut Folder<'_, 't, '_>,
     ) -> Result<bool, Reported> {
-        match self.is_defined(name) {
-            true => Ok(false),
-            false => self.0.resolve_condition(name, at, folder),
+        if self.is_defined(name) {
+            Ok(false)
+        } else {
+            self.0.resolve_condition(name, at, folder)
         }
     }
 

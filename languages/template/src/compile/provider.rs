@@ -177,9 +177,10 @@ impl ProviderReader<'_> {
             secret.insert(COMPUTED_KEY.to_owned(), encoded.into());
         }
         let parameter = secrets_parameter_name(name, &open, &expressions);
-        let body = match expressions.is_empty() {
-            true => body::encode_provider(&open, (!secret.is_empty()).then_some(&*parameter)),
-            false => body::encode_computed_provider(&expressions.public, &open, &parameter),
+        let body = if expressions.is_empty() {
+            body::encode_provider(&open, (!secret.is_empty()).then_some(&*parameter))
+        } else {
+            body::encode_computed_provider(&expressions.public, &open, &parameter)
         };
         let secrets = (!secret.is_empty()).then(|| (parameter, Json::Object(secret)));
         ConfiguredProvider {
@@ -359,12 +360,13 @@ impl ProviderReader<'_> {
 
     fn describe_sources(&self) -> String {
         let known: Vec<&str> = self.sources.iter().copied().collect();
-        match known.is_empty() {
-            true => "Terraform provider addresses, such as hashicorp/aws".to_owned(),
-            false => format!(
+        if known.is_empty() {
+            "Terraform provider addresses, such as hashicorp/aws".to_owned()
+        } else {
+            format!(
                 "{}, and Terraform provider addresses, such as hashicorp/aws",
                 known.join(", ")
-            ),
+            )
         }
     }
 }

@@ -48,9 +48,10 @@ pub(super) fn select(arguments: &Value, limits: &Limits) -> Result<Value, String
                 _ => None,
             };
             let index = integer.ok_or("a list index must be an integer")?;
-            let offset = match index < 0 {
-                true => items.len() as i64 + index,
-                false => index,
+            let offset = if index < 0 {
+                items.len() as i64 + index
+            } else {
+                index
             };
             usize::try_from(offset)
                 .ok()

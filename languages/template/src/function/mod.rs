@@ -331,9 +331,10 @@ pub(crate) fn check_depth(result: &Value, limits: &Limits) -> Result<(), String>
     /// function may select only part of a deep intermediate result.
     const MAX_LEVELS: usize = 256;
     let limit = limits.nesting.max(MAX_LEVELS);
-    match body::encoded_depth(result) > limit {
-        true => Err(format!("the result is nested deeper than {limit} levels")),
-        false => Ok(()),
+    if body::encoded_depth(result) > limit {
+        Err(format!("the result is nested deeper than {limit} levels"))
+    } else {
+        Ok(())
     }
 }
 

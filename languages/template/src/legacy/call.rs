@@ -29,9 +29,10 @@ impl<'t> Translator<'t> {
                 let mut is_first = true;
                 self.emit_call(call, "if", |this, arguments| {
                     this.list(arguments, |this, branch| {
-                        match std::mem::take(&mut is_first) {
-                            true => this.condition(branch),
-                            false => this.translate_value(branch),
+                        if std::mem::take(&mut is_first) {
+                            this.condition(branch)
+                        } else {
+                            this.translate_value(branch)
                         }
                     });
                 });

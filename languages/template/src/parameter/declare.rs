@@ -116,9 +116,10 @@ fn warn_about_misread_scalars(
 ) {
     let mut warn = |misread: &[Misread], path: String| {
         for found in declared.kind.unintended_scalars(misread) {
-            let message = match declared.hidden {
-                true => Misread::HIDDEN_MESSAGE.to_owned(),
-                false => found.message(),
+            let message = if declared.hidden {
+                Misread::HIDDEN_MESSAGE.to_owned()
+            } else {
+                found.message()
             };
             let (source, at) = (reporter.source, found.position);
             reporter

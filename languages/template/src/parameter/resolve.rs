@@ -293,9 +293,10 @@ impl<'g> SelectedValue<'g> {
             self.misread
         };
         for found in declaration.kind.unintended_scalars(unreported) {
-            let message = match declaration.hidden {
-                true => Misread::HIDDEN_MESSAGE.to_owned(),
-                false => found.message(),
+            let message = if declaration.hidden {
+                Misread::HIDDEN_MESSAGE.to_owned()
+            } else {
+                found.message()
             };
             let path = format!("parameters.{}", declaration.name);
             collector.warning(self.source, found.position, path, message);
@@ -356,9 +357,12 @@ fn resolve_one(
     }
     let mut is_valid = true;
     for item in &declaration.constraints {
-        let displayed = || match declaration.hidden {
-            true => "the value".to_owned(),
-            false => truncate_for_display(&value.to_json()),
+        let displayed = || {
+            if declaration.hidden {
+                "the value".to_owned()
+            } else {
+                truncate_for_display(&value.to_json())
+            }
         };
         let Some(misfit) = constraint::describe_violation(&value, &item.constraint, displayed)
         else {

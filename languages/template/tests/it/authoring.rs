@@ -29,9 +29,10 @@ impl Lookup for EmptyLookup {
 /// Compiles a template with environments. Prepends `heat_template_version` unless the template has
 /// a version or starts with a JSON comment.
 fn compiled(template: &str, environments: &[&str]) -> Result<Compiled, Problems> {
-    let version = match template.contains("heat_template_version") || template.starts_with('/') {
-        true => "",
-        false => "heat_template_version: 2021-04-16\n",
+    let version = if template.contains("heat_template_version") || template.starts_with('/') {
+        ""
+    } else {
+        "heat_template_version: 2021-04-16\n"
     };
     let blob: Arc<[u8]> = Arc::from(&b"\x00\xffPNG"[..]);
     let environments: Vec<_> = environments

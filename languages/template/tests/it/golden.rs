@@ -78,9 +78,10 @@ fn described(compiled: &Compiled) -> String {
         let fragment = &resource.fragment;
         match &resource.definition {
             None => {
-                let label = match fragment.nests {
-                    true => "stands for others",
-                    false => "left out",
+                let label = if fragment.nests {
+                    "stands for others"
+                } else {
+                    "left out"
                 };
                 writeln!(out, "{}: {label}", resource.name).unwrap();
             }

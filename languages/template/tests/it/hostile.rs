@@ -19,9 +19,10 @@ const STACK_BYTES: usize = 1 << 20;
 const DEFAULT_STACK_BYTES: usize = 2 << 20;
 
 fn compiled_with(template: &str, files: Files, limits: Limits) -> Result<Compiled, Problems> {
-    let stack_bytes = match limits.nesting > Limits::default().nesting {
-        true => DEFAULT_STACK_BYTES,
-        false => STACK_BYTES,
+    let stack_bytes = if limits.nesting > Limits::default().nesting {
+        DEFAULT_STACK_BYTES
+    } else {
+        STACK_BYTES
     };
     let template = template.to_owned();
     let run = move || {

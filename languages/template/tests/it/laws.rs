@@ -233,12 +233,15 @@ fn defer_arguments(
         Json::Object(map) => map
             .iter()
             // Booleans such as `permutations` must be known at compile time.
-            .map(|(key, value)| match value.is_boolean() {
-                true => (key.clone(), value.clone()),
-                false => (
-                    key.clone(),
-                    defer_arguments(value, chosen, levels - 1, values),
-                ),
+            .map(|(key, value)| {
+                if value.is_boolean() {
+                    (key.clone(), value.clone())
+                } else {
+                    (
+                        key.clone(),
+                        defer_arguments(value, chosen, levels - 1, values),
+                    )
+                }
             })
             .collect::<Map<_, _>>()
             .into(),

@@ -123,18 +123,20 @@ impl<'l> Evaluator<'l> {
     /// expression's `MAX_STEPS` limit.
     pub(super) fn charge(&mut self, steps: usize) -> YaqlResult<()> {
         self.pending_steps = self.pending_steps.saturating_add(steps);
-        match self.pending_steps >= STEPS_PER_CHARGE {
-            true => self.flush_charges(),
-            false => Ok(()),
+        if self.pending_steps >= STEPS_PER_CHARGE {
+            self.flush_charges()
+        } else {
+            Ok(())
         }
     }
 
     /// Charges memory to the budget.
     pub(super) fn allocate(&mut self, bytes: usize) -> YaqlResult<()> {
         self.allocated = self.allocated.saturating_add(bytes);
-        match self.allocated - self.charged_bytes >= BYTES_PER_CHARGE {
-            true => self.flush_charges(),
-            false => Ok(()),
+        if self.allocated - self.charged_bytes >= BYTES_PER_CHARGE {
+            self.flush_charges()
+        } else {
+            Ok(())
         }
     }
 
@@ -157,9 +159,10 @@ impl<'l> Evaluator<'l> {
     /// Fails if a list of this length would be too long. Called before the list is allocated.
     pub(super) fn check_items(&self, count: usize) -> YaqlResult<()> {
         let limit = self.limits.list_items;
-        match count > limit {
-            true => Err(format!("a list in the expression has more than {limit} items").into()),
-            false => Ok(()),
+        if count > limit {
+            Err(format!("a list in the expression has more than {limit} items").into())
+        } else {
+            Ok(())
         }
     }
 
@@ -557,11 +560,12 @@ fn container_extent<'i>(items: impl Iterator<Item = &'i Item>) -> YaqlResult<Ext
             format!("lists and maps are nested more than {MAX_VALUE_DEPTH} levels deep").into(),
         );
     }
-    match total.size > MAX_VALUE_SIZE {
-        true => Err(format!(
-            "a value in the expression has more than {MAX_VALUE_SIZE} nested elements"
+    if total.size > MAX_VALUE_SIZE {
+        Err(
+            format!("a value in the expression has more than {MAX_VALUE_SIZE} nested elements")
+                .into(),
         )
-        .into()),
-        false => Ok(total),
+    } else {
+        Ok(total)
     }
 }

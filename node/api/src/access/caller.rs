@@ -273,11 +273,12 @@ impl Authenticator {
             EXTERNAL_USER => id.parse().is_ok_and(|end: u64| end > now_ms()),
             _ => parse_digest(id).is_none_or(|signed| state.revoked(&signed).is_none()),
         });
-        match is_valid {
-            true => Ok(()),
-            false => Err(unauthenticated(&format!(
+        if is_valid {
+            Ok(())
+        } else {
+            Err(unauthenticated(&format!(
                 "the caller's credential ({kind}) has been revoked or has expired"
-            ))),
+            )))
         }
     }
 
@@ -383,18 +384,19 @@ impl Authenticator {
         if is_member || (grants.is_empty() && self.policy.trust_any_certificate) {
             return Ok(Caller::with_full_access(by));
         }
-        match grants.is_empty() {
-            true => Err(format!(
+        if grants.is_empty() {
+            Err(format!(
                 "the certificate of {name} grants no role in this cluster: issue a \
                  certificate with `anneal tls client`, or start the members with \
                  --any-certificate to accept certificates without roles"
-            )),
-            false => Ok(Caller {
+            ))
+        } else {
+            Ok(Caller {
                 auth_method: by,
                 grants: grants.into(),
                 is_member,
                 expires_ms: Some(unix_millis(certificate.valid_until())),
-            }),
+            })
         }
     }
 }

@@ -43,13 +43,14 @@ pub fn check(uri: &Uri, headers: &HeaderMap, trust: RequestTrust<'_>) -> Result<
     let is_known = host.eq_ignore_ascii_case("localhost")
         || host.parse::<IpAddr>().is_ok()
         || host.eq_ignore_ascii_case(self::host(trust.advertised));
-    match is_known || trust.is_secure || trust.has_token || host.is_empty() {
-        true => Ok(()),
-        false => Err(format!(
+    if is_known || trust.is_secure || trust.has_token || host.is_empty() {
+        Ok(())
+    } else {
+        Err(format!(
             "this member does not recognize the host name {host}: connect by IP address, \
              start the member with --advertise {host}:PORT, or present a token from `anneal \
              token create`"
-        )),
+        ))
     }
 }
 

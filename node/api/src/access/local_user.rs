@@ -26,9 +26,10 @@ const ANY_COOKIE: [u8; 8] = [0xff; 8];
 /// Only an established socket that a process still holds is considered. The kernel reports orphaned
 /// sockets as owned by root, so a client could otherwise become root by disconnecting quickly.
 pub(super) fn peer_user_id(remote: SocketAddr, local: SocketAddr) -> Option<u32> {
-    let found = match *HAS_SOCK_DIAG {
-        true => query_sock_diag(remote, local),
-        false => search_proc_tables(remote, local),
+    let found = if *HAS_SOCK_DIAG {
+        query_sock_diag(remote, local)
+    } else {
+        search_proc_tables(remote, local)
     };
     match found {
         Ok(user) => user,

@@ -41,9 +41,10 @@ impl Permit {
             RequiredAccess::InAllNamespaces(role) => caller.has_role(role, None),
             RequiredAccess::Member => caller.is_member,
         };
-        match is_allowed {
-            true => Ok(Self { caller, required }),
-            false => Err(missing_permission(&caller, required, None)),
+        if is_allowed {
+            Ok(Self { caller, required })
+        } else {
+            Err(missing_permission(&caller, required, None))
         }
     }
 
@@ -88,12 +89,13 @@ impl Permit {
             RequiredAccess::RoleOrResourceToken(role)
                 if !self.caller.has_role(role, Some(namespace)) =>
             {
-                Err(match self.caller.grants.is_empty() {
-                    true => unauthenticated(
+                Err(if self.caller.grants.is_empty() {
+                    unauthenticated(
                         "authentication required: provide the resource's token or your own \
                      credentials",
-                    ),
-                    false => missing_permission(&self.caller, self.required, Some(namespace)),
+                    )
+                } else {
+                    missing_permission(&self.caller, self.required, Some(namespace))
                 })
             }
             _ => Ok(()),

@@ -56,20 +56,20 @@ pub fn is_access_token(text: &str) -> bool {
 /// Returns a message that describes the expected format.
 pub(crate) fn check_id(id: &str) -> Result<(), String> {
     let is_id_byte = |byte: u8| byte.is_ascii_digit() || byte.is_ascii_lowercase();
-    match id.len() == ID_CHARACTERS && id.bytes().all(is_id_byte) {
-        true => Ok(()),
-        false => Err(format!(
+    if id.len() == ID_CHARACTERS && id.bytes().all(is_id_byte) {
+        Ok(())
+    } else {
+        Err(format!(
             "a token id must consist of {ID_CHARACTERS} digits or lower-case letters"
-        )),
+        ))
     }
 }
 
 /// Redacts the secret token in the path of a signal URL.
 pub fn redact_tokens(path: &str) -> String {
-    let parts = path.split('/').map(|part| match is_signal_token(part) {
-        true => "*",
-        false => part,
-    });
+    let parts = path
+        .split('/')
+        .map(|part| if is_signal_token(part) { "*" } else { part });
     parts.collect::<Vec<_>>().join("/")
 }
 

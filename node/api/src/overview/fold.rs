@@ -141,9 +141,12 @@ impl GraphBuilder {
             let mut sizes: Vec<u64> = graph.nodes.iter().map(|it| it.resources).collect();
             sizes.sort_unstable_by(|one, other| other.cmp(one));
             let threshold = sizes.get(MAX_NODES - 1).copied().unwrap_or_default();
-            graph.merge(|node| match node.resources > threshold {
-                true => node.type_name.to_string(),
-                false => String::new(),
+            graph.merge(|node| {
+                if node.resources > threshold {
+                    node.type_name.to_string()
+                } else {
+                    String::new()
+                }
             });
         }
         graph

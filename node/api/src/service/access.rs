@@ -233,12 +233,13 @@ pub(super) fn planner_needs_upgrade() -> Status {
 fn validate_name(name: &str) -> Result<&str, Status> {
     let name = name.trim();
     let fits = (1..=NAME_LIMIT).contains(&name.chars().count());
-    match fits && !name.contains(char::is_control) {
-        true => Ok(name),
-        false => Err(invalid_argument(format!(
+    if fits && !name.contains(char::is_control) {
+        Ok(name)
+    } else {
+        Err(invalid_argument(format!(
             "the name must be a single line of 1 to {NAME_LIMIT} characters without control \
              characters"
-        ))),
+        )))
     }
 }
 

@@ -47,9 +47,10 @@ impl Api {
             },
         );
         let mut actions = actions.map_err(storage_error_status)?;
-        let next_page_token = match actions.len() > limit {
-            true => page_token::encode(&[&actions[limit - 1].instance.to_string()]),
-            false => String::new(),
+        let next_page_token = if actions.len() > limit {
+            page_token::encode(&[&actions[limit - 1].instance.to_string()])
+        } else {
+            String::new()
         };
         actions.truncate(limit);
         if let Some(redactor) = self.redactor(stack, disclosure) {

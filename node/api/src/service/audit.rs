@@ -18,9 +18,10 @@ pub(super) fn page(
     permit: &Permit,
     request: &v1::AuditRequest,
 ) -> Result<v1::AuditReply, Status> {
-    let within = match request.all_namespaces {
-        true => None,
-        false => Some(namespace(&request.namespace).map_err(crate::status::to_status)?),
+    let within = if request.all_namespaces {
+        None
+    } else {
+        Some(namespace(&request.namespace).map_err(crate::status::to_status)?)
     };
     let is_match = |row: &AuditRow| {
         within.is_none_or(|within| *row.namespace == *within)

@@ -211,9 +211,10 @@ impl Cluster for Api {
             transfer_leader,
             forward_without_timeout
         );
-        let to = match message.member == 0 && message.address.is_empty() {
-            true => None,
-            false => Some(self.find_member(&message).await?.id),
+        let to = if message.member == 0 && message.address.is_empty() {
+            None
+        } else {
+            Some(self.find_member(&message).await?.id)
         };
         let before = self.replica.member_id();
         let leader = self

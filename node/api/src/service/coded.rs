@@ -82,9 +82,10 @@ pub(super) fn differences(text: &str) -> Vec<v1::PropertyDifference> {
 
 /// Describes a resource that a drift check could not read.
 pub(super) fn check_failure(resource: String, message: String) -> v1::CheckFailure {
-    let class = match message.contains(anneal_provider_core::TIMED_OUT) {
-        true => Message::ReadTimedOut,
-        false => Message::ReadFailed,
+    let class = if message.contains(anneal_provider_core::TIMED_OUT) {
+        Message::ReadTimedOut
+    } else {
+        Message::ReadFailed
     };
     let code = class.code().to_owned();
     v1::CheckFailure {

@@ -81,9 +81,10 @@ pub(crate) fn event_to_proto(
         .as_ref()
         .and_then(|revision_info| revision_info.rollback_to);
     let action = event.action;
-    let (kind, message) = match external_reference::is_reference_creation(event, rows)? {
-        true => (external_reference::KIND, Message::ExternalObjectFound),
-        false => (event.kind.word(), event.message()),
+    let (kind, message) = if external_reference::is_reference_creation(event, rows)? {
+        (external_reference::KIND, Message::ExternalObjectFound)
+    } else {
+        (event.kind.word(), event.message())
     };
     let v1::CodedMessage {
         code,
@@ -128,9 +129,10 @@ fn physical_id(event: &Event, rows: &Rows<'_>, is_hiding: bool) -> std::io::Resu
     let Some(instance) = event.instance else {
         return Ok(String::new());
     };
-    let row = match event.physical_id.is_none() || is_hiding {
-        true => rows.get(&RowKey::Instance(instance))?,
-        false => None,
+    let row = if event.physical_id.is_none() || is_hiding {
+        rows.get(&RowKey::Instance(instance))?
+    } else {
+        None
     };
     let current_id = match &row {
         Some(RowValue::Instance(row)) => row.physical_id.as_ref(),
@@ -140,9 +142,10 @@ fn physical_id(event: &Event, rows: &Rows<'_>, is_hiding: bool) -> std::io::Resu
         return Ok(String::new());
     };
     Ok(
-        match is_hiding && (row.is_none() || is_secret_id(rows, instance, id)?) {
-            true => MASK.to_owned(),
-            false => shown_id(id).to_owned(),
+        if is_hiding && (row.is_none() || is_secret_id(rows, instance, id)?) {
+            MASK.to_owned()
+        } else {
+            shown_id(id).to_owned()
         },
     )
 }
@@ -175,9 +178,10 @@ impl Events for Api {
         let (names, is_gone, in_progress) = self.replica.read(|state| {
             let gone = state.deleted_stack(stack);
             let gone = gone.map(|row| (row.namespace.clone(), row.name.clone()));
-            let in_progress = match message.under_way {
-                true => in_progress_events(state, stack, resource, now_ms),
-                false => Vec::new(),
+            let in_progress = if message.under_way {
+                in_progress_events(state, stack, resource, now_ms)
+            } else {
+                Vec::new()
             };
             let names = StackNames::read_current(state, [stack]).get(stack).cloned();
             let is_gone = names.is_none();
@@ -195,9 +199,10 @@ impl Events for Api {
         loop {
             let reader = self.replica.rows();
             let rows = reader.newest();
-            let page = match message.newest_first {
-                true => rows.events_before(stack, last, limit),
-                false => rows.events(Some(stack), last, limit),
+            let page = if message.newest_first {
+                rows.events_before(stack, last, limit)
+            } else {
+                rows.events(Some(stack), last, limit)
             };
             let page = page.map_err(storage_error_status)?;
             let ended = page.len() < limit;
@@ -219,9 +224,10 @@ impl Events for Api {
             }
             let full = events.len() == limit;
             if full || ended || scanned >= MAX_EVENTS_SCANNED {
-                let next_page_token = match ended && !full {
-                    true => String::new(),
-                    false => page_token::encode(&[&last.0.to_string(), &last.1.to_string()]),
+                let next_page_token = if ended && !full {
+                    String::new()
+                } else {
+                    page_token::encode(&[&last.0.to_string(), &last.1.to_string()])
                 };
                 self.mark_nested(stack, &mut events);
                 if let Some(redactor) = self.redactor(stack, disclosure) {

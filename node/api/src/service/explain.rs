@@ -205,9 +205,10 @@ impl Explainer<'_> {
     /// If the caller already knows the route to a failed resource, `path` lists that route. If
     /// `path` is empty, `first_blocker` chooses the next dependency at each step.
     fn dependency_entries(&self, id: ResourceId, path: &[ResourceId]) -> Vec<Entry> {
-        let steps = match path.is_empty() {
-            true => MAX_CHAIN_DEPTH,
-            false => path.len(),
+        let steps = if path.is_empty() {
+            MAX_CHAIN_DEPTH
+        } else {
+            path.len()
         };
         let (mut entries, mut at) = (Vec::new(), id);
         for step in 0..steps {

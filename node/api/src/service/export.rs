@@ -141,9 +141,10 @@ impl ExportWriter {
             }
             Ok(())
         })?;
-        let template = match self.show_defaults {
-            true => head.template,
-            false => as_json(&hide_defaults(&head.template).map_err(SubmitError::storage)?)?,
+        let template = if self.show_defaults {
+            head.template
+        } else {
+            as_json(&hide_defaults(&head.template).map_err(SubmitError::storage)?)?
         };
         // Omit the template's closing brace, because its resources follow.
         let template = template.trim_end();
@@ -309,9 +310,10 @@ impl ExportWriter {
         let now = self
             .replica
             .read(|state| Some(state.stack(self.stack)?.row.revision));
-        match now == Some(self.revision) {
-            true => Ok(()),
-            false => Err(SubmitError::stack_changed()),
+        if now == Some(self.revision) {
+            Ok(())
+        } else {
+            Err(SubmitError::stack_changed())
         }
     }
 

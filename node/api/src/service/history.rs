@@ -36,9 +36,10 @@ pub(crate) fn page(
     if !has_more && last < row.revision.0 {
         revisions.push(current_revision(row));
     }
-    let next_page_token = match has_more {
-        true => page_token::encode(&[&last.to_string()]),
-        false => String::new(),
+    let next_page_token = if has_more {
+        page_token::encode(&[&last.to_string()])
+    } else {
+        String::new()
     };
     Ok(v1::HistoryReply {
         revisions,

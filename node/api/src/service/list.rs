@@ -26,9 +26,10 @@ impl Api {
         message: &v1::ListStacksRequest,
         permit: &Permit,
     ) -> Result<v1::ListStacksReply, Status> {
-        let namespace_filter = match message.all_namespaces {
-            true => None,
-            false => Some(namespace(&message.namespace).map_err(to_status)?),
+        let namespace_filter = if message.all_namespaces {
+            None
+        } else {
+            Some(namespace(&message.namespace).map_err(to_status)?)
         };
         if message.deleted {
             return Ok(operations::list_deleted_stacks(
@@ -44,16 +45,13 @@ impl Api {
             namespace: namespace_filter,
             limit: page_token::page_items(message.page_size),
         };
-        let (ids, next_page_token) = match message.newest_first {
-            true => {
-                let after = query.parse_age_token()?;
-                self.replica.read(|state| query.by_age(state, after))
-            }
-            false => {
-                let start = page_token::decode::<2>(&message.page_token)?;
-                self.replica
-                    .read(|state| query.by_name(state, start.as_ref()))
-            }
+        let (ids, next_page_token) = if message.newest_first {
+            let after = query.parse_age_token()?;
+            self.replica.read(|state| query.by_age(state, after))
+        } else {
+            let start = page_token::decode::<2>(&message.page_token)?;
+            self.replica
+                .read(|state| query.by_name(state, start.as_ref()))
         };
         let now_ms = self.replica.state_ms_now();
         // Lock the state separately for each stack, because computing a status reason may scan many
@@ -82,12 +80,13 @@ impl Api {
             out_of_date: self.changed_sources(StackId(snapshot.stack.id)),
             ..snapshot.stack
         };
-        let disclosure = match permit
+        let disclosure = if permit
             .caller
             .has_role(Role::Operator, Some(&stack.namespace))
         {
-            true => Disclosure::Generated,
-            false => Disclosure::Redacted,
+            Disclosure::Generated
+        } else {
+            Disclosure::Redacted
         };
         self.add_provider_details(&mut stack, disclosure);
         stack

@@ -221,9 +221,10 @@ async fn read_local_logs(
         return Ok(None);
     };
     let Logs { text, end, changed } = logs;
-    let text = match disclosure.shows_all() {
-        true => Some(text),
-        false => mask_if_instance_exists(api, log_source, text).map_err(storage_error_status)?,
+    let text = if disclosure.shows_all() {
+        Some(text)
+    } else {
+        mask_if_instance_exists(api, log_source, text).map_err(storage_error_status)?
     };
     let Some(text) = text else {
         return Ok(None);
@@ -262,9 +263,12 @@ fn mask_if_instance_exists(
 ) -> io::Result<Option<String>> {
     api.replica.read_then(
         |state| state.instance(log_source.object.instance).is_some(),
-        |exists, rows| match exists {
-            true => Ok(Some(masked(text, &secrets(api, rows, log_source)?))),
-            false => Ok(None),
+        |exists, rows| {
+            if exists {
+                Ok(Some(masked(text, &secrets(api, rows, log_source)?)))
+            } else {
+                Ok(None)
+            }
         },
     )
 }

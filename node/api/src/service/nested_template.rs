@@ -66,9 +66,10 @@ impl Api {
         let parameters = values.into_iter().zip(hidden);
         parent.parameters = parameters
             .map(|(value, hidden)| v1::ParameterValue {
-                json: match hidden && !disclosure.shows_all() {
-                    true => Value::from(MASK).to_string(),
-                    false => value.json,
+                json: if hidden && !disclosure.shows_all() {
+                    Value::from(MASK).to_string()
+                } else {
+                    value.json
                 },
                 name: value.name,
                 hidden,

@@ -161,9 +161,10 @@ pub(super) async fn delete_snapshot(api: &Api, message: &v1::SnapshotRequest) ->
     let change = Change::DeleteSnapshot { id };
     let outcome = api.submitter.change(&target, change).await;
     let outcome = outcome.map_err(to_status)?;
-    match outcome.changed {
-        true => Ok(change_reply(outcome)),
-        false => Err(invalid_argument(NO_SNAPSHOT)),
+    if outcome.changed {
+        Ok(change_reply(outcome))
+    } else {
+        Err(invalid_argument(NO_SNAPSHOT))
     }
 }
 

@@ -67,9 +67,10 @@ impl OutputRenderer<'_> {
                     rendered.push(evaluated);
                     continue;
                 }
-                match bytes > MAX_VALUES_BYTES {
-                    true => error = TOO_LARGE,
-                    false => is_full = true,
+                if bytes > MAX_VALUES_BYTES {
+                    error = TOO_LARGE
+                } else {
+                    is_full = true
                 }
             }
             rendered.push(v1::Output {

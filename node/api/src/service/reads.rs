@@ -70,9 +70,10 @@ fn leaderless(replica: &Replica) -> bool {
 
 /// Builds an `Unavailable` status that lists the reachable and unreachable members.
 pub(crate) async fn outage_status(replica: &Replica, cause: &str) -> Status {
-    let reason = match leaderless(replica) {
-        true => "no_leader",
-        false => "no_quorum",
+    let reason = if leaderless(replica) {
+        "no_leader"
+    } else {
+        "no_quorum"
     };
     let (leader, leader_address) = match &*replica.leadership().borrow() {
         LeadershipView::Follower(hint) => (hint.member_id, hint.address.clone()),
@@ -87,9 +88,10 @@ pub(crate) async fn outage_status(replica: &Replica, cause: &str) -> Status {
                     .filter(|member| member.reachable == reachable)
                     .map(|member| format!("{} at {}", member.id, member.address))
                     .collect();
-                match found.is_empty() {
-                    true => "none".to_owned(),
-                    false => found.join(", "),
+                if found.is_empty() {
+                    "none".to_owned()
+                } else {
+                    found.join(", ")
                 }
             };
             format!(

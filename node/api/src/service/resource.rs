@@ -118,11 +118,12 @@ pub(crate) fn snapshot_resource(
     let is_healthy = settled && current.is_some_and(|current| current.row.drift.is_none());
     let with_stack = inherited_action(stack_action).filter(|_| is_healthy);
     let last = with_stack.unwrap_or(last);
-    let failure = match is_timed_out {
-        true => Some(Message::ActionAborted {
+    let failure = if is_timed_out {
+        Some(Message::ActionAborted {
             action: last.0.into(),
-        }),
-        false => view.fallback_reason.map(|failure| decode_failure(failure)),
+        })
+    } else {
+        view.fallback_reason.map(|failure| decode_failure(failure))
     };
     let reason_details = match (&wait, settled) {
         (_, true) | (None, _) => drift_reason(current).iter().map(coded).collect(),
@@ -189,12 +190,13 @@ pub(crate) fn snapshot_resource(
             .map_or_else(String::new, |reason| reason.action().to_owned()),
         generation: 0,
     };
-    let (requires, required_by) = match detail.edges {
-        false => Default::default(),
-        true => (
+    let (requires, required_by) = if detail.edges {
+        (
             Neighbours::of(state, state.requires(id).iter().copied()),
             Neighbours::of(state, state.required_by(id)),
-        ),
+        )
+    } else {
+        Default::default()
     };
     Some(ResourceSnapshot {
         resource,
@@ -422,9 +424,10 @@ impl ResourceSnapshot {
             for (name, row) in rows.attributes(current)? {
                 let by_type = is_secret_by_type(registry, &type_name, Some(&name));
                 let hidden = row.sensitive && !by_type && self.stack_hides_values(replica);
-                let json = match hidden && !detail.show_secrets {
-                    true => serde_json::Value::from(MASK).to_string(),
-                    false => String::from_utf8_lossy(&row.bytes).into_owned(),
+                let json = if hidden && !detail.show_secrets {
+                    serde_json::Value::from(MASK).to_string()
+                } else {
+                    String::from_utf8_lossy(&row.bytes).into_owned()
                 };
                 self.resource.attributes.push(v1::Attribute {
                     name: name.to_string(),

@@ -66,9 +66,12 @@ pub(super) async fn restart(
         |channel, request| async move { ResourcesClient::new(channel).restart(request).await };
     let target = (other.member, other.address.as_str());
     let response = call_member_without_timeout(&api.replica, target, message.clone(), send).await;
-    response.map_err(|status| match status.details().is_empty() {
-        false => status,
-        true => host_unreachable(&message.name, host, status.message()),
+    response.map_err(|status| {
+        if status.details().is_empty() {
+            host_unreachable(&message.name, host, status.message())
+        } else {
+            status
+        }
     })
 }
 

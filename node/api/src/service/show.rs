@@ -151,9 +151,12 @@ impl Api {
         stack: StackId,
         reference: &v1::ResourceRef,
     ) -> Result<Option<String>, SubmitError> {
-        let digest = self.replica.read(|state| match reference.desired {
-            true => state.declared(stack, &reference.name)?.definition,
-            false => Some(ResourceObject::find(state, stack, &reference.name)??.definition),
+        let digest = self.replica.read(|state| {
+            if reference.desired {
+                state.declared(stack, &reference.name)?.definition
+            } else {
+                Some(ResourceObject::find(state, stack, &reference.name)??.definition)
+            }
         });
         let Some(digest) = digest else {
             return Ok(None);

@@ -187,9 +187,10 @@ impl Signals for Api {
             }
         };
         // A resource's token entitles its holder to the secrets in that resource's metadata.
-        let disclosure = match message.token.is_empty() {
-            true => disclosure,
-            false => Disclosure::Derived,
+        let disclosure = if message.token.is_empty() {
+            disclosure
+        } else {
+            Disclosure::Derived
         };
         let declared = retry_if_stack_changed(|| async {
             self.declared_metadata(stack, &resource, disclosure)

@@ -133,9 +133,10 @@ pub(crate) fn parameters(
         .filter(|(name, _)| head["parameters"].get(name).is_some());
     let values_out = declared.map(|(name, value)| v1::ParameterValue {
         name,
-        json: match value.hidden && !renderer.disclosure.shows_all() {
-            true => serde_json::Value::from(MASK).to_string(),
-            false => value.value.to_string(),
+        json: if value.hidden && !renderer.disclosure.shows_all() {
+            serde_json::Value::from(MASK).to_string()
+        } else {
+            value.value.to_string()
         },
         hidden: value.hidden,
         given: value.given,

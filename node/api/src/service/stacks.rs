@@ -248,19 +248,16 @@ impl Stacks for Api {
         let message = on_leader!(self, request, StacksClient, cancel, forward_without_timeout);
         let target = parse_target(&message.request_id, &message.namespace, &message.name, None)?;
         let target = with_author(&message.by, target)?;
-        let outcome = match message.rollback {
-            true => {
-                let rollback = Unplanned::Rollback(None);
-                self.check_unplanned(&target, rollback).await?;
-                self.submitter.rollback(&target, None).await
-            }
-            false => {
-                let lets_finish = message.lets_finish;
-                let change = Change::Cancel {
-                    allow_finish: lets_finish,
-                };
-                self.submitter.change(&target, change).await
-            }
+        let outcome = if message.rollback {
+            let rollback = Unplanned::Rollback(None);
+            self.check_unplanned(&target, rollback).await?;
+            self.submitter.rollback(&target, None).await
+        } else {
+            let lets_finish = message.lets_finish;
+            let change = Change::Cancel {
+                allow_finish: lets_finish,
+            };
+            self.submitter.change(&target, change).await
         };
         self.start_work(outcome)
     }

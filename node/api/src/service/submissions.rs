@@ -69,9 +69,10 @@ impl Api {
         destruction_refusal: Option<String>,
     ) -> Result<SubmitOutcome, Status> {
         self.require_lasting_credentials(&received.header)?;
-        let mut submitter = match received.is_planned() {
-            true => self.planning_submitter().await?,
-            false => self.submitter.clone(),
+        let mut submitter = if received.is_planned() {
+            self.planning_submitter().await?
+        } else {
+            self.submitter.clone()
         };
         let host = submitter.planning_host(&received.header);
         let host = host.map_err(to_status)?;

@@ -109,11 +109,12 @@ pub(super) fn action_limit(state: &StateMachine, policy: &Policy) -> Option<Mess
 /// Explains why no engine accepts work: the engines are either drained or stopped. The messages
 /// differ, because undraining does not help an engine whose member is shutting down.
 pub(super) fn out_of_service(state: &StateMachine, stack: &str) -> Message {
-    match state.drained().is_empty() {
-        true => Message::EnginesStopped {
+    if state.drained().is_empty() {
+        Message::EnginesStopped {
             stack: stack.into(),
-        },
-        false => Message::EnginesDrained,
+        }
+    } else {
+        Message::EnginesDrained
     }
 }
 

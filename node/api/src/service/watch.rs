@@ -136,9 +136,10 @@ pub(crate) async fn start(
     // Subscribe before reading the state, so that no change is missed.
     let changes = api.replica.changes();
     let (names, now) = api.replica.read_at(|state, now| (scope.names(state), now));
-    let cursor = match request.from_now {
-        true => (now, END_OF_ENTRY),
-        false => (request.after_index, request.after_sequence),
+    let cursor = if request.from_now {
+        (now, END_OF_ENTRY)
+    } else {
+        (request.after_index, request.after_sequence)
     };
     let (replies, stream) = mpsc::channel(REPLY_BUFFER);
     let mut task = WatchTask {
@@ -234,9 +235,10 @@ impl WatchTask {
         let mut count = 0;
         loop {
             self.send_snapshot_if_changed().await?;
-            let next_snapshot = match self.snapshots && self.is_stale {
-                true => self.snapshot_at + MIN_SNAPSHOT_INTERVAL,
-                false => Instant::now() + HEARTBEAT_INTERVAL,
+            let next_snapshot = if self.snapshots && self.is_stale {
+                self.snapshot_at + MIN_SNAPSHOT_INTERVAL
+            } else {
+                Instant::now() + HEARTBEAT_INTERVAL
             };
             tokio::select! {
                 biased;
@@ -474,8 +476,8 @@ impl WatchTask {
             return Ok(());
         };
         let ended = matches!(snapshot.stack.status.as_str(), "converged" | "failed");
-        let stack = match ended {
-            true => match complete(snapshot, &self.api.output_renderer(id, self.disclosure)) {
+        let stack = if ended {
+            match complete(snapshot, &self.api.output_renderer(id, self.disclosure)) {
                 // Skip this snapshot, because the stack changed while it was being read. That
                 // change triggers the next snapshot.
                 Err(error) if error.is_conflict() => return Ok(()),
@@ -483,10 +485,11 @@ impl WatchTask {
                     out_of_date: self.api.changed_sources(id),
                     ..stack.map_err(to_status)?
                 },
-            },
+            }
+        } else {
             // Evaluate outputs only when the stack has converged or failed, not for every
             // intermediate snapshot.
-            false => snapshot.stack,
+            snapshot.stack
         };
         if self.snapshot.as_ref() == Some(&stack) {
             return Ok(());

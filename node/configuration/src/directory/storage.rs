@@ -171,9 +171,10 @@ impl Storage {
         staged: &tree::Tree,
     ) -> io::Result<()> {
         let apply = self.path(APPLY);
-        let candidates = match next.is_complete {
-            true => BTreeSet::from_iter(tree::scan(&apply)?.into_keys()),
-            false => previous.paths().into_iter().map(Path::to_owned).collect(),
+        let candidates = if next.is_complete {
+            BTreeSet::from_iter(tree::scan(&apply)?.into_keys())
+        } else {
+            previous.paths().into_iter().map(Path::to_owned).collect()
         };
         let uploaded = next.paths();
         let is_kept = |path: &Path| uploaded.contains(path) || staged.contains_key(path);
@@ -207,9 +208,10 @@ impl Storage {
             return Ok(());
         };
         let path = self.path(DESTROYED);
-        match read_json::<StackKey>(&path)?.as_ref() == Some(stack) {
-            true => Ok(()),
-            false => write_json(&path, stack),
+        if read_json::<StackKey>(&path)?.as_ref() == Some(stack) {
+            Ok(())
+        } else {
+            write_json(&path, stack)
         }
     }
 }

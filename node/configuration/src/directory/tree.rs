@@ -128,13 +128,15 @@ pub(super) fn write(top: &Path, path: &Path, content: &[u8], executable: bool) -
 /// Opens a file found by a scan, and checks that it is still a regular file. The sandbox's user may
 /// have replaced the file since the scan.
 pub(super) fn open(path: &Path, sandbox: &Sandbox) -> io::Result<File> {
-    let file = match sandbox.has_user() {
-        true => sandbox.open_file(path)?,
-        false => File::open(path)?,
+    let file = if sandbox.has_user() {
+        sandbox.open_file(path)?
+    } else {
+        File::open(path)?
     };
-    match file.metadata()?.is_file() {
-        true => Ok(file),
-        false => Err(ErrorKind::NotFound.into()),
+    if file.metadata()?.is_file() {
+        Ok(file)
+    } else {
+        Err(ErrorKind::NotFound.into())
     }
 }
 

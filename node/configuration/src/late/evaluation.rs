@@ -290,9 +290,10 @@ impl Evaluator<'_> {
         let metadata: Json = serde_json::from_str(&request.metadata).unwrap_or_default();
         let names = metadata[LATE_MEMBER].as_array().into_iter().flatten();
         let names: Vec<Name> = names.filter_map(|it| Some(it.as_str()?.into())).collect();
-        let mut values = match names.is_empty() {
-            true => BTreeMap::new(),
-            false => self.write_only(&request.resource, names)?,
+        let mut values = if names.is_empty() {
+            BTreeMap::new()
+        } else {
+            self.write_only(&request.resource, names)?
         };
         for input in ProvisionerInput::find_all(&metadata["provisioners"]) {
             let value = self.evaluate(LateTarget::Value(input.address.clone()))?;

@@ -162,11 +162,10 @@ impl<'a> SourceStacks<'a> {
                 ),
             ),
         };
-        let local_hint = match self.configuration.local_directory.is_empty() {
-            true => "",
-            false => {
-                " Local state holds only this directory's stacks: select a cluster with --endpoints."
-            }
+        let local_hint = if self.configuration.local_directory.is_empty() {
+            ""
+        } else {
+            " Local state holds only this directory's stacks: select a cluster with --endpoints."
         };
         format!("{subject}. {advice}.{local_hint}")
     }
@@ -297,8 +296,9 @@ fn typed(output: &OutputValue) -> Option<Value> {
     let value = json::decode(&output.value.to_string()).ok()?;
     let ty = json::decode_type(&output.ty).ok();
     let value = ty.and_then(|ty| convert(&value, &ty).ok()).unwrap_or(value);
-    Some(match output.is_sensitive {
-        true => value.with_marks(Marks::SENSITIVE),
-        false => value,
+    Some(if output.is_sensitive {
+        value.with_marks(Marks::SENSITIVE)
+    } else {
+        value
     })
 }

@@ -149,9 +149,10 @@ impl Run<'_> {
         options: &CompileOptions,
     ) -> Result<Compilation, Diagnostic> {
         let context = session.context;
-        let mut compilation = match self.configuration.destroy {
-            true => self.declare_destroy(session, plan, options)?,
-            false => anneal_hcl_compile::compile(context, plan, options)?,
+        let mut compilation = if self.configuration.destroy {
+            self.declare_destroy(session, plan, options)?
+        } else {
+            anneal_hcl_compile::compile(context, plan, options)?
         };
         // The compiler deferred some blocks to a later plan. Deletions that wait for those blocks
         // must be postponed too, so record the deferrals in the plan and compile again.
@@ -175,9 +176,10 @@ impl Run<'_> {
             context, stored, ..
         } = *session;
         let mut compiled = anneal_hcl_compile::compile_destroy(context, plan, options)?;
-        let retained = match self.configuration.targets.is_empty() {
-            true => BTreeSet::new(),
-            false => partial_destroy::keep_remainder(&mut compiled, context.config, plan, stored),
+        let retained = if self.configuration.targets.is_empty() {
+            BTreeSet::new()
+        } else {
+            partial_destroy::keep_remainder(&mut compiled, context.config, plan, stored)
         };
         Ok(Compilation {
             compiled,

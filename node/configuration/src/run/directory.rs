@@ -40,9 +40,10 @@ impl Run<'_> {
         if !*is_pinned {
             return Ok(());
         }
-        let pin = match self.keeps_directory(config) {
-            true => self.directory.pin.clone(),
-            false => self.directory.stage()?,
+        let pin = if self.keeps_directory(config) {
+            self.directory.pin.clone()
+        } else {
+            self.directory.stage()?
         };
         if let Some(pin) = pin {
             pin.store(&mut compiled.head.text);
@@ -52,9 +53,10 @@ impl Run<'_> {
 
     pub(super) fn lost_directory_note(&self) -> Option<String> {
         let (old, new) = (self.directory.lost_on()?, self.request.host);
-        let cause = match old == new {
-            true => format!("the stack's working directory is missing on host {old}"),
-            false => format!("the stack's working directory was on host {old}, which was removed"),
+        let cause = if old == new {
+            format!("the stack's working directory is missing on host {old}")
+        } else {
+            format!("the stack's working directory was on host {old}, which was removed")
         };
         Some(format!(
             "{cause}.\nApplying starts with an empty directory on host {new}. The files that \

@@ -156,9 +156,10 @@ impl<'a> Run<'a> {
                 needed: needed.iter().map(|(it, _)| it.prefix.clone()).collect(),
                 progress: Box::new(Progress {
                     seed: record.seed(),
-                    data_sources: match self.plans_omitted_block(plan) {
-                        true => Results::new(),
-                        false => reads.clone(),
+                    data_sources: if self.plans_omitted_block(plan) {
+                        Results::new()
+                    } else {
+                        reads.clone()
                     },
                     represented,
                 }),

@@ -94,9 +94,10 @@ pub(super) fn release(period: &mut StoredQuietPeriod, now_ms: u64) -> Vec<Stored
         period.length_ms = (period.length_ms * 2).min(MAX_PERIOD_MS);
         is_due = true;
     }
-    match is_due {
-        true => std::mem::take(&mut period.deferred),
-        false => Vec::new(),
+    if is_due {
+        std::mem::take(&mut period.deferred)
+    } else {
+        Vec::new()
     }
 }
 

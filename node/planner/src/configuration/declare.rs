@@ -72,9 +72,10 @@ impl Declarer<'_> {
                 ..for_new_stack(declared)
             });
         };
-        let mut difference = match stack.is_partial {
-            true => self.for_partial_stack(current, stack, declared, &names),
-            false => for_existing_stack(self.stored, current, declared),
+        let mut difference = if stack.is_partial {
+            self.for_partial_stack(current, stack, declared, &names)
+        } else {
+            for_existing_stack(self.stored, current, declared)
         };
         difference.imports = imports;
         let moves = self.moves(stack, &names)?;

@@ -90,11 +90,8 @@ impl Planner<'_> {
                 || change.may_be_replaced
                 || change.may_be_deleted
                 || matches!(change.action, "replace" | "delete");
-            change.stateful |= instance.is_stateful
-                && match is_destroyed {
-                    true => !is_kept,
-                    false => is_current,
-                };
+            change.stateful |=
+                instance.is_stateful && if is_destroyed { !is_kept } else { is_current };
             let is_replaced = change.action == "replace" || change.may_be_replaced;
             if is_kept && is_current && is_replaced && instance.is_stateful {
                 change.add_reason("the old object is retained and will no longer be managed");
@@ -105,9 +102,10 @@ impl Planner<'_> {
             if !is_destroyed || !instance.is_stateful || instance.is_exempt || is_removed_now {
                 continue;
             }
-            match instance.is_held || (is_current && !change.was_removed_earlier) {
-                true => effects.approval.destroy.push(instance.id),
-                false => effects.renewed.push(instance.id),
+            if instance.is_held || (is_current && !change.was_removed_earlier) {
+                effects.approval.destroy.push(instance.id)
+            } else {
+                effects.renewed.push(instance.id)
             }
         }
     }

@@ -54,9 +54,10 @@ pub(super) fn describe(
     summary.parameters = entry
         .map(|(name, value)| v1::ParameterValue {
             name,
-            json: match value.hidden {
-                true => Json::from(MASK).to_string(),
-                false => value.value.to_string(),
+            json: if value.hidden {
+                Json::from(MASK).to_string()
+            } else {
+                value.value.to_string()
             },
             hidden: value.hidden,
             given: value.given,
@@ -188,11 +189,12 @@ impl PreviewDetails {
                     .map(|stored| stored.type_name.to_string())
                     .unwrap_or_default(),
                 body: stored.map(|stored| stored.body),
-                action: match self.remove.contains(&name) {
-                    true => "delete",
+                action: if self.remove.contains(&name) {
+                    "delete"
+                } else {
                     // Show a nested stack as updated unless it is being deleted. The resources
                     // inside are listed separately with their actual actions.
-                    false => "update",
+                    "update"
                 },
             };
             declarations.insert(name.to_string(), entry);

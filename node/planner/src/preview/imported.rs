@@ -203,12 +203,13 @@ impl Planner<'_> {
                     _ => BTreeSet::new(),
                 };
                 let names: Vec<String> = because.into_iter().collect();
-                let reason = match names.is_empty() {
-                    true => "the object would have to be replaced".to_owned(),
-                    false => format!(
+                let reason = if names.is_empty() {
+                    "the object would have to be replaced".to_owned()
+                } else {
+                    format!(
                         "the object would have to be replaced: {} cannot be changed in place",
                         names.join(", ")
-                    ),
+                    )
                 };
                 PlannedChange {
                     properties: names,

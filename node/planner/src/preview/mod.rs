@@ -269,9 +269,10 @@ impl PlanSources<'_> {
     }
 
     fn default_refresh(&self, header: &v1::SubmitHeader, prepared: &PreparedChange) -> Refresh {
-        match header.refresh || self.observed_ms(prepared).is_none() {
-            true => Refresh::All,
-            false => Refresh::Changed,
+        if header.refresh || self.observed_ms(prepared).is_none() {
+            Refresh::All
+        } else {
+            Refresh::Changed
         }
     }
 

@@ -49,9 +49,10 @@ impl Planner<'_> {
     /// Returns whether drift is repaired under the policy that applies after the change.
     fn repairs_drift(&self, definition: &Definition) -> bool {
         let policy = &definition.policy;
-        let default = match policy.read_only {
-            true => DriftPolicy::Report,
-            false => self.options.drift,
+        let default = if policy.read_only {
+            DriftPolicy::Report
+        } else {
+            self.options.drift
         };
         policy.drift.unwrap_or(default) == DriftPolicy::Heal
     }

@@ -180,9 +180,10 @@ impl<'a> Planner<'a> {
             return Ok(());
         };
         let lookup = PlannedValues::new(self);
-        let mut change = match is_replaced {
-            true => PlannedChange::new("replace"),
-            false => self.plan_resource(name, &definition, &self.instances(name), &lookup)?,
+        let mut change = if is_replaced {
+            PlannedChange::new("replace")
+        } else {
+            self.plan_resource(name, &definition, &self.instances(name), &lookup)?
         };
         if !is_hosted(&definition.type_name) {
             // Only Terraform providers predict which attributes will change. For other types,

@@ -71,9 +71,10 @@ pub(crate) fn check_removals(
         });
     }
     names.sort();
-    match names.is_empty() {
-        true => Ok(()),
-        false => Err(SubmitError::RemovesStateful { names }),
+    if names.is_empty() {
+        Ok(())
+    } else {
+        Err(SubmitError::RemovesStateful { names })
     }
 }
 

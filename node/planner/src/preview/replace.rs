@@ -76,20 +76,22 @@ impl Planner<'_> {
                 because: "replacement requested".to_owned(),
             });
         }
-        match self.options.protect || self.was_protected(name) {
-            true => Err(SubmitError::ReplacesInProtectedStack {
+        if self.options.protect || self.was_protected(name) {
+            Err(SubmitError::ReplacesInProtectedStack {
                 name: name.to_string(),
-            }),
-            false => Ok(()),
+            })
+        } else {
+            Ok(())
         }
     }
 }
 
 fn check_count(count: usize) -> Result<(), SubmitError> {
-    match count > MAX_APPROVALS_PER_ENTRY {
-        true => Err(SubmitError::Argument(format!(
+    if count > MAX_APPROVALS_PER_ENTRY {
+        Err(SubmitError::Argument(format!(
             "cannot replace {count} resources at once: select at most {MAX_APPROVALS_PER_ENTRY}"
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }

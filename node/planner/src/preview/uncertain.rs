@@ -170,9 +170,10 @@ impl Planner<'_> {
         ) else {
             return Ok(());
         };
-        let after = match change.may_change_id() {
-            true => evaluate(self.evaluator, &definition.body, &PlannedValues::new(self))?,
-            false => self.evaluate_update(definition, instances)?,
+        let after = if change.may_change_id() {
+            evaluate(self.evaluator, &definition.body, &PlannedValues::new(self))?
+        } else {
+            self.evaluate_update(definition, instances)?
         };
         if *definition.type_name == *NESTED_TYPE {
             plan_nested_values(&after, change);

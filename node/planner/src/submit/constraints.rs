@@ -367,14 +367,11 @@ impl ConstraintResults {
             ConstraintCheck::Fits => {}
             ConstraintCheck::Refused(detail) => {
                 let shown = quote_value(&value);
-                let message = match location.secret {
+                let message = if location.secret {
                     // Omit the provider's message, which may quote the secret.
-                    true => format!("the value does not satisfy custom_constraint: {constraint}"),
-                    false => {
-                        format!(
-                            "{shown} does not satisfy custom_constraint: {constraint}: {detail}"
-                        )
-                    }
+                    format!("the value does not satisfy custom_constraint: {constraint}")
+                } else {
+                    format!("{shown} does not satisfy custom_constraint: {constraint}: {detail}")
                 };
                 let message = ProblemCode::ConstraintViolated
                     .message(message)
@@ -529,9 +526,10 @@ fn has_custom_constraint(schema: &PropertySchema) -> bool {
 
 fn warning(detail: &str, location: v1::Problem, constraints: &BTreeSet<String>) -> v1::Problem {
     let names: Vec<&str> = constraints.iter().map(String::as_str).collect();
-    let of = match names.is_empty() {
-        true => String::new(),
-        false => format!(" ({})", names.join(", ")),
+    let of = if names.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", names.join(", "))
     };
     v1::Problem {
         severity: "warning".to_owned(),

@@ -176,13 +176,14 @@ impl<'a> DefinitionBuilder<'a> {
             .iter()
             .map(|pointer| property_path(&evaluated.properties, pointer))
             .collect();
-        let diagnostics = match self.is_validated {
-            true => Vec::new(),
-            false => Handle::current().block_on(provider.validate(
+        let diagnostics = if self.is_validated {
+            Vec::new()
+        } else {
+            Handle::current().block_on(provider.validate(
                 type_name,
                 &evaluated.properties,
                 &unknown,
-            )),
+            ))
         };
         let accepted = diagnostics.is_empty();
         for diagnostic in diagnostics {
@@ -346,9 +347,10 @@ fn policy(meta: &template::Meta, schema: Option<&TypeSchema>, read_only: bool) -
             template::ReplacementPolicy::DeleteFirst => ReplacementPolicy::DeleteFirst,
         },
         protect: meta.protect,
-        drift: match is_reference {
-            true => Some(DriftPolicy::Report),
-            false => meta.drift.map(drift),
+        drift: if is_reference {
+            Some(DriftPolicy::Report)
+        } else {
+            meta.drift.map(drift)
         },
         placement: Placement {
             host: meta.placement.host.as_deref().map(Into::into),
@@ -459,9 +461,10 @@ pub(crate) fn property_path(properties: &Values, pointer: &str) -> PropertyPath 
     let mut path = PropertyPath::default();
     let mut within: Option<&Value> = None;
     for step in pointer.split('/').skip(1) {
-        let key = match step.contains('~') {
-            true => step.replace("~1", "/").replace("~0", "~"),
-            false => step.to_owned(),
+        let key = if step.contains('~') {
+            step.replace("~1", "/").replace("~0", "~")
+        } else {
+            step.to_owned()
         };
         if let (Some(Value::Array(items)), Ok(index)) = (within, key.parse()) {
             path = path.index(index);

@@ -200,13 +200,14 @@ pub(crate) fn merge_tags(
             tags.push(tag.into());
         }
     }
-    match invalid.is_empty() {
-        true => Ok(tags.into()),
-        false => Err(SubmitError::Argument(format!(
+    if invalid.is_empty() {
+        Ok(tags.into())
+    } else {
+        Err(SubmitError::Argument(format!(
             "invalid tags (a tag must have 1 to {MAX_TAG_CHARS} characters and no commas or \
              control characters): {}",
             invalid.join(", ")
-        ))),
+        )))
     }
 }
 

@@ -58,10 +58,11 @@ fn describe_size(size: Option<usize>, limit: usize) -> String {
         return String::new();
     };
     let shown = ByteSize::from(size).to_string();
-    match shown == ByteSize::from(limit).to_string() {
+    if shown == ByteSize::from(limit).to_string() {
         // Show the exact size, because the size and the limit round to the same value.
-        true => format!(" (actual size: {size} bytes)"),
-        false => format!(" (actual size: {shown})"),
+        format!(" (actual size: {size} bytes)")
+    } else {
+        format!(" (actual size: {shown})")
     }
 }
 

@@ -39,13 +39,14 @@ pub(super) fn complete(
         return Err(SubmitError::Argument(message.to_owned()));
     }
     if !header.keep_absent {
-        return match header.clear_parameters.is_empty() {
-            true => Ok(None),
-            false => Err(SubmitError::Argument(
+        return if header.clear_parameters.is_empty() {
+            Ok(None)
+        } else {
+            Err(SubmitError::Argument(
                 "`clear_parameters` requires `keep_absent`; to reset a parameter in a full \
                  update, omit the parameter"
                     .to_owned(),
-            )),
+            ))
         };
     }
     let Some(current) = current else {
@@ -128,9 +129,10 @@ fn retained_parameters(
         return Err(SubmitError::Argument(message));
     }
     // Drop parameters that the new template no longer declares.
-    let declared = match received.document.data.is_empty() {
-        true => None,
-        false => parse_parameter_declarations(frontend, &received.document.data),
+    let declared = if received.document.data.is_empty() {
+        None
+    } else {
+        parse_parameter_declarations(frontend, &received.document.data)
     };
     let is_declared = |name: &String| declared.as_ref().is_none_or(|known| known.contains(name));
     let retained = values

@@ -96,9 +96,10 @@ fn resource_health(state: &StateMachine, stack: StackId, name: &str) -> MemberHe
         exists && !is_starting
     });
     let Some(row) = object else {
-        return match has_failed {
-            true => MemberHealth::Broken,
-            false => MemberHealth::Incomplete,
+        return if has_failed {
+            MemberHealth::Broken
+        } else {
+            MemberHealth::Incomplete
         };
     };
     let is_faulty = has_failed || row.observed == ObservedState::Present { healthy: false };

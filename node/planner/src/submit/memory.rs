@@ -154,11 +154,11 @@ impl ClaimTable {
         };
         let free = memory.free.saturating_sub(headroom(memory.limit));
         let reserved: u64 = self.others(id).map(|(_, share)| share.unused()).sum();
-        match wanted.unused().saturating_add(reserved) <= free {
-            true => Admission::Granted,
-            false => self
-                .check_never_fits(id, wanted.unused(), free)
-                .unwrap_or(Admission::Later),
+        if wanted.unused().saturating_add(reserved) <= free {
+            Admission::Granted
+        } else {
+            self.check_never_fits(id, wanted.unused(), free)
+                .unwrap_or(Admission::Later)
         }
     }
 
@@ -498,9 +498,10 @@ impl ClaimState {
             expected: used.saturating_add(used / 8),
             ..current
         };
-        let granted = match used <= current.expected {
-            true => Ok(()),
-            false => self.grow_blocking(wanted),
+        let granted = if used <= current.expected {
+            Ok(())
+        } else {
+            self.grow_blocking(wanted)
         };
         match granted {
             Ok(()) => {

@@ -165,13 +165,14 @@ impl Catalog for PluginCatalog<'_> {
             ));
         };
         if let Some(known) = self.selected().get(source) {
-            return match versions.is_empty() || versions == known.versions {
-                true => Ok(known.plugin.clone()),
-                false => Err(format!(
+            return if versions.is_empty() || versions == known.versions {
+                Ok(known.plugin.clone())
+            } else {
+                Err(format!(
                     "a stack can use only one version of {source}, but {:?} is already \
                      required elsewhere",
                     known.versions
-                )),
+                ))
             };
         }
         let before = self

@@ -367,15 +367,16 @@ impl SubmissionReceiver {
             self.export_values += separators.count();
         }
         let limit = self.limits.text_bytes.saturating_mul(TOTAL_SIZE_FACTOR);
-        match self.expected_bytes() > limit {
-            true => Err(TooLarge::Bytes {
+        if self.expected_bytes() > limit {
+            Err(TooLarge::Bytes {
                 what: "the template together with its environments and files".to_owned(),
                 size: None,
                 limit,
                 flag: Some(TEMPLATE_FLAG),
             }
-            .into()),
-            false => Ok(()),
+            .into())
+        } else {
+            Ok(())
         }
     }
 

@@ -226,9 +226,12 @@ fn content<T>(
     read: impl Fn(&Rows<'_>) -> io::Result<Option<T>>,
 ) -> Result<Option<T>, SubmitError> {
     match read(&replica.rows().newest()).map_err(SubmitError::storage)? {
-        None => replica.read_then(is_kept, |is_kept, rows| match is_kept {
-            true => read(rows).map_err(SubmitError::storage),
-            false => Err(SubmitError::stack_changed()),
+        None => replica.read_then(is_kept, |is_kept, rows| {
+            if is_kept {
+                read(rows).map_err(SubmitError::storage)
+            } else {
+                Err(SubmitError::stack_changed())
+            }
         }),
         found => Ok(found),
     }

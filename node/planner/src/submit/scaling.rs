@@ -304,14 +304,16 @@ fn adjusted_size(size: u64, properties: &Map<String, Value>) -> u64 {
             let delta = size as f64 * adjustment / 100.0;
             // Round as Heat does: a change of less than one member is rounded away from zero, so
             // 0.3 becomes 1. Larger changes are truncated, so 2.7 becomes 2.
-            let delta = match delta.abs() < 1.0 {
-                true => to_integer(delta.signum() * delta.abs().ceil()),
-                false => to_integer(delta.trunc()),
+            let delta = if delta.abs() < 1.0 {
+                to_integer(delta.signum() * delta.abs().ceil())
+            } else {
+                to_integer(delta.trunc())
             };
             let min_step = number(properties, "min_adjustment_step").map_or(0, to_integer);
-            size + match delta.abs() < min_step {
-                true => delta.signum() * min_step,
-                false => delta,
+            size + if delta.abs() < min_step {
+                delta.signum() * min_step
+            } else {
+                delta
             }
         }
         _ => size.saturating_add(to_integer(adjustment)),

@@ -107,9 +107,10 @@ pub(crate) fn suspension_difference(
             suspended: suspended && pending.is_empty(),
             ..current.options.clone()
         }),
-        action: Some(match suspended {
-            true => StackAction::Suspend,
-            false => StackAction::Resume,
+        action: Some(if suspended {
+            StackAction::Suspend
+        } else {
+            StackAction::Resume
         }),
         ..Difference::default()
     })

@@ -54,17 +54,14 @@ impl Submitter {
             to,
             failed: Some(failed),
         };
-        let gone_back = match to == Revision(0) && last == Some(StackAction::Adopt) {
+        let gone_back = if to == Revision(0) && last == Some(StackAction::Adopt) {
             // The failed change created the stack by adopting existing objects. A rollback would
             // delete those objects. As in Heat, abandon the stack instead, which keeps them.
-            true => {
-                let base = Some(failed);
-                self.change(&change_context, Change::Abandon { base }).await
-            }
-            false => {
-                self.propose_rollback(&change_context, now, to, changing, None)
-                    .await
-            }
+            let base = Some(failed);
+            self.change(&change_context, Change::Abandon { base }).await
+        } else {
+            self.propose_rollback(&change_context, now, to, changing, None)
+                .await
         };
         match gone_back {
             // Another change was committed first and supersedes the rollback.

@@ -177,9 +177,10 @@ impl Submitter {
                 cache: &cache,
             };
             let record = &submission.document.data;
-            let purpose = match applies {
-                true => Purpose::Apply { record },
-                false => Purpose::Preview,
+            let purpose = if applies {
+                Purpose::Apply { record }
+            } else {
+                Purpose::Preview
             };
             let prepared = sources.prepare(&submission, purpose)?;
             compiler.admit(&submission.header, &prepared.difference)?;

@@ -212,9 +212,10 @@ fn expansion_consent(
             cause.is_some_and(|cause| cause.origin() == Origin::Submission)
         })
     });
-    match is_submitted {
-        true => Consent::Submission,
-        false => Consent::Withheld,
+    if is_submitted {
+        Consent::Submission
+    } else {
+        Consent::Withheld
     }
 }
 

@@ -53,9 +53,10 @@ impl Lanes {
     pub(super) async fn turn(&self, lane: Lane) -> Result<Turn, AcquireError> {
         let is_exempt = !matches!(lane, Lane::Namespace(_));
         let own = self.semaphore(lane).acquire_owned().await?;
-        let total = match is_exempt {
-            true => None,
-            false => Some(Arc::clone(&self.total).acquire_owned().await?),
+        let total = if is_exempt {
+            None
+        } else {
+            Some(Arc::clone(&self.total).acquire_owned().await?)
         };
         Ok(Turn {
             _lane: own,

@@ -254,10 +254,11 @@ impl Submitter {
             (Some(current), v1::Verb::Rollback) => {
                 let to = rollback_target(&self.replica, current, header.to_revision.map(Revision))?;
                 let (base, failed) = (current.revision, None);
-                match to == base && effects.is_some() && !current.deleting {
+                if to == base && effects.is_some() && !current.deleting {
                     // A rollback to the current revision is a no-op, and would drop the approvals.
-                    true => ChangeKind::Update(base),
-                    false => ChangeKind::Rollback { base, to, failed },
+                    ChangeKind::Update(base)
+                } else {
+                    ChangeKind::Rollback { base, to, failed }
                 }
             }
             (Some(current), _) => ChangeKind::Update(current.revision),

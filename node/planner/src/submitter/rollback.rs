@@ -82,18 +82,15 @@ impl Submitter {
             let base = current.revision;
             let failed = None;
             let change_kind = ChangeKind::Rollback { base, to, failed };
-            let result = match to == current.revision && !current.deleting {
-                true => {
-                    let difference = Difference {
-                        action,
-                        ..Difference::default()
-                    };
-                    self.propose(context, change_kind, difference).await
-                }
-                false => {
-                    self.propose_rollback(context, current, to, change_kind, action)
-                        .await
-                }
+            let result = if to == current.revision && !current.deleting {
+                let difference = Difference {
+                    action,
+                    ..Difference::default()
+                };
+                self.propose(context, change_kind, difference).await
+            } else {
+                self.propose_rollback(context, current, to, change_kind, action)
+                    .await
             };
             match result {
                 Err(error) if context.base.is_none() && error.is_conflict() => {}
@@ -134,9 +131,10 @@ impl Submitter {
             }
             Ok(difference)
         };
-        let difference = match has_failed {
-            true => self.run_job(&context.namespace, job).await?,
-            false => self.run_job_in_namespace(&context.namespace, job).await?,
+        let difference = if has_failed {
+            self.run_job(&context.namespace, job).await?
+        } else {
+            self.run_job_in_namespace(&context.namespace, job).await?
         };
         self.propose(context, change_kind, difference).await
     }

@@ -246,9 +246,10 @@ impl Selector {
     fn update_bulk_mode(&mut self, now: Instant) -> usize {
         let is_bulk = self.bulk.is_active(now);
         self.loads.set_bulk(is_bulk);
-        match is_bulk {
-            true => MAX_BULK_ITEMS,
-            false => MAX_BATCH_ITEMS,
+        if is_bulk {
+            MAX_BULK_ITEMS
+        } else {
+            MAX_BATCH_ITEMS
         }
     }
 
@@ -435,9 +436,10 @@ impl Selector {
         };
         let pending = self.pending_per_stack.get(&stack).copied().unwrap_or(0);
         let limit = view.row.options.parallelism.map_or(u64::MAX, u64::from);
-        let limit = match self.is_share_limited(ctx, stack) {
-            true => limit.min(share),
-            false => limit,
+        let limit = if self.is_share_limited(ctx, stack) {
+            limit.min(share)
+        } else {
+            limit
         };
         limit.saturating_sub(view.running + pending)
     }

@@ -191,9 +191,10 @@ impl Scopes {
         };
         let scope = IdScope {
             location: digest(&location),
-            account: match account.is_empty() {
-                true => 0,
-                false => digest(&account),
+            account: if account.is_empty() {
+                0
+            } else {
+                digest(&account)
             },
         };
         ReportedScope {

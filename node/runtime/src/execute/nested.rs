@@ -38,8 +38,9 @@ pub(super) fn id(
         resource: &assignment.name,
     };
     let parameters = read_parameters(&parameters).unwrap_or_default();
-    Ok(Some(match is_group(&parameters, &assignment.name) {
-        true => nested.name(),
-        false => nested.arn(),
+    Ok(Some(if is_group(&parameters, &assignment.name) {
+        nested.name()
+    } else {
+        nested.arn()
     }))
 }

@@ -383,9 +383,10 @@ impl ProviderRequest {
                             time_is_over: awaits.timed_out,
                         }),
                 };
-                match self.snapshot.no_update || self.snapshot.assignment.verify_only {
-                    true => ProviderOperation::ReplaceOnly(update),
-                    false => ProviderOperation::Apply(update),
+                if self.snapshot.no_update || self.snapshot.assignment.verify_only {
+                    ProviderOperation::ReplaceOnly(update)
+                } else {
+                    ProviderOperation::Apply(update)
                 }
             }
             Action::Delete => ProviderOperation::Apply(ApplyRequest::Delete {

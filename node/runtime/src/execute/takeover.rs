@@ -180,9 +180,10 @@ fn live_owner(
         return None;
     }
     let stack = machine.stack(resource.stack)?.row;
-    let name = match stack.namespace == request.snapshot.namespace {
-        true => format!("resource {} of stack {}", resource.name, stack.name),
-        false => "a stack in another namespace".to_owned(),
+    let name = if stack.namespace == request.snapshot.namespace {
+        format!("resource {} of stack {}", resource.name, stack.name)
+    } else {
+        "a stack in another namespace".to_owned()
     };
     Some(LiveOwner { name, same_stack })
 }

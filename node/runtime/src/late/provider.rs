@@ -61,9 +61,10 @@ impl LateProvider {
         let Some((properties, metadata)) = properties.zip(metadata) else {
             return Ok(Completed::default());
         };
-        let metadata = match is_create {
-            true => metadata.to_string(),
-            false => serde_json::json!({ LATE_MEMBER: metadata[LATE_MEMBER] }).to_string(),
+        let metadata = if is_create {
+            metadata.to_string()
+        } else {
+            serde_json::json!({ LATE_MEMBER: metadata[LATE_MEMBER] }).to_string()
         };
         let request = LateInputRequest {
             resource: ctx.resource.to_string(),
@@ -137,9 +138,10 @@ impl LateProvider {
         let completed = self.complete(ctx, *wanted, false).await.unwrap_or_default();
         *wanted = completed.properties.as_ref().or(*wanted);
         let call = |ctx| async move {
-            match is_probe {
-                true => self.inner.look(&ctx, request).await,
-                false => self.inner.read(&ctx, request).await,
+            if is_probe {
+                self.inner.look(&ctx, request).await
+            } else {
+                self.inner.read(&ctx, request).await
             }
         };
         self.call(ctx, &completed.values, call).await

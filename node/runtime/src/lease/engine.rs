@@ -195,9 +195,10 @@ impl Engine {
     /// Records that a running provider call has become idle (`waits` is `true`) or active again.
     /// Idle calls do not count against the engine's capacity.
     pub fn set_call_waiting(&self, waits: bool) {
-        match waits {
-            true => self.waiting.fetch_add(1, Ordering::AcqRel),
-            false => self.waiting.fetch_sub(1, Ordering::AcqRel),
+        if waits {
+            self.waiting.fetch_add(1, Ordering::AcqRel)
+        } else {
+            self.waiting.fetch_sub(1, Ordering::AcqRel)
         };
         self.waiting_changed.notify_one();
     }

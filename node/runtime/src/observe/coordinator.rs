@@ -383,11 +383,12 @@ impl DriftCoordinator {
         // be combined.
         let mut engine_by_type: BTreeMap<Text, Option<EngineRef>> = BTreeMap::new();
         for target in targets {
-            let engine = match target.batched {
-                false => self.pick_engine(&target),
-                true => *engine_by_type
+            let engine = if target.batched {
+                *engine_by_type
                     .entry(target.type_name.clone())
-                    .or_insert_with(|| self.pick_engine(&target)),
+                    .or_insert_with(|| self.pick_engine(&target))
+            } else {
+                self.pick_engine(&target)
             };
             match engine {
                 Some(engine) => requests.entry(engine).or_default().push(target),

@@ -79,9 +79,12 @@ impl DriftReport {
     /// Summarizes the drifted and unreadable resources. Returns `None` if the check found no
     /// problems.
     pub fn summary(&self) -> Option<String> {
-        let drifts = self.drifts.iter().map(|drift| match drift.vanished {
-            true => format!("{} no longer exists", drift.resource),
-            false => format!("{} has drifted", drift.resource),
+        let drifts = self.drifts.iter().map(|drift| {
+            if drift.vanished {
+                format!("{} no longer exists", drift.resource)
+            } else {
+                format!("{} has drifted", drift.resource)
+            }
         });
         let failures = self.failures.iter().map(|failure| {
             let message: String = failure.message.chars().take(200).collect();

@@ -36,9 +36,10 @@ pub(super) struct ReadTarget {
 
 impl ReadTarget {
     pub(super) fn parts(&self) -> usize {
-        match self.batched {
-            true => BATCHED_READ_PARTS,
-            false => PARTS_PER_TOKEN,
+        if self.batched {
+            BATCHED_READ_PARTS
+        } else {
+            PARTS_PER_TOKEN
         }
     }
 }
@@ -100,9 +101,10 @@ pub(super) fn page(
                 instance: current.id,
                 name: resource.name.clone(),
                 type_name: type_name.clone(),
-                host: match traits.host_bound {
-                    true => current.row.host.clone(),
-                    false => resource.policy.and_then(|it| it.placement.host.clone()),
+                host: if traits.host_bound {
+                    current.row.host.clone()
+                } else {
+                    resource.policy.and_then(|it| it.placement.host.clone())
                 },
                 batched: batched_types.contains(type_name),
             };

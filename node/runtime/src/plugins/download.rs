@@ -95,12 +95,13 @@ pub(super) async fn download_from(
         let resumed_bytes = file_size(destination);
         let rest = download_remainder(client.clone(), addressee, wanted, destination).await;
         let corruption = match rest {
-            Ok(()) => match file_digest(destination.to_owned()).await? == wanted.sha256 {
-                true => return Ok(()),
-                false => {
+            Ok(()) => {
+                if file_digest(destination.to_owned()).await? == wanted.sha256 {
+                    return Ok(());
+                } else {
                     Status::data_loss("the downloaded plugin does not match the expected digest")
                 }
-            },
+            }
             Err(status) if status.code() == Code::DataLoss => status,
             Err(status) => return Err(status),
         };
@@ -136,11 +137,12 @@ async fn download_remainder(
             ));
         }
         if is_last {
-            return match written == part.size {
-                true => Ok(()),
-                false => Err(Status::unavailable(
+            return if written == part.size {
+                Ok(())
+            } else {
+                Err(Status::unavailable(
                     "the plugin file changed during the download",
-                )),
+                ))
             };
         }
         append(destination.to_owned(), part.data).await?;

@@ -74,9 +74,10 @@ impl BackupReader {
         let mut magic = [0; MAGIC.len()];
         let read_result = from.read_exact(&mut magic);
         if read_result.is_err() || magic != MAGIC {
-            return Err(invalid_backup(match magic.starts_with(MAGIC_PREFIX) {
-                true => "the backup was written by a newer release",
-                false => "the file is not an Anneal backup",
+            return Err(invalid_backup(if magic.starts_with(MAGIC_PREFIX) {
+                "the backup was written by a newer release"
+            } else {
+                "the file is not an Anneal backup"
             }));
         }
         let mut reading = Self { reader: from };
@@ -172,9 +173,10 @@ fn flush(file: Option<(Option<File>, u64)>) -> io::Result<()> {
 /// Rejects file names that could escape the target directory.
 fn validate_file_name(name: &str) -> io::Result<&str> {
     let is_plain = |character: char| character.is_ascii_alphanumeric() || "-_.".contains(character);
-    match name.chars().all(is_plain) && !name.starts_with('.') && !name.is_empty() {
-        true => Ok(name),
-        false => Err(invalid_backup("the backup contains an invalid file name")),
+    if name.chars().all(is_plain) && !name.starts_with('.') && !name.is_empty() {
+        Ok(name)
+    } else {
+        Err(invalid_backup("the backup contains an invalid file name"))
     }
 }
 

@@ -28,15 +28,17 @@ pub fn write(replica: &Replica, data_dir: &Path, out: &mut impl Write) -> io::Re
     let rows = replica.export_rows()?;
     let (position, is_sealed) = replica.checkpoints().contents(&rows)?;
     let totals = replica.read(Totals::of);
-    let (stack_names, sealed_names) = match is_sealed {
-        true => (Vec::new(), names::seal(replica)),
-        false => (replica.read(names::qualified_names), Vec::new()),
+    let (stack_names, sealed_names) = if is_sealed {
+        (Vec::new(), names::seal(replica))
+    } else {
+        (replica.read(names::qualified_names), Vec::new())
     };
     // Read the key file only after exporting the rows and encrypting the stack names. If a key was
     // rotated in the meantime, the backup then includes the new key too.
-    let keys = match is_sealed {
-        true => std::fs::read(data_dir.join("KEYS"))?,
-        false => Vec::new(),
+    let keys = if is_sealed {
+        std::fs::read(data_dir.join("KEYS"))?
+    } else {
+        Vec::new()
     };
     let key_id = replica.checkpoints().seals().master_id();
     let members = position.membership.nodes();

@@ -74,9 +74,10 @@ impl From<DecodeError> for std::io::Error {
 pub fn decode_strict<M: Message + Default>(bytes: impl Buf) -> Result<M, DecodeError> {
     let length = bytes.remaining();
     let message = M::decode(bytes)?;
-    match message.encoded_len() == length {
-        true => Ok(message),
-        false => Err(DecodeError::UnknownFields),
+    if message.encoded_len() == length {
+        Ok(message)
+    } else {
+        Err(DecodeError::UnknownFields)
     }
 }
 

@@ -48,12 +48,13 @@ pub(super) fn read_hooks(bits: u32) -> Result<Hooks, DecodeError> {
         .into_iter()
         .filter(|it| bits & (1 << (hook(*it) as u32 - 1)) != 0)
         .collect();
-    match hooks(read) == bits {
-        true => Ok(read),
-        false => Err(DecodeError::Unknown {
+    if hooks(read) == bits {
+        Ok(read)
+    } else {
+        Err(DecodeError::Unknown {
             field: "hook",
             value: format!("bit mask {bits:b}"),
-        }),
+        })
     }
 }
 

@@ -163,9 +163,12 @@ impl PeerConnection {
             Purpose::Heartbeat => async { true }.left_future(),
             _ => level_ok.map(|signal| signal.is_ok()).right_future(),
         };
-        let requests = level_ok.map(|level_ok| match level_ok {
-            true => requests.left_stream(),
-            false => stream::empty().right_stream(),
+        let requests = level_ok.map(|level_ok| {
+            if level_ok {
+                requests.left_stream()
+            } else {
+                stream::empty().right_stream()
+            }
         });
         let request = self.addressee.address(requests.flatten_stream());
         let mut client = self.client()?;

@@ -50,9 +50,10 @@ impl UnsupportedLevel {
     /// Fails if a release is too old for the cluster. `cluster` is the cluster's feature level, and
     /// `known` is the highest level that the release supports.
     pub(crate) fn check(cluster: u32, known: u32) -> Result<(), Self> {
-        match known < cluster {
-            true => Err(Self { cluster, known }),
-            false => Ok(()),
+        if known < cluster {
+            Err(Self { cluster, known })
+        } else {
+            Ok(())
         }
     }
 }

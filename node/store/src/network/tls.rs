@@ -161,11 +161,12 @@ impl Tls {
         if revoked.contains(&certificate.tbs_digest) {
             return Err(format!("the certificate of {name} was revoked"));
         }
-        match roles.is_member || (self.any_certificate && roles.grants.is_empty()) {
-            true => Ok(()),
-            false => Err(format!(
+        if roles.is_member || (self.any_certificate && roles.grants.is_empty()) {
+            Ok(())
+        } else {
+            Err(format!(
                 "the certificate of {name} is not a member certificate"
-            )),
+            ))
         }
     }
 
@@ -296,9 +297,10 @@ fn check_own_certificate(own: &Identity, any_certificate: bool) -> Result<(), St
 fn certificates(path: &Path, text: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let all = CertificateDer::pem_slice_iter(text).collect::<Result<Vec<_>, _>>();
     let all = all.map_err(|error| unusable(path, format!("invalid PEM file: {error}")))?;
-    match all.is_empty() {
-        true => Err(unusable(path, "the file contains no certificate")),
-        false => Ok(all),
+    if all.is_empty() {
+        Err(unusable(path, "the file contains no certificate"))
+    } else {
+        Ok(all)
     }
 }
 

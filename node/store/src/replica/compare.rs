@@ -89,12 +89,13 @@ fn compare_reports(
         comparison.undecided_at = None;
         for (member, digest) in at_index {
             let differs_at = comparison.checked.entry(member).or_default();
-            *differs_at = match digest == agreed {
+            *differs_at = if digest == agreed {
                 // The member's digest matches at this index, so forget any earlier mismatch. A
                 // diverged state never matches again by itself, so the member must have installed a
                 // checkpoint in between.
-                true => None,
-                false => differs_at.or(Some(index)),
+                None
+            } else {
+                differs_at.or(Some(index))
             };
         }
     }

@@ -79,9 +79,10 @@ pub fn blocking_members(members: &[MemberRelease], present: u32) -> Vec<&MemberR
     let known = members.iter().filter_map(MemberRelease::newest_level);
     let newest = known.max().unwrap_or(0);
     let behind = |member: &&MemberRelease| member.newest_level().is_none_or(|level| level < newest);
-    match newest > present {
-        true => members.iter().filter(behind).collect(),
-        false => Vec::new(),
+    if newest > present {
+        members.iter().filter(behind).collect()
+    } else {
+        Vec::new()
     }
 }
 
@@ -261,9 +262,10 @@ impl Replica {
         let is_encrypted = self.checkpoints().seals().is_on();
         let format_raised =
             !is_encrypted && self.inner.shared.format_marker().level() > self.level().get();
-        match format_raised || (is_embedded && nodes.next().is_none()) {
-            true => Some(Duration::ZERO),
-            false => after,
+        if format_raised || (is_embedded && nodes.next().is_none()) {
+            Some(Duration::ZERO)
+        } else {
+            after
         }
     }
 }

@@ -173,9 +173,10 @@ impl Roster {
     /// Returns a member's last known address, falling back to the address in the membership.
     pub fn address_of(&self, member_id: u64, listed: &MemberNode) -> String {
         let known = self.sighting(member_id).address;
-        match known.is_empty() {
-            true => listed.address.clone(),
-            false => known,
+        if known.is_empty() {
+            listed.address.clone()
+        } else {
+            known
         }
     }
 
@@ -239,9 +240,10 @@ impl Roster {
         self.modify(|all| {
             let known = all.entry(member_id).or_default();
             let before = std::mem::replace(&mut known.address, address.to_owned());
-            match before == address {
-                true => RosterChange::Unchanged,
-                false => RosterChange::AddressChanged,
+            if before == address {
+                RosterChange::Unchanged
+            } else {
+                RosterChange::AddressChanged
             }
         })
     }
@@ -279,9 +281,10 @@ impl Roster {
             let stays = |id| id == me || members.get_node(&id).is_some();
             self.0.log.retain_vote_history(stays);
             all.retain(|id, _| stays(*id));
-            match all.len() == before {
-                true => RosterChange::Unchanged,
-                false => RosterChange::Minor,
+            if all.len() == before {
+                RosterChange::Unchanged
+            } else {
+                RosterChange::Minor
             }
         })
     }

@@ -285,9 +285,10 @@ impl Replica {
     /// timeout.
     pub(super) async fn elect_if_only_voter(&self) -> Result<(), StartError> {
         let alone = self.membership().voter_ids().eq([self.member_id()]);
-        let elected = match alone {
-            true => self.raft().trigger().elect(false).await,
-            false => Ok(()),
+        let elected = if alone {
+            self.raft().trigger().elect(false).await
+        } else {
+            Ok(())
         };
         elected.map_err(|fatal| StartError::Raft(fatal.to_string()))
     }

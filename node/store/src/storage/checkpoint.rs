@@ -88,9 +88,10 @@ impl Checkpoint {
 
     /// Returns the data keys needed to decrypt the rows. Empty if the rows are unencrypted.
     pub fn keys(&self) -> Vec<(u32, Vec<u8>)> {
-        match self.is_sealed() {
-            true => self.seals.give(),
-            false => Vec::new(),
+        if self.is_sealed() {
+            self.seals.give()
+        } else {
+            Vec::new()
         }
     }
 }

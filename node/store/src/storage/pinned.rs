@@ -66,9 +66,10 @@ impl RowSnapshot<'_> {
             }
             let rows = &generation.rows[number];
             let within = (Bound::Included(from), upper);
-            let within = match end.as_deref().is_some_and(|end| end <= from) {
-                true => None,
-                false => Some(rows.range::<[u8], _>(within)),
+            let within = if end.as_deref().is_some_and(|end| end <= from) {
+                None
+            } else {
+                Some(rows.range::<[u8], _>(within))
             };
             let rows = within.into_iter().flatten();
             buffered.extend(rows.map(|(key, value)| (&*key.bytes, value.as_deref())));
@@ -81,9 +82,10 @@ impl RowSnapshot<'_> {
         if let Some(end) = end {
             options.set_iterate_upper_bound(end);
         }
-        let mode = match is_reverse {
-            true => IteratorMode::End,
-            false => IteratorMode::From(from, direction),
+        let mode = if is_reverse {
+            IteratorMode::End
+        } else {
+            IteratorMode::From(from, direction)
         };
         let stored = self
             .snapshot
@@ -98,10 +100,13 @@ impl RowSnapshot<'_> {
         std::iter::from_fn(move || {
             loop {
                 let buffered_first = match (stored.peek(), buffered.peek()) {
-                    (Some(Ok((key, _))), Some((next, _))) => match is_reverse {
-                        true => **next >= **key,
-                        false => **next <= **key,
-                    },
+                    (Some(Ok((key, _))), Some((next, _))) => {
+                        if is_reverse {
+                            **next >= **key
+                        } else {
+                            **next <= **key
+                        }
+                    }
                     (Some(_), _) => false,
                     (None, Some(_)) => true,
                     (None, None) => return None,

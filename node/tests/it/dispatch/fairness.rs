@@ -228,9 +228,10 @@ impl FairnessSimulation {
                 let skipped =
                     ready_stacks.contains(stack) && !assigned.contains(stack) && !in_cooldown;
                 let wait = self.waits.entry((*stack, type_name)).or_default();
-                *wait = match skipped {
-                    true => *wait + u64::from(!assigned.is_empty()),
-                    false => 0,
+                *wait = if skipped {
+                    *wait + u64::from(!assigned.is_empty())
+                } else {
+                    0
                 };
                 self.longest_wait = self.longest_wait.max(*wait);
                 let limit = MAX_WAIT_ROUNDS * self.stacks.len() as u64;

@@ -139,9 +139,10 @@ impl Provider for Cloud {
         let because = forcing(&changed, request.properties);
         let changed = changed.into_iter().map(PropertyPath::property).collect();
         Ok(Plan {
-            action: match because.is_empty() {
-                true => PlannedAction::Update { changed },
-                false => PlannedAction::Replace { because },
+            action: if because.is_empty() {
+                PlannedAction::Update { changed }
+            } else {
+                PlannedAction::Replace { because }
             },
             attributes: Values::new(),
         })
@@ -193,12 +194,13 @@ impl Provider for Cloud {
             properties: properties.clone(),
         };
         state.objects.insert(id.clone(), object);
-        match properties.get("size").is_some_and(|it| it == IMPOSSIBLE) {
-            true => Err(Failure::unknown_outcome(
+        if properties.get("size").is_some_and(|it| it == IMPOSSIBLE) {
+            Err(Failure::unknown_outcome(
                 anneal_provider::FailureClass::Permanent,
                 "no such size",
-            )),
-            false => Ok(Applied::Done(object_state(id, properties))),
+            ))
+        } else {
+            Ok(Applied::Done(object_state(id, properties)))
         }
     }
 

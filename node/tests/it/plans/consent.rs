@@ -67,9 +67,10 @@ async fn plan_releases_the_brake_on_objects_that_vanished_together() {
         // Once too many objects have vanished, Anneal stops recreating them and waits for approval.
         // The drift check may recreate a few of the 6 objects before it stops, so count how many
         // are still missing.
-        let missing = match is_logged {
-            true => fixture.check_until_held().await,
-            false => 6,
+        let missing = if is_logged {
+            fixture.check_until_held().await
+        } else {
+            6
         };
         let plan = fixture.plan_refreshed(&resources).await;
         assert_eq!(

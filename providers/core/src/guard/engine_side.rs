@@ -148,23 +148,24 @@ pub async fn run(
     let mut report = Vec::new();
     let mut output = BufReader::new(output.take(REPORT_MAX_BYTES));
     tokio::select! {
-        read = output.read_until(b'\n', &mut report) => {
-            // A read error leaves the report incomplete, which is handled as a parse error below.
-            let _ = read;
+            read = output.read_until(b'\n', &mut report) => {
+                // A read error leaves the report incomplete, which is handled as a parse error below.
+                let _ = read;
+            }
+            never = send_request_and_renewals(ctx, pipe, &request) => match never {},
+            () = ctx.cancel.cancelled() => {
+                // `select!` has dropped `send_request_and_renewals`, which closed the guard's stdin.
+                // The guard reacts by killing the command. Wait for the guard to exit, and ignore its
+                // report.
+                let exited = tokio::time::timeout(GUARD_EXIT_TIMEOUT, guard.wait()).await.is_ok();
+                let message = if exited {
+    "cancelled; the command was killed"
+    } else {
+    "cancelled, but the command could not be killed and is still running"
+    };
+                return Err(Failure::unknown_outcome(FailureClass::Aborted, message));
+            }
         }
-        never = send_request_and_renewals(ctx, pipe, &request) => match never {},
-        () = ctx.cancel.cancelled() => {
-            // `select!` has dropped `send_request_and_renewals`, which closed the guard's stdin.
-            // The guard reacts by killing the command. Wait for the guard to exit, and ignore its
-            // report.
-            let exited = tokio::time::timeout(GUARD_EXIT_TIMEOUT, guard.wait()).await.is_ok();
-            let message = match exited {
-                true => "cancelled; the command was killed",
-                false => "cancelled, but the command could not be killed and is still running",
-            };
-            return Err(Failure::unknown_outcome(FailureClass::Aborted, message));
-        }
-    }
     let report = serde_json::from_slice::<GuardReport>(&report);
     if !matches!(report, Ok(GuardReport::RunsOn { .. })) {
         // Wait for the guard to exit, so that the lock is released and the process group is gone.

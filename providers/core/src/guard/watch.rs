@@ -191,9 +191,10 @@ fn run_guarded(
         // The report below also carries the exit code, so a write error is not fatal.
         let _ = create_marker(marker);
     }
-    let mut background = match exited {
-        true => background_processes(group),
-        false => Vec::new(),
+    let mut background = if exited {
+        background_processes(group)
+    } else {
+        Vec::new()
     };
     kill_all(group, !exited);
     if let Some(process) = find_survivor(group, !exited) {
@@ -454,9 +455,12 @@ fn kill_all(group: Pid, include_strays: bool) {
 /// group.
 fn find_survivor(group: Pid, include_strays: bool) -> Option<Pid> {
     let until = Instant::now() + KILL_TIMEOUT;
-    let strays = || match include_strays {
-        true => adopted_children(group),
-        false => Vec::new(),
+    let strays = || {
+        if include_strays {
+            adopted_children(group)
+        } else {
+            Vec::new()
+        }
     };
     let all = std::iter::once(group).chain(std::iter::once_with(strays).flatten());
     all.into_iter()

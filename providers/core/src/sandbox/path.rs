@@ -41,9 +41,10 @@ impl<'a> PinnedPath<'a> {
     /// Like `new`, but holds the directory `path` itself open instead of its parent. The caller can
     /// then list the directory without being redirected by a changed symbolic link.
     pub fn directory(path: &'a Path) -> io::Result<Self> {
-        match is_switched() {
-            true => Self::within(path, Path::new(".")),
-            false => Self::new(path),
+        if is_switched() {
+            Self::within(path, Path::new("."))
+        } else {
+            Self::new(path)
         }
     }
 

@@ -185,9 +185,10 @@ impl Call {
                 legacy_type_system: false,
             });
         }
-        let proposed = match config.is_null() {
-            true => config.clone(),
-            false => proposed(block, prior, config),
+        let proposed = if config.is_null() {
+            config.clone()
+        } else {
+            proposed(block, prior, config)
         };
         let identity = self
             .session

@@ -201,9 +201,10 @@ impl Installer {
         }
         Ok(Self {
             sources: Sources { host: sources, all },
-            lock_file: match options.ignores_lock_file {
-                true => LockFile::default(),
-                false => LockFile::read(&options.files, &options.directory)?,
+            lock_file: if options.ignores_lock_file {
+                LockFile::default()
+            } else {
+                LockFile::read(&options.files, &options.directory)?
             },
         })
     }

@@ -58,9 +58,10 @@ impl LockFile {
                 Err(error) => diagnostics.push(error),
             }
         }
-        match has_errors(&diagnostics) {
-            true => Err(diagnostics),
-            false => Ok(Self { entries }),
+        if has_errors(&diagnostics) {
+            Err(diagnostics)
+        } else {
+            Ok(Self { entries })
         }
     }
 

@@ -25,9 +25,10 @@ impl Reporter {
                 detail: diagnostic.detail.clone(),
                 path: diagnostic.attribute.as_ref().map(path).unwrap_or_default(),
             }));
-        match self.has_errors() {
-            true => Err(String::new()),
-            false => Ok(()),
+        if self.has_errors() {
+            Err(String::new())
+        } else {
+            Ok(())
         }
     }
 

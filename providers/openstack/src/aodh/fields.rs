@@ -103,12 +103,11 @@ impl AlarmFields {
     /// field, so that Aodh applies its default.
     pub(super) fn write(&self, body: &mut Values, properties: &Values, property: &str) {
         let field = field_of(property);
-        let fields = match is_top_level(field) {
-            true => Some(body),
-            false => {
-                let rule = body.entry(self.rule_field()).or_insert_with(|| json!({}));
-                rule.as_object_mut()
-            }
+        let fields = if is_top_level(field) {
+            Some(body)
+        } else {
+            let rule = body.entry(self.rule_field()).or_insert_with(|| json!({}));
+            rule.as_object_mut()
         };
         let Some(fields) = fields else { return };
         match self.declared(properties, property) {
@@ -171,9 +170,10 @@ impl AlarmFields {
 /// Builds the query of a Ceilometer threshold alarm from `query` and `matching_metadata`.
 fn sample_query(properties: &Values) -> Value {
     let meter = properties.get("meter_name").and_then(Value::as_str);
-    let prefix = match meter.is_some_and(is_server_meter) {
-        true => "user_metadata",
-        false => "metering",
+    let prefix = if meter.is_some_and(is_server_meter) {
+        "user_metadata"
+    } else {
+        "metering"
     };
     let metadata = properties.get("matching_metadata");
     let metadata = metadata.and_then(Value::as_object).into_iter().flatten();

@@ -310,10 +310,13 @@ impl ResourceType for Volume {
         name: &str,
     ) -> Comparison {
         match (name, properties.get(name).filter(|value| **value != "")) {
-            ("volume_type", Some(declared)) => match has_type(call, object, declared).await? {
-                true => Ok(None),
-                false => Ok(mismatch(name, declared, &object[name])),
-            },
+            ("volume_type", Some(declared)) => {
+                if has_type(call, object, declared).await? {
+                    Ok(None)
+                } else {
+                    Ok(mismatch(name, declared, &object[name]))
+                }
+            }
             // `multiattach` is determined by the volume type, so it is not compared.
             ("multiattach", _) => Ok(None),
             // Restoring a stack snapshot creates the volume without the source that the template

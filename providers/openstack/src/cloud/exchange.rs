@@ -204,9 +204,10 @@ impl ServiceResponse {
     /// Converts an unexpected response into a failure, classified by status code.
     pub(crate) fn failure(&self) -> Failure {
         let detail = self.message();
-        let mut message = match detail.is_empty() {
-            true => format!("{}: {}", self.request_line, self.status),
-            false => format!("{}: {}: {detail}", self.request_line, self.status),
+        let mut message = if detail.is_empty() {
+            format!("{}: {}", self.request_line, self.status)
+        } else {
+            format!("{}: {}: {detail}", self.request_line, self.status)
         };
         if self.is_unproven_absence() {
             message.push_str(
@@ -309,14 +310,15 @@ impl Cloud {
         request: ServiceRequest<'_>,
     ) -> Result<ServiceResponse, Failure> {
         let is_read = request.is_read();
-        let _permit = match is_read {
-            true => None,
-            false => tokio::select! {
+        let _permit = if is_read {
+            None
+        } else {
+            tokio::select! {
                 permit = self.write_limiter.acquire(request.service) => Some(permit),
                 () = ctx.cancel.cancelled() => {
                     return Err(Failure::nothing_done(FailureClass::Aborted, "cancelled"));
                 }
-            },
+            }
         };
         if !ctx.may_act() {
             let message = "the deadline passed before the request was sent";
@@ -355,9 +357,10 @@ impl Cloud {
                      it",
                     response.request_line
                 );
-                return Err(match request.is_read() {
-                    true => Failure::nothing_done(FailureClass::Transient, message),
-                    false => Failure::unknown_outcome(FailureClass::Transient, message),
+                return Err(if request.is_read() {
+                    Failure::nothing_done(FailureClass::Transient, message)
+                } else {
+                    Failure::unknown_outcome(FailureClass::Transient, message)
                 });
             }
             Ok(response)

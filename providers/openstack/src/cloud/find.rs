@@ -234,9 +234,10 @@ impl Cloud {
             [id] => NameLookup::Unique(id.clone()),
             [] => {
                 let is_paged = kind.takes_name && kind.collection.service != Service::Identity;
-                let existing = match is_paged {
-                    true => self.sample(&kind.collection, MAX_SUGGESTED_OBJECTS).await,
-                    false => self.list(&kind.collection, "").await,
+                let existing = if is_paged {
+                    self.sample(&kind.collection, MAX_SUGGESTED_OBJECTS).await
+                } else {
+                    self.list(&kind.collection, "").await
                 };
                 let names: Vec<String> = existing
                     .unwrap_or_default()

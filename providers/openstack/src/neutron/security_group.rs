@@ -70,9 +70,10 @@ impl ResourceType for SecurityGroup {
         let existing = rules_of(object);
         let imported = imported_rules(call, object, before).await?;
         let declares_egress = wanted.iter().any(|rule| rule["direction"] == "egress");
-        let defaults = match declares_egress {
-            true => default_egress_rules(call, group, &existing).await?,
-            false => Vec::new(),
+        let defaults = if declares_egress {
+            default_egress_rules(call, group, &existing).await?
+        } else {
+            Vec::new()
         };
         // A new group allows all egress. The default egress rules are removed when the template
         // declares egress rules, and allow-all rules are restored when the last egress rule is

@@ -118,9 +118,10 @@ impl ResourceType for Trunk {
         _changed: &BTreeSet<String>,
         _before: Option<&ObjectRecord>,
     ) -> Result<Option<Value>, Failure> {
-        match has_tag_to_move(object) && TRUNK.tag.is_on(call.ctx, object) {
-            true => move_tag(call, object).await,
-            false => Ok(None),
+        if has_tag_to_move(object) && TRUNK.tag.is_on(call.ctx, object) {
+            move_tag(call, object).await
+        } else {
+            Ok(None)
         }
     }
 

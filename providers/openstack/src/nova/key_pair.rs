@@ -115,9 +115,10 @@ impl KeyPair {
         // the owner.
         let searched_owner = is_own || user.is_some_and(|user| response.message().contains(user));
         let Some(mut body) = response.into_optional_body()? else {
-            return Ok(match searched_owner {
-                true => Lookup::Absent,
-                false => Lookup::Hidden,
+            return Ok(if searched_owner {
+                Lookup::Absent
+            } else {
+                Lookup::Hidden
             });
         };
         let pair = body["keypair"].take();
@@ -129,9 +130,10 @@ impl KeyPair {
         let is_owners = is_own
             || user.is_some_and(|user| pair["user_id"] == user)
             || self.last_reported.as_ref().is_some_and(has_same_key);
-        Ok(match is_owners {
-            true => Lookup::Found(pair),
-            false => Lookup::Hidden,
+        Ok(if is_owners {
+            Lookup::Found(pair)
+        } else {
+            Lookup::Hidden
         })
     }
 

@@ -320,9 +320,10 @@ impl ResourceType for Server {
         server: &str,
         suspend: bool,
     ) -> Result<(), Failure> {
-        let (from, to, action) = match suspend {
-            true => ("ACTIVE", "SUSPENDED", "suspend"),
-            false => ("SUSPENDED", "ACTIVE", "resume"),
+        let (from, to, action) = if suspend {
+            ("ACTIVE", "SUSPENDED", "suspend")
+        } else {
+            ("SUSPENDED", "ACTIVE", "resume")
         };
         let is_awaited = |object: &Value| object["status"] == to;
         match self.read(call, server).await? {

@@ -104,9 +104,10 @@ const MIME_VERSION_SEARCH_BYTES: usize = 4096;
 
 fn with_version(message: String) -> String {
     let start = &message[..message.floor_char_boundary(MIME_VERSION_SEARCH_BYTES)];
-    match start.to_ascii_lowercase().contains("mime-version:") {
-        true => message,
-        false => format!("MIME-Version: 1.0\n{message}"),
+    if start.to_ascii_lowercase().contains("mime-version:") {
+        message
+    } else {
+        format!("MIME-Version: 1.0\n{message}")
     }
 }
 

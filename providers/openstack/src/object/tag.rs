@@ -209,12 +209,13 @@ fn probe_query(
         (_, "flavors" | "types", _) => certain("is_public", "None"),
         (Service::Network, _, TagLocation::Description) if is_undeclared("description") => {
             let tag = format_tag(call.ctx);
-            match is_labelled(descriptor) {
-                true => (
+            if is_labelled(descriptor) {
+                (
                     certain("description", &format!("{generated} {tag}")).0,
                     false,
-                ),
-                false => certain("description", &tag),
+                )
+            } else {
+                certain("description", &tag)
             }
         }
         (Service::Volume, "volumes", TagLocation::Metadata) => certain(

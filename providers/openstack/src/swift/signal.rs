@@ -127,11 +127,12 @@ impl SignalReader {
 fn parse(bodies: &[Bytes]) -> Result<Vec<ReceivedSignal>, Failure> {
     let mut signals: Vec<ReceivedSignal> = Vec::new();
     for (index, body) in bodies.iter().filter(|it| **it != PLACEHOLDER).enumerate() {
-        let fields: Values = match body.is_empty() {
-            true => Values::new(),
-            false => serde_json::from_slice(body).map_err(|error| {
+        let fields: Values = if body.is_empty() {
+            Values::new()
+        } else {
+            serde_json::from_slice(body).map_err(|error| {
                 Failure::refused(format!("Failed to parse JSON data of a signal: {error}"))
-            })?,
+            })?
         };
         let text = |name: &str| fields.get(name).and_then(as_text);
         let id = text("id").unwrap_or_else(|| (index + 1).to_string());

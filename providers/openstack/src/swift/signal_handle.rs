@@ -138,9 +138,10 @@ impl ResourceType for SignalHandle {
 
     fn exported_id(&self, exported: &Values) -> Option<String> {
         let location = temp_url::parse(exported.get(ENDPOINT)?.as_str()?)?;
-        Some(match location.container == location.object {
-            true => location.container,
-            false => format!("{}/{}", location.container, location.object),
+        Some(if location.container == location.object {
+            location.container
+        } else {
+            format!("{}/{}", location.container, location.object)
         })
     }
 

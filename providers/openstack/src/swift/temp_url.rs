@@ -52,9 +52,10 @@ pub(super) fn parse(url: &str) -> Option<ObjectLocation> {
 
 /// Computes HMAC-SHA256 (RFC 2104), in hexadecimal.
 fn hmac_sha256(key: &[u8], message: &[u8]) -> String {
-    let mut block = match key.len() > BLOCK_BYTES {
-        true => Sha256::digest(key).to_vec(),
-        false => key.to_vec(),
+    let mut block = if key.len() > BLOCK_BYTES {
+        Sha256::digest(key).to_vec()
+    } else {
+        key.to_vec()
     };
     block.resize(BLOCK_BYTES, 0);
     let hash = |pad: u8, data: &[u8]| {

@@ -41,9 +41,10 @@ impl CommandSpec {
         // example, `psql` reads `PGHOST`.
         let account = json!([other, self.working_directory]);
         let (location, account) = (location.to_string(), account.to_string());
-        match self.adopt {
-            true => IdScope::Exclusive { location, account },
-            false => IdScope::Shared { location, account },
+        if self.adopt {
+            IdScope::Exclusive { location, account }
+        } else {
+            IdScope::Shared { location, account }
         }
     }
 }

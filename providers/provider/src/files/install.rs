@@ -101,9 +101,10 @@ pub(super) fn install_object<T: FsObject>(
 
 fn rename(staged: &Path, path: &Path, exclusive: bool) -> io::Result<bool> {
     let (staged, path) = (PinnedPath::new(staged)?, PinnedPath::new(path)?);
-    match exclusive {
-        true => rename_noreplace(&staged, &path),
-        false => fs::rename(staged, path).map(|()| true),
+    if exclusive {
+        rename_noreplace(&staged, &path)
+    } else {
+        fs::rename(staged, path).map(|()| true)
     }
 }
 

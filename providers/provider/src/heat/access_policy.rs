@@ -85,9 +85,10 @@ impl InternalProvider for AccessPolicyProvider {
             } => {
                 let applied: PropertyDigests = from_private(prior.private).unwrap_or_default();
                 let because = applied.changes_forcing_replacement(&self.schemas[0], properties);
-                match because.is_empty() {
-                    true => Applied::Done(policy(ctx, id_of(ctx, Some(prior)), properties)),
-                    false => Applied::NeedsReplace { because },
+                if because.is_empty() {
+                    Applied::Done(policy(ctx, id_of(ctx, Some(prior)), properties))
+                } else {
+                    Applied::NeedsReplace { because }
                 }
             }
             ApplyRequest::Delete { .. } => Applied::Deleted,

@@ -60,12 +60,13 @@ fn is_replaced_by_input(state: &DeploymentState, properties: &Values) -> bool {
 }
 
 fn applied(object: ObjectState, is_complete: bool) -> Applied {
-    match is_complete {
-        true => Applied::Done(object),
-        false => Applied::Waits {
+    if is_complete {
+        Applied::Done(object)
+    } else {
+        Applied::Waits {
             made: object,
             longest: None,
-        },
+        }
     }
 }
 
@@ -122,9 +123,10 @@ impl DeploymentProvider {
         let results = if changed.is_empty() && (is_done || signals.is_some()) {
             state.run = previous.run.clone();
             state.lifecycle.clone_from(&previous.lifecycle);
-            match is_done {
-                true => Some(attributes),
-                false => evaluate_signals(signals.unwrap_or_default(), &state.run, is_group)?,
+            if is_done {
+                Some(attributes)
+            } else {
+                evaluate_signals(signals.unwrap_or_default(), &state.run, is_group)?
             }
         } else {
             let before = PreviousDeployment {

@@ -124,9 +124,10 @@ struct ScalingPolicyState {
 }
 
 fn applied(type_name: &str, physical_id: String, state: &ScalingPolicyState) -> Applied {
-    let attributes = match type_name == AWS.type_name {
-        true => json!({"AlarmUrl": state.url, "token": state.token}),
-        false => json!({"alarm_url": state.url, "signal_url": state.url, "token": state.token}),
+    let attributes = if type_name == AWS.type_name {
+        json!({"AlarmUrl": state.url, "token": state.token})
+    } else {
+        json!({"alarm_url": state.url, "signal_url": state.url, "token": state.token})
     };
     Applied::Done(ObjectState {
         physical_id,

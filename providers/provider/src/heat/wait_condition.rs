@@ -192,17 +192,19 @@ fn evaluate_signals(
         return Ok(WaitProgress::Pending);
     }
     let received = format!("{TIMED_OUT_PREFIX}{} of {count} received", successes.len());
-    Err(Failure::refused(match successes.is_empty() {
-        true => received,
-        false => format!("{received} - {}", reasons(&successes)),
+    Err(Failure::refused(if successes.is_empty() {
+        received
+    } else {
+        format!("{received} - {}", reasons(&successes))
     }))
 }
 
 impl WaitConditionProvider {
     fn type_info(&self, type_name: &str) -> (&'static FieldNames, &TypeSchema) {
-        match type_name == AWS.type_name {
-            true => (&AWS, &self.schemas[1]),
-            false => (&HEAT, &self.schemas[0]),
+        if type_name == AWS.type_name {
+            (&AWS, &self.schemas[1])
+        } else {
+            (&HEAT, &self.schemas[0])
         }
     }
 }

@@ -138,15 +138,16 @@ fn attributes(
     const HEADERS: &str = "-H 'Content-Type: application/json' -H 'Accept: application/json'";
     let transport = optional_text(properties, TRANSPORT)?;
     let by_token = transport.is_none_or(|transport| transport == TOKEN_SIGNAL);
-    let (curl_cli, signal) = match by_token {
-        true => (
+    let (curl_cli, signal) = if by_token {
+        (
             format!("curl -i -X POST -H 'X-Auth-Token: {token}' {HEADERS} {endpoint}"),
             json!({"endpoint": endpoint, "token": token}),
-        ),
-        false => (
+        )
+    } else {
+        (
             format!("curl -i -X POST {HEADERS} '{url}'"),
             json!({"alarm_url": url}),
-        ),
+        )
     };
     Ok(json!({
         "curl_cli": curl_cli,

@@ -44,9 +44,10 @@ impl HttpProvider {
         }
         // Some servers never respond with JSON, so tolerate other content. Require JSON only if
         // `seen_fields` shows that this server has returned JSON fields before.
-        let mut found = match stored.seen_fields.is_empty() {
-            true => response.json(),
-            false => response.parsed("read")?,
+        let mut found = if stored.seen_fields.is_empty() {
+            response.json()
+        } else {
+            response.parsed("read")?
         };
         // If `ignore_changes` covers the whole body, later updates send the object back as the
         // server returned it. Drop the top-level fields that the template does not declare, such as

@@ -37,9 +37,12 @@ impl Body for ExpiringBody {
         mut self: Pin<&mut Self>,
         _: &mut Context<'_>,
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
-        Poll::Ready(self.unsent.take().map(|content| match self.call.may_act() {
-            true => Ok(Frame::data(content)),
-            false => Err(io::Error::other("the call expired before it was sent")),
+        Poll::Ready(self.unsent.take().map(|content| {
+            if self.call.may_act() {
+                Ok(Frame::data(content))
+            } else {
+                Err(io::Error::other("the call expired before it was sent"))
+            }
         }))
     }
 

@@ -32,9 +32,10 @@ impl HttpSpec {
             .split('&')
             .filter(|pair| !contains_tag_placeholder(pair))
             .collect();
-        find.path = match remaining.is_empty() {
-            true => path.to_owned(),
-            false => format!("{path}?{}", remaining.join("&")),
+        find.path = if remaining.is_empty() {
+            path.to_owned()
+        } else {
+            format!("{path}?{}", remaining.join("&"))
         };
         let unfiltered = HttpSpec {
             find: Some(find),

@@ -115,9 +115,10 @@ impl HttpProvider {
         }
         // A `find` response must be valid JSON, because its body lists the objects. For a read of
         // the object's own URL, the status alone proves that the object exists, so accept any body.
-        let body = match finder.lists {
-            true => response.parsed("find")?,
-            false => response.json(),
+        let body = if finder.lists {
+            response.parsed("find")?
+        } else {
+            response.json()
         };
         let items = match body.pointer(&spec.find_items) {
             _ if !finder.lists => std::slice::from_ref(&body),

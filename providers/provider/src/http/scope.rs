@@ -45,9 +45,10 @@ impl HttpSpec {
         // Different credentials normally see different objects, so the credentials are part of the
         // id's scope. With `adopt`, however, two resources might claim the same object despite
         // different credentials. Leave `account` empty in that case, which acts as a wildcard.
-        let account = match self.adopt || (headers.is_empty() && user.is_empty()) {
-            true => String::new(),
-            false => json!([user, headers]).to_string(),
+        let account = if self.adopt || (headers.is_empty() && user.is_empty()) {
+            String::new()
+        } else {
+            json!([user, headers]).to_string()
         };
         IdScope::Exclusive { location, account }
     }

@@ -206,9 +206,10 @@ impl ProcessRecord {
             .mode(0o700)
             .create(&self.dir)?;
         let no_keys = Seals::default();
-        let seals = match self.has_legacy_supervisor()? {
-            true => &no_keys,
-            false => &self.seals,
+        let seals = if self.has_legacy_supervisor()? {
+            &no_keys
+        } else {
+            &self.seals
         };
         if seals.is_on() {
             write(&self.dir, SETTINGS_FILE, &config.settings())?;
@@ -251,9 +252,10 @@ impl ProcessRecord {
     }
 
     pub(super) fn write_origin(&self, origin: &ProcessOrigin) -> io::Result<()> {
-        match self.origin() == *origin {
-            true => Ok(()),
-            false => write(&self.dir, ORIGIN_FILE, origin),
+        if self.origin() == *origin {
+            Ok(())
+        } else {
+            write(&self.dir, ORIGIN_FILE, origin)
         }
     }
 

@@ -120,9 +120,10 @@ async fn old_process_on_port_does_not_make_new_process_healthy() {
             pid(&old_state)
         );
         let owner = "which belongs to resource site in stack web";
-        match failure.message.starts_with(&expected) && failure.message.contains(owner) {
-            true => Ok(()),
-            false => Err(failure.message),
+        if failure.message.starts_with(&expected) && failure.message.contains(owner) {
+            Ok(())
+        } else {
+            Err(failure.message)
         }
     })
     .await;

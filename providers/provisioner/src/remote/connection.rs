@@ -84,9 +84,12 @@ impl Connection {
     /// not.
     fn endpoint(&self, is_bastion: bool) -> Result<Endpoint, String> {
         let prefix = if is_bastion { "bastion_" } else { "" };
-        let pick = |bastion: &str, target: &str| match is_bastion {
-            true => or(bastion, target).to_owned(),
-            false => target.to_owned(),
+        let pick = |bastion: &str, target: &str| {
+            if is_bastion {
+                or(bastion, target).to_owned()
+            } else {
+                target.to_owned()
+            }
         };
         let host = pick(&self.bastion_host, &self.host);
         if host.is_empty() {
@@ -95,9 +98,10 @@ impl Connection {
         let port = or(&pick(&self.bastion_port, &self.port), "22").parse();
         let private_key = pick(&self.bastion_private_key, &self.private_key);
         let private_key = (!private_key.is_empty()).then(|| decode_secret_key(&private_key, None));
-        let host_key = match is_bastion {
-            true => self.bastion_host_key.trim(),
-            false => self.host_key.trim(),
+        let host_key = if is_bastion {
+            self.bastion_host_key.trim()
+        } else {
+            self.host_key.trim()
         };
         let host_key = (!host_key.is_empty()).then(|| PublicKey::from_openssh(host_key));
         Ok(Endpoint {

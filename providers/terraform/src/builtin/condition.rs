@@ -38,9 +38,10 @@ pub(super) fn check(properties: &Values) -> Result<(), Failure> {
     let checks = config.part(CHECKS).items().iter();
     let failed = checks.filter(|check| check.part("passed").as_bool() != Some(true));
     let messages: Vec<&str> = failed.map(message).collect();
-    match messages.is_empty() {
-        true => Ok(()),
-        false => Err(Failure::refused(messages.join("\n"))),
+    if messages.is_empty() {
+        Ok(())
+    } else {
+        Err(Failure::refused(messages.join("\n")))
     }
 }
 

@@ -85,9 +85,10 @@ pub(super) fn loose_packages(
     source: &Address,
     requested_version: Option<&Version>,
 ) -> Result<Vec<Package>, Error> {
-    let files = match folder.is_file() {
-        true => vec![folder.to_owned()],
-        false => entries(folder)?,
+    let files = if folder.is_file() {
+        vec![folder.to_owned()]
+    } else {
+        entries(folder)?
     };
     let mut found = Vec::new();
     for file in files.into_iter().filter(|file| file.is_file()) {

@@ -394,9 +394,10 @@ pub(super) fn not_found_error(
         _ => format!("not found at {}", request.source.host()),
     });
     let misses: Vec<_> = misses.collect();
-    let message = match misses.is_empty() {
-        true => format!("not found in {}", places.searched_dirs(&request.source)),
-        false => misses.join(", and "),
+    let message = if misses.is_empty() {
+        format!("not found in {}", places.searched_dirs(&request.source))
+    } else {
+        misses.join(", and ")
     };
     Error::permanent(
         message,

@@ -90,9 +90,10 @@ impl PluginTypes {
         let place = self.sandbox.sync_scope(CallEnvironment::for_preview);
         let request = &request;
         let validate = |client: Client| async move {
-            let response = match is_data_source {
-                true => client.validate_data_source(request).await,
-                false => client.validate_resource(request).await,
+            let response = if is_data_source {
+                client.validate_data_source(request).await
+            } else {
+                client.validate_resource(request).await
             };
             response.map_err(|error| Failure::refused(error.to_string()))
         };

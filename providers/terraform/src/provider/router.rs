@@ -31,9 +31,10 @@ pub(super) struct Router {
 
 impl Router {
     fn route(&self, config: &Json) -> &dyn Provider {
-        match is_builtin(config) {
-            true => &self.builtin,
-            false => &*self.plugins,
+        if is_builtin(config) {
+            &self.builtin
+        } else {
+            &*self.plugins
         }
     }
 
@@ -167,9 +168,10 @@ impl Provider for Router {
                             Observed::Absent { .. } => Ok(Applied::Gone),
                         };
                     }
-                    let secret = match is_builtin(&ctx.config) {
-                        true => Vec::new(),
-                        false => self.plugins.secret_attributes(ctx, type_name).await?,
+                    let secret = if is_builtin(&ctx.config) {
+                        Vec::new()
+                    } else {
+                        self.plugins.secret_attributes(ctx, type_name).await?
                     };
                     provisioning.before_delete(ctx, prior, &secret).await?;
                 }

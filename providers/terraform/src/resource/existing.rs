@@ -122,9 +122,10 @@ impl Resource<'_> {
             // exists.
             let is_throttled = classify_error(&provider_error) == FailureClass::Quota;
             return Err(
-                match is_throttled || is_authentication_error(&provider_error) {
-                    true => provider_failure(self.provider(), &provider_error),
-                    false => self.refused(&provider_error),
+                if is_throttled || is_authentication_error(&provider_error) {
+                    provider_failure(self.provider(), &provider_error)
+                } else {
+                    self.refused(&provider_error)
                 },
             );
         }

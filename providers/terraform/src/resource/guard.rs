@@ -55,9 +55,10 @@ impl Resource<'_> {
         let program = &self.session.program.executable.digest;
         // For a resource declared in HCL, exclude write-only values, such as passwords, from the
         // digest. Those values may differ on every attempt, and must not be stored even as a hash.
-        let config = match self.is_hcl {
-            true => &storable(&self.schema.block, config),
-            false => config,
+        let config = if self.is_hcl {
+            &storable(&self.schema.block, config)
+        } else {
+            config
         };
         digest([program.as_bytes(), config.to_json().to_string().as_bytes()])
     }

@@ -82,9 +82,12 @@ impl Resource<'_> {
             let block = &self.schema.block;
             for (path, found_value, desired) in differences(block, &planned.prior, &planned.state) {
                 let is_secret = crate::schema::is_secret(block, &path);
-                let shown = |value: Value| match is_secret {
-                    true => Json::from("******"),
-                    false => value.to_json(),
+                let shown = |value: Value| {
+                    if is_secret {
+                        Json::from("******")
+                    } else {
+                        value.to_json()
+                    }
                 };
                 found.push(PropertyDifference {
                     path,

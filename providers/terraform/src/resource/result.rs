@@ -108,9 +108,10 @@ impl Resource<'_> {
         let left = self.to_object(&object).map_err(after_effect)?;
         let failure = Failure::left_behind(class, left, message);
         // A template retries a failed update as often as the error's class allows.
-        Err(match before.is_none() || self.is_hcl {
-            true => failure.without_retry(),
-            false => failure,
+        Err(if before.is_none() || self.is_hcl {
+            failure.without_retry()
+        } else {
+            failure
         })
     }
 
@@ -123,9 +124,10 @@ impl Resource<'_> {
         if let Some(error) = error_summary(&response.diagnostics) {
             let message = format!("{}: {error}", self.provider());
             let failure = Failure::unknown_outcome(classify_error(&error), message);
-            return Err(match self.is_hcl {
-                true => failure.without_retry(),
-                false => failure,
+            return Err(if self.is_hcl {
+                failure.without_retry()
+            } else {
+                failure
             });
         }
         let state = self.read_wire(response.new_state.as_ref());

@@ -97,17 +97,16 @@ impl Resource<'_> {
             error_summary(&response.diagnostics).is_some() || !returned.is_wholly_known();
         let config = wanted.and_then(|wanted| self.config(wanted, &[]).ok());
         let config = config.filter(|_| has_failed);
-        let (state, unconfirmed) = match has_failed {
-            false => (returned, None),
-            true => {
-                let update = FailedUpdate {
-                    prior: &before.state,
-                    planned: None,
-                    returned: &returned,
-                    earlier: before.both_states(),
-                };
-                update.split(&self.schema.block)
-            }
+        let (state, unconfirmed) = if has_failed {
+            let update = FailedUpdate {
+                prior: &before.state,
+                planned: None,
+                returned: &returned,
+                earlier: before.both_states(),
+            };
+            update.split(&self.schema.block)
+        } else {
+            (returned, None)
         };
         Ok(ExistingObject {
             state,

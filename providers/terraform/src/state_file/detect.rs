@@ -72,9 +72,10 @@ pub(super) fn check_format(text: &str) -> Option<InvalidStateFile> {
         return Some(invalid_state(message, advice));
     }
     if has("format_version") {
-        let what = match has("planned_values") || has("resource_changes") {
-            true => "a plan",
-            false => "a state",
+        let what = if has("planned_values") || has("resource_changes") {
+            "a plan"
+        } else {
+            "a state"
         };
         let message = format!(
             "the file is the output of `terraform show -json` for {what}, not a state file"

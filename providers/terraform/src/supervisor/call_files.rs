@@ -73,9 +73,10 @@ impl CallFiles {
                 .tempfile_in(dir)?;
             file.write_all(&bytes)?;
             file.as_file().sync_data()?;
-            let persisted = match is_new {
-                true => file.persist_noclobber(path),
-                false => file.persist(path),
+            let persisted = if is_new {
+                file.persist_noclobber(path)
+            } else {
+                file.persist(path)
             };
             persisted.map(drop).map_err(|error| error.error)
         })

@@ -73,9 +73,10 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 fn file_name(key: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.');
     let is_name = key.len() <= NAME_MAX && key.contains('-') && !key.starts_with('.');
-    match is_name && key.bytes().all(is_plain) {
-        true => key.to_owned(),
-        false => digest([key.as_bytes()]),
+    if is_name && key.bytes().all(is_plain) {
+        key.to_owned()
+    } else {
+        digest([key.as_bytes()])
     }
 }
 
@@ -184,9 +185,10 @@ impl CallStore {
         let name = file_name(key);
         loop {
             if let Some(mut here) = self.local_calls(&name) {
-                let progress = match until_end {
-                    true => wait_until_finished(&mut here).await,
-                    false => here.borrow().clone(),
+                let progress = if until_end {
+                    wait_until_finished(&mut here).await
+                } else {
+                    here.borrow().clone()
                 };
                 match progress {
                     CallProgress::Running => {

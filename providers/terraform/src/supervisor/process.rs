@@ -247,9 +247,10 @@ impl PluginProcess {
     pub(super) async fn call(&self, path: &str, request: Bytes) -> Result<Bytes, Status> {
         use std::error::Error as _;
         let request = Request::new(request);
-        let response = match path.ends_with("/ListResource") {
-            true => collect(&self.channel, path, request).await,
-            false => call(&self.channel, path, request).await,
+        let response = if path.ends_with("/ListResource") {
+            collect(&self.channel, path, request).await
+        } else {
+            call(&self.channel, path, request).await
         };
         match response {
             Ok(response) => Ok(response.into_inner()),

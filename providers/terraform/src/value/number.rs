@@ -76,9 +76,10 @@ fn with_point(digits: &str, point: i64) -> Option<String> {
 pub(super) fn compare(one: &Number, other: &Number) -> Ordering {
     let order = one.cmp(other);
     let may_be_rounded = || one.to_i64().is_none() && one.to_f64() == other.to_f64();
-    match order.is_ne() && may_be_rounded() && number_text(one) == number_text(other) {
-        true => Ordering::Equal,
-        false => order,
+    if order.is_ne() && may_be_rounded() && number_text(one) == number_text(other) {
+        Ordering::Equal
+    } else {
+        order
     }
 }
 

@@ -152,9 +152,10 @@ impl ApplyContext<'_> {
         let first_delete = !row.delete_begun;
         // If the instance is deleted before its replacement is created, some dependents may still
         // exist. Remove their recorded dependency on this instance.
-        let detached = match deletes_before_create(self.state, id) {
-            true => self.detach_requirers(id),
-            false => Box::default(),
+        let detached = if deletes_before_create(self.state, id) {
+            self.detach_requirers(id)
+        } else {
+            Box::default()
         };
         if first_delete {
             self.emit_cascade_delete(id);

@@ -32,9 +32,10 @@ impl ApplyContext<'_> {
 
     pub(crate) fn check_base(&self, id: StackId, base: Revision) -> Result<(), Rejection> {
         let current = self.state.stack(id).row.revision;
-        match current == base {
-            true => Ok(()),
-            false => Err(Rejection::BaseMoved { current }),
+        if current == base {
+            Ok(())
+        } else {
+            Err(Rejection::BaseMoved { current })
         }
     }
 
@@ -55,9 +56,10 @@ impl ApplyContext<'_> {
         }
         // Revision 0 is the empty stack, so rolling back to it removes every resource. If a user
         // requested the rollback, apply the same checks as for deleting the stack.
-        match to == Revision::default() && failed.is_none() {
-            true => self.check_delete(id),
-            false => Ok(()),
+        if to == Revision::default() && failed.is_none() {
+            self.check_delete(id)
+        } else {
+            Ok(())
         }
     }
 

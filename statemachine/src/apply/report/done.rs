@@ -87,9 +87,10 @@ impl ApplyContext<'_> {
             let failure = FailedAttempt::new(ErrorClass::Transient, Message::Unhealthy);
             self.count_failure(RetrySubject::Resource(owner), failure);
         } else {
-            let message = match is_import_by_id {
-                true => Message::Imported { remark },
-                false => Message::Applied { remark },
+            let message = if is_import_by_id {
+                Message::Imported { remark }
+            } else {
+                Message::Applied { remark }
             };
             if !is_quiet {
                 self.emit_instance(id, kind, message);
@@ -271,9 +272,10 @@ impl ApplyContext<'_> {
     /// Returns the timestamp to store with an object, in seconds since the Unix epoch. Returns 0
     /// until the cluster has enabled `Feature::StackActionHistory`.
     fn wall_s(&self) -> u32 {
-        match self.state.has(Feature::StackActionHistory) {
-            true => u32::try_from(self.stamp.wall_ms / 1000).unwrap_or(u32::MAX),
-            false => 0,
+        if self.state.has(Feature::StackActionHistory) {
+            u32::try_from(self.stamp.wall_ms / 1000).unwrap_or(u32::MAX)
+        } else {
+            0
         }
     }
 

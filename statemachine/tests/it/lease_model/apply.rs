@@ -78,9 +78,10 @@ impl State {
         for engine in ENGINES {
             let registered = self.registered[engine];
             let table = &mut self.leaders[leader];
-            let incarnation = match registered.live {
-                true => registered.incarnation,
-                false => 0,
+            let incarnation = if registered.live {
+                registered.incarnation
+            } else {
+                0
             };
             if table.incarnation[engine] != incarnation {
                 table.incarnation[engine] = incarnation;

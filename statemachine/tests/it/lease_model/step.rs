@@ -282,13 +282,15 @@ impl State {
         let Some(beat) = local.beat.take() else {
             return;
         };
-        let age = match params.has_bug(InjectedBug::LeaseFromReceipt) {
-            true => 0,
-            false => beat.age,
+        let age = if params.has_bug(InjectedBug::LeaseFromReceipt) {
+            0
+        } else {
+            beat.age
         };
-        let quorum_age = match params.has_bug(InjectedBug::NoQuorumCheck) {
-            true => 0,
-            false => beat.quorum_age,
+        let quorum_age = if params.has_bug(InjectedBug::NoQuorumCheck) {
+            0
+        } else {
+            beat.quorum_age
         };
         local.lease = local
             .lease
@@ -328,9 +330,10 @@ impl State {
                 self.engines[engine].registering &= !awaited;
             }
         }
-        let since = match params.has_bug(InjectedBug::NoFullPeriodForNewLeader) {
-            true => params.expiry_ticks(),
-            false => 0,
+        let since = if params.has_bug(InjectedBug::NoFullPeriodForNewLeader) {
+            params.expiry_ticks()
+        } else {
+            0
         };
         self.leaders[1] = Leader {
             incarnation: [0; 2],
@@ -429,9 +432,10 @@ impl State {
             self.late_calls.push(LateCall {
                 instance: call.instance,
                 token: call.token,
-                ticks_left: match params.effects_outlive_lease {
-                    true => u8::MAX,
-                    false => LATE_EFFECT_TICKS,
+                ticks_left: if params.effects_outlive_lease {
+                    u8::MAX
+                } else {
+                    LATE_EFFECT_TICKS
                 },
             });
         }

@@ -65,9 +65,10 @@ impl CloudTestbed {
             url: self.cloud.url().to_owned(),
             has_provider: self.plugins.is_some(),
         };
-        let protocol = match config.has_provider {
-            true => CloudProtocol::Hosted,
-            false => CloudProtocol::Fenced,
+        let protocol = if config.has_provider {
+            CloudProtocol::Hosted
+        } else {
+            CloudProtocol::Fenced
         };
         let source = template(&content(objects, version, protocol), STACK, &config);
         self.testbed.write_file(TEMPLATE, &source)

@@ -208,8 +208,9 @@ fn ids(groups: &[Mutex<ObjectGroup>], kind: &ObjectKind) -> Vec<String> {
 }
 
 fn check_interrupted() -> Result<(), String> {
-    match is_interrupted() {
-        true => Err("interrupted".to_owned()),
-        false => Ok(()),
+    if is_interrupted() {
+        Err("interrupted".to_owned())
+    } else {
+        Ok(())
     }
 }

@@ -79,9 +79,10 @@ struct OpenStackReport {
 pub fn run(flags: &Flags) -> Result<(), String> {
     let runtime = Handle::current();
     let cloud = runtime.block_on(async {
-        match flags.fake {
-            true => OpenStack::fake().await,
-            false => OpenStack::from_environment().await,
+        if flags.fake {
+            OpenStack::fake().await
+        } else {
+            OpenStack::from_environment().await
         }
     })?;
     let image = format!("images?name={}", flags.image);

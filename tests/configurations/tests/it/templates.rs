@@ -159,9 +159,10 @@ fn retried_deletion_goes_to_the_address_of_the_object() {
         || {
             let cluster = project.ok(&["resource", "show", "app", "cluster"]).out;
             let events = project.ok(&["stack", "events", "app"]).out;
-            match cluster.contains(new.cloud.endpoint()) && events.contains("nothing was done") {
-                true => Ok(()),
-                false => Err(cluster + &events),
+            if cluster.contains(new.cloud.endpoint()) && events.contains("nothing was done") {
+                Ok(())
+            } else {
+                Err(cluster + &events)
             }
         },
     );
@@ -235,9 +236,12 @@ fn files_in(directory: &std::path::Path) -> Vec<Vec<u8>> {
     let paths = std::fs::read_dir(directory)
         .unwrap()
         .map(|it| it.unwrap().path());
-    let contents = paths.flat_map(|path| match path.is_dir() {
-        true => files_in(&path),
-        false => Vec::from_iter(std::fs::read(path).ok()),
+    let contents = paths.flat_map(|path| {
+        if path.is_dir() {
+            files_in(&path)
+        } else {
+            Vec::from_iter(std::fs::read(path).ok())
+        }
     });
     contents.collect()
 }

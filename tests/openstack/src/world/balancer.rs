@@ -154,9 +154,10 @@ impl Balancers {
             }
             "pools" => {
                 rendered["loadbalancers"] = reference("balancer");
-                rendered["listeners"] = match object["listener_id"].is_null() {
-                    true => json!([]),
-                    false => reference("listener_id"),
+                rendered["listeners"] = if object["listener_id"].is_null() {
+                    json!([])
+                } else {
+                    reference("listener_id")
                 };
                 rendered["members"] = self.ids("members", "pool_id", id);
                 if let Some(monitor) = self.filter_by("healthmonitors", "pool_id", id).next() {
@@ -277,15 +278,16 @@ impl Balancers {
                 let (address, port) = (&object["address"], &object["protocol_port"]);
                 let is_same =
                     |other: &Value| other["address"] == *address && other["protocol_port"] == *port;
-                match self.filter_by(kind.plural, "pool_id", pool).any(is_same) {
-                    false => Ok(()),
-                    true => Err(error_response(
+                if self.filter_by(kind.plural, "pool_id", pool).any(is_same) {
+                    Err(error_response(
                         409,
                         format!(
                             "Another member on this pool is already using ip {} on protocol_port {port}",
                             text(address)
                         ),
-                    )),
+                    ))
+                } else {
+                    Ok(())
                 }
             }
             _ => Ok(()),
@@ -435,9 +437,10 @@ fn handle_object(
                 );
                 return Err(error_response(400, message));
             }
-            match has_status(kind) {
-                true => begin_transition(world, kind, object, "PENDING_DELETE"),
-                false => drop(world.balancers.objects.remove(id)),
+            if has_status(kind) {
+                begin_transition(world, kind, object, "PENDING_DELETE")
+            } else {
+                drop(world.balancers.objects.remove(id))
             }
             Ok(ApiResponse::empty(204))
         }

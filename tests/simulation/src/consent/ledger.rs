@@ -106,9 +106,10 @@ impl Ledger {
     /// Such a change must never wait for approval, unlike a change caused by drift.
     pub(super) fn is_plain(&self, model: &ReferenceModel, id: ResourceId) -> bool {
         let name = &model.resources[&id].name;
-        match model.is_desired(id) {
-            true => self.submitted.contains(name) && !self.disturbed.contains(name),
-            false => self.removed.contains(name),
+        if model.is_desired(id) {
+            self.submitted.contains(name) && !self.disturbed.contains(name)
+        } else {
+            self.removed.contains(name)
         }
     }
 
@@ -145,9 +146,10 @@ impl Ledger {
                 Outcome::Accepted,
             ) if *stack == id => {
                 let instance = entry.before.current[&entry.before.names[&(id, resource.clone())]];
-                match unhealthy {
-                    true => self.marked.insert(instance),
-                    false => self.marked.remove(&instance),
+                if unhealthy {
+                    self.marked.insert(instance)
+                } else {
+                    self.marked.remove(&instance)
                 };
                 self.disturbed.insert(resource.clone());
                 self.overtaken.clear();
@@ -236,9 +238,10 @@ impl Ledger {
     }
 
     fn record_item(&mut self, name: &Text, is_removed: bool, consent: &Consent) {
-        match is_removed && *consent != Consent::Withheld {
-            true => self.removed.insert(name.clone()),
-            false => self.removed.remove(name),
+        if is_removed && *consent != Consent::Withheld {
+            self.removed.insert(name.clone())
+        } else {
+            self.removed.remove(name)
         };
         match consent {
             Consent::Submission => {

@@ -267,9 +267,10 @@ impl Engine {
                     is_repair: false,
                     is_requested: false,
                     may_share_name: instance.0.is_multiple_of(2),
-                    cascade: match capabilities.outlives_engine {
-                        true => cascade_candidates(env.rows),
-                        false => Vec::new(),
+                    cascade: if capabilities.outlives_engine {
+                        cascade_candidates(env.rows)
+                    } else {
+                        Vec::new()
                     },
                 }
             }
@@ -437,8 +438,9 @@ pub fn signal_wait_result(
         return ActionResult::Done(done);
     }
     let since_ms = row.assignment.as_ref().map_or(0, |it| it.since_ms);
-    match awaits.until_ms.is_some_and(|end| since_ms >= end) {
-        true => ActionResult::Failed(random_failure(rng, 100, true, None)),
-        false => wait(None),
+    if awaits.until_ms.is_some_and(|end| since_ms >= end) {
+        ActionResult::Failed(random_failure(rng, 100, true, None))
+    } else {
+        wait(None)
     }
 }

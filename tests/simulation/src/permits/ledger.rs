@@ -527,9 +527,10 @@ impl Ledger {
             *self = Ledger {
                 declared: std::mem::take(&mut self.declared),
                 missing: std::mem::take(&mut self.missing),
-                spared: match model.stacks[&stack].cancelling {
-                    true => std::mem::take(&mut self.spared),
-                    false => model.instances_of_stack(stack).collect(),
+                spared: if model.stacks[&stack].cancelling {
+                    std::mem::take(&mut self.spared)
+                } else {
+                    model.instances_of_stack(stack).collect()
                 },
                 ..Ledger::new(stack)
             };

@@ -17,12 +17,11 @@ impl ReferenceModel<'_> {
         if !self.is_idle_and_present(instance) || row.role != Role::Current {
             return false;
         }
-        match self.is_obsolete(instance) {
-            true => !self.may_delete(instance),
-            false => {
-                matches!(row.consent.hold.as_deref(), Some(Hold::Replacement { .. }))
-                    || self.is_type_change_due(instance)
-            }
+        if self.is_obsolete(instance) {
+            !self.may_delete(instance)
+        } else {
+            matches!(row.consent.hold.as_deref(), Some(Hold::Replacement { .. }))
+                || self.is_type_change_due(instance)
         }
     }
 

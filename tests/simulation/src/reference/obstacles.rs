@@ -214,17 +214,19 @@ impl ReferenceModel<'_> {
             .iter()
             .find(|upstream| self.must_probe_first(**upstream))
         {
-            return Some(match failed {
-                true => Obstacle::Failed,
-                false => Obstacle::ProbeOrder(*upstream),
+            return Some(if failed {
+                Obstacle::Failed
+            } else {
+                Obstacle::ProbeOrder(*upstream)
             });
         }
         if let Some(until_ms) = self.late_effect_until(instance)
             && self.now_ms < until_ms
         {
-            return Some(match failed {
-                true => Obstacle::FailedUntilRetry,
-                false => Obstacle::LateEffect,
+            return Some(if failed {
+                Obstacle::FailedUntilRetry
+            } else {
+                Obstacle::LateEffect
             });
         }
         if let Some(obstacle) = self.retry_obstacle(RetrySubject::Instance(instance)) {

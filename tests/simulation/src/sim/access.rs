@@ -204,12 +204,13 @@ impl Sim {
     fn resend_access_change(&mut self, kind: CommandKind) -> Result<(), Violation> {
         let rows = Rc::clone(&self.rows);
         self.propose(kind)?;
-        match rows == self.rows {
-            true => Ok(()),
-            false => violated(
+        if rows == self.rows {
+            Ok(())
+        } else {
+            violated(
                 "a resent request returns the original outcome",
                 "a resent access control request changed the rows",
-            ),
+            )
         }
     }
 }

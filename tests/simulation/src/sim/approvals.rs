@@ -72,9 +72,10 @@ impl Sim {
             for (id, reason) in self.machine.state().held_after(stack, InstanceId(0)) {
                 if reason != HoldReason::Protected && rng.percent(percent) {
                     self.coverage.record(coverage_label(&reason));
-                    match reason.is_destructive() {
-                        true => approval.destroy.push(id),
-                        false => approval.repair.push(id),
+                    if reason.is_destructive() {
+                        approval.destroy.push(id)
+                    } else {
+                        approval.repair.push(id)
                     }
                 }
             }

@@ -71,9 +71,10 @@ impl Sim {
         self.wait(crate::config::LEASE_MS + MARGIN_MS + 1);
         self.expire(rng)?;
         self.forget_host(host)?;
-        match rng.percent(50) {
-            true => self.register(on_host[0]),
-            false => Ok(()),
+        if rng.percent(50) {
+            self.register(on_host[0])
+        } else {
+            Ok(())
         }
     }
 

@@ -49,9 +49,10 @@ impl Sim {
             shape: rng.below(3),
             name: name.filter(|_| capabilities.id_is_name),
         };
-        let placed = match rng.percent(90) && !capabilities.derived {
-            true => self.world.create_out_of_band(kind, host, content),
-            false => Some("nothing".to_owned()),
+        let placed = if rng.percent(90) && !capabilities.derived {
+            self.world.create_out_of_band(kind, host, content)
+        } else {
+            Some("nothing".to_owned())
         };
         let Some(physical_id) = placed else {
             return Ok(());

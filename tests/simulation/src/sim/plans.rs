@@ -131,9 +131,10 @@ impl Sim {
         };
         let blueprint = stack_named(&model, &stack).map(|id| self.users.blueprint_at(id, base));
         let difference = Difference {
-            consent: match model.has_permits() {
-                true => complete_plan(&model, &stack),
-                false => Consent::Actions(Box::default()),
+            consent: if model.has_permits() {
+                complete_plan(&model, &stack)
+            } else {
+                Consent::Actions(Box::default())
             },
             ..Difference::default()
         };

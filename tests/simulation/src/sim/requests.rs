@@ -30,9 +30,12 @@ impl ResourceLimitCheck {
         // followed by a commit. A rejected part counts only the resources received so far, whereas
         // a rejected commit must report the final count.
         let is_part = matches!(sent.kind, CommandKind::StagePart(_));
-        let counted = |count| match is_part {
-            true => count > self.limit && count <= self.after,
-            false => count == self.after,
+        let counted = |count| {
+            if is_part {
+                count > self.limit && count <= self.after
+            } else {
+                count == self.after
+            }
         };
         let matches_expected = |count, limit| counted(count) && limit == self.limit;
         let is_valid = match outcome {
@@ -43,12 +46,13 @@ impl ResourceLimitCheck {
             _ => true,
         };
         let (before, after, max) = (self.before, self.after, self.limit);
-        match is_valid {
-            true => Ok(()),
-            false => violated(
+        if is_valid {
+            Ok(())
+        } else {
+            violated(
                 "the resource limit is enforced exactly",
                 format!("change from {before} to {after} resources with limit {max}: {outcome:?}"),
-            ),
+            )
         }
     }
 }

@@ -35,9 +35,10 @@ impl Sim {
         let all: Vec<InstanceId> = model.instances.keys().copied().collect();
         let waits = |id: &&InstanceId| model.instances[*id].signal_wait.is_some();
         let waiting: Vec<InstanceId> = all.iter().filter(waits).copied().collect();
-        let some = match rng.percent(80) {
-            true => rng.pick(&waiting),
-            false => rng.pick(&all),
+        let some = if rng.percent(80) {
+            rng.pick(&waiting)
+        } else {
+            rng.pick(&all)
         };
         match some.copied() {
             Some(instance) => {
@@ -60,12 +61,13 @@ impl Sim {
         let outcome = self.propose(kind.clone())?;
         let rows = Rc::clone(&self.rows);
         let again = self.propose(kind)?;
-        match outcome == Outcome::Accepted && again == outcome && rows == self.rows {
-            true => Ok(()),
-            false => violated(
+        if outcome == Outcome::Accepted && again == outcome && rows == self.rows {
+            Ok(())
+        } else {
+            violated(
                 "a resent signal is applied once",
                 format!("{outcome:?}, {again:?}"),
-            ),
+            )
         }
     }
 

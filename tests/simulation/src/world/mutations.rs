@@ -52,12 +52,12 @@ impl World {
             }
             return self.insert_object(call, host, name, content, now_ms);
         }
-        let number = match capabilities.scoped_ids {
-            true => self
-                .creations
+        let number = if capabilities.scoped_ids {
+            self.creations
                 .get(&call.instance)
-                .map_or(1, |created| created + 1),
-            false => self.next_serial,
+                .map_or(1, |created| created + 1)
+        } else {
+            self.next_serial
         };
         let physical = format!("{}-{number}", capabilities.name);
         self.insert_object(call, host, physical, content, now_ms)
@@ -97,9 +97,10 @@ impl World {
             // Record no dependencies for an object that was created after the call's deadline. The
             // cluster may already have deleted those dependencies, and the ordering checks must not
             // report that as a violation.
-            dependencies: match self.overrun.contains(&call.instance) {
-                true => BTreeSet::new(),
-                false => call.dependencies.clone(),
+            dependencies: if self.overrun.contains(&call.instance) {
+                BTreeSet::new()
+            } else {
+                call.dependencies.clone()
             },
             foreign: false,
         };

@@ -36,9 +36,10 @@ impl Run {
     async fn wall_clock(&mut self, hold: Duration) -> Result<FaultEvidence, Failure> {
         let chosen = self.follower().await?;
         let skew_ms = self.chance.between(SKEW_MS.0, SKEW_MS.1).cast_signed();
-        let skew_ms = match self.chance.per_mille(500) {
-            true => skew_ms,
-            false => -skew_ms,
+        let skew_ms = if self.chance.per_mille(500) {
+            skew_ms
+        } else {
+            -skew_ms
         };
         self.stop_for_restart(chosen).await?;
         let armed = format!("wall_clock=return({skew_ms})");

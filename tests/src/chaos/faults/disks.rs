@@ -235,9 +235,10 @@ impl Run {
         self.hold(hold).await;
         let wal = Wal::newest_of(self.cluster.members[chosen].data_dir());
         let wal = wal.map_err(|error| error.to_string())?;
-        let (how, torn) = match self.chance.per_mille(500) {
-            true => ("removed half of the last write", wal.tear_last()),
-            false => ("appended half of a write", wal.append_partial_record()),
+        let (how, torn) = if self.chance.per_mille(500) {
+            ("removed half of the last write", wal.tear_last())
+        } else {
+            ("appended half of a write", wal.append_partial_record())
         };
         torn.map_err(|error| error.to_string())?;
         self.cluster.members[chosen].restart();

@@ -128,9 +128,10 @@ pub fn rolling(
     let each = [UPGRADE, DOWNGRADE, UPGRADE].map(|name| vec![name; members]);
     let steps = [each.concat(), vec![RAISE_LEVEL, TOO_OLD]].concat();
     let about = Duration::from_millis(ESTIMATED_FAULT_MS * steps.len() as u64);
-    let between = match others.is_empty() {
-        true => Vec::new(),
-        false => plan(seed, duration.saturating_sub(about), &others),
+    let between = if others.is_empty() {
+        Vec::new()
+    } else {
+        plan(seed, duration.saturating_sub(about), &others)
     };
     let mut chance = SeededRng::from_seed(seed ^ 0xf0f0);
     let mut planned = Vec::new();

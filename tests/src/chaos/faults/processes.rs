@@ -160,9 +160,10 @@ impl Run {
         self.track_loss(LossKind::Frozen, member_info, since, &[])
             .await;
         self.hold(self.settings.lease_expiry_wait() + hold).await;
-        let successor = match member_info.is_leader {
-            true => Some(self.await_new_leader(&member_info, &[]).await?),
-            false => None,
+        let successor = if member_info.is_leader {
+            Some(self.await_new_leader(&member_info, &[]).await?)
+        } else {
+            None
         };
         let frozen_ms = since.elapsed().as_millis();
         self.cluster.members[chosen].signal(Signal::CONT);

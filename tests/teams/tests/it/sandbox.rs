@@ -65,9 +65,10 @@ impl SharedCluster {
         let mut command = self.cluster.anneal().command(arguments);
         let output = command.args(["--namespace", namespace]).output().unwrap();
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        match output.status.success() {
-            true => Ok(text),
-            false => Err(text),
+        if output.status.success() {
+            Ok(text)
+        } else {
+            Err(text)
         }
     }
 

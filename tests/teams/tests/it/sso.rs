@@ -28,9 +28,10 @@ impl Fixture {
         let flags = ["--oidc-config", path.to_str().unwrap()];
         let host = home.path().join("host").display().to_string();
         let variables = vec![("ANNEAL_HOST_DIR".to_owned(), host)];
-        let cluster = match is_secure {
-            true => Cluster::start_secure(variables, size, &flags),
-            false => Cluster::start_with(variables, size, &flags),
+        let cluster = if is_secure {
+            Cluster::start_secure(variables, size, &flags)
+        } else {
+            Cluster::start_with(variables, size, &flags)
         };
         Self { cluster, home }
     }

@@ -350,9 +350,10 @@ impl Fixture {
             };
             let names: Vec<String> = resources.clone().map(name).collect();
             let pending: Vec<&Value> = resources.filter(|it| !is_at_rest(it)).collect();
-            match pending.is_empty() && names.iter().any(|name| name == expected) {
-                true => Ok(names),
-                false => Err(json!(pending).to_string()),
+            if pending.is_empty() && names.iter().any(|name| name == expected) {
+                Ok(names)
+            } else {
+                Err(json!(pending).to_string())
             }
         })
     }

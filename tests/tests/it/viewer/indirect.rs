@@ -112,9 +112,10 @@ async fn a_token_that_a_server_quotes_without_its_scheme_is_masked() {
     let viewer = fixture.cli_with(&fixture.viewer);
     let events = eventually("the request has failed", TEST_TIMEOUT, || {
         let events = viewer.ok(&["stack", "events", "app"]).out;
-        match events.contains("invalid token") {
-            true => Ok(events),
-            false => Err(events),
+        if events.contains("invalid token") {
+            Ok(events)
+        } else {
+            Err(events)
         }
     });
     assert!(!events.contains("PLANTED"), "{events}");

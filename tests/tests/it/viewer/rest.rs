@@ -105,15 +105,16 @@ pub(super) async fn call_all_as_viewer(fixture: &Fixture, transcript: &mut Trans
 
 /// Returns a body that passes validation, so that the request reaches the permission check.
 fn body(path: &str) -> Value {
-    match path.ends_with("/actions") {
-        true => json!({ "check": null }),
-        false => json!({
+    if path.ends_with("/actions") {
+        json!({ "check": null })
+    } else {
+        json!({
             "stack_name": "new",
             "template": { "heat_template_version": "2021-04-16" },
             "mark_unhealthy": true,
             "server_id": SERVER,
             "status": "COMPLETE",
-        }),
+        })
     }
 }
 

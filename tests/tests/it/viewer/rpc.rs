@@ -195,9 +195,10 @@ pub(super) async fn call_all_as_viewer(
                 is_listed,
                 "{name} is not covered: add it to `reads` or `DENIED`"
             );
-            let expected = match is_browser && service.package_name() != "anneal.v1" {
-                true => Code::Unimplemented,
-                false => Code::PermissionDenied,
+            let expected = if is_browser && service.package_name() != "anneal.v1" {
+                Code::Unimplemented
+            } else {
+                Code::PermissionDenied
             };
             transport
                 .expect(&method, &minimal_request(&method), expected, transcript)
@@ -208,9 +209,10 @@ pub(super) async fn call_all_as_viewer(
         // create another session.
         let is_denied = is_browser && method.name() == "SignIn";
         for request in requests.iter().flat_map(|it| with_flags(&method, it)) {
-            let expected = match is_denied || asks_for_secrets(&request) {
-                true => Code::PermissionDenied,
-                false => Code::Ok,
+            let expected = if is_denied || asks_for_secrets(&request) {
+                Code::PermissionDenied
+            } else {
+                Code::Ok
             };
             transport
                 .expect(&method, &request, expected, transcript)

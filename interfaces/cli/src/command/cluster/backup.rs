@@ -434,15 +434,12 @@ fn credential_lines(
         let line = |token: &TokenName| format!("  {}  {}", token.id, text::printable(&token.name));
         lines.extend(tokens.iter().map(line));
     }
-    let certificates = match certificates_revoked {
-        true => {
-            "all existing TLS certificates are revoked. Renew every member and client \
+    let certificates = if certificates_revoked {
+        "all existing TLS certificates are revoked. Renew every member and client \
             certificate: anneal tls member|client --renew"
-        }
-        false => {
-            "TLS certificates are kept. If you revoked a certificate after the restored state \
+    } else {
+        "TLS certificates are kept. If you revoked a certificate after the restored state \
              was saved, revoke it again: anneal cluster revoke FILE"
-        }
     };
     lines.push(certificates.to_owned());
     let records = "plan reviews are discarded. If you changed policies, secrets or webhooks \

@@ -86,9 +86,10 @@ impl Replace {
         if let Some(by) = &self.by {
             let found = find_member(&members, &member_request(by)?);
             let found = found.ok_or_else(|| Failure::new(format!("member {by} not found")))?;
-            return match found.id == old.id {
-                true => Err(Failure::Usage("a member cannot replace itself".into())),
-                false => Ok(found.id),
+            return if found.id == old.id {
+                Err(Failure::Usage("a member cannot replace itself".into()))
+            } else {
+                Ok(found.id)
             };
         }
         let mut hint_printed = false;

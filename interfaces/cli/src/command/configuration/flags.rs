@@ -170,9 +170,10 @@ impl PlanFlags {
         if self.move_identity {
             return Err(needs_configuration("--move-identity"));
         }
-        match self.targets.is_empty() {
-            true => self.variables.reject_for_template(),
-            false => Err(needs_configuration("--target")),
+        if self.targets.is_empty() {
+            self.variables.reject_for_template()
+        } else {
+            Err(needs_configuration("--target"))
         }
     }
 }

@@ -108,9 +108,10 @@ impl Output {
         // `show_secrets` only if a secret value will actually be printed.
         let prints_secrets = self.name.is_some() || ctx.format() == OutputFormat::Json;
         read.show_secrets = prints_secrets && found.iter().any(|output| output.hidden);
-        match read.show_secrets {
-            true => (session.client.outputs(&stack, names, read).await).map_err(failure),
-            false => Ok(found),
+        if read.show_secrets {
+            (session.client.outputs(&stack, names, read).await).map_err(failure)
+        } else {
+            Ok(found)
         }
     }
 
@@ -133,9 +134,10 @@ impl Output {
             output::note("note: the stack has no outputs");
         }
         let mut out = Out::new();
-        match output::is_interactive() {
-            true => out.text(&text)?,
-            false => out.bytes(text.as_bytes())?,
+        if output::is_interactive() {
+            out.text(&text)?
+        } else {
+            out.bytes(text.as_bytes())?
         }
         out.finish()
     }

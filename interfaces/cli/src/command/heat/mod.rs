@@ -109,9 +109,10 @@ impl Heat {
 
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         let project = Project::log_in().await?;
-        let purpose = match self.common().preview {
-            true => Purpose::RequestOnly,
-            false => Purpose::ChangeThenExecute,
+        let purpose = if self.common().preview {
+            Purpose::RequestOnly
+        } else {
+            Purpose::ChangeThenExecute
         };
         let session = match self {
             Self::Import(_) => ctx.open_or_create(purpose).await?,

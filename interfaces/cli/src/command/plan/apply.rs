@@ -335,9 +335,10 @@ impl Execution {
             }
             return out.finish().map(|()| Submitted::Applied);
         }
-        let question = match request.destroys_stack() {
-            true => format!("Destroy stack {stack} and all its resources?"),
-            false => format!("Apply this plan to stack {stack}?"),
+        let question = if request.destroys_stack() {
+            format!("Destroy stack {stack} and all its resources?")
+        } else {
+            format!("Apply this plan to stack {stack}?")
         };
         self.confirmation.show(ctx, &plan.render())?;
         warn_about_template(ctx, session, request, plan.summary.delete).await;

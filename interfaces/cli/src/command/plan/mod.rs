@@ -74,9 +74,10 @@ impl Plan {
             Some(directory) => self.plan_directory(ctx, &directory).await?,
             None => self.plan_template(ctx).await?,
         };
-        match has_changes && detailed_exitcode {
-            true => Err(Failure::Silent(PLAN_HAS_CHANGES)),
-            false => Ok(()),
+        if has_changes && detailed_exitcode {
+            Err(Failure::Silent(PLAN_HAS_CHANGES))
+        } else {
+            Ok(())
         }
     }
 
@@ -90,9 +91,10 @@ impl Plan {
         out.map_or(Ok(()), file::check_destination)?;
         let opened = self.change.open(ctx, self.name, Purpose::ReadObjects);
         let (session, request) = opened.await?;
-        let has_changes = match self.request_review {
-            true => request_review(ctx, &session, &request, self.expiry).await,
-            false => save_and_print(ctx, &session, &request, out).await,
+        let has_changes = if self.request_review {
+            request_review(ctx, &session, &request, self.expiry).await
+        } else {
+            save_and_print(ctx, &session, &request, out).await
         };
         session.close().await;
         has_changes

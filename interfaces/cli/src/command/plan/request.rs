@@ -167,9 +167,10 @@ impl PlanRequest {
     ) -> Outcome<Submitted> {
         self.submission.plan_id = Some(plan_id);
         let (client, stack) = (&session.client, self.stack());
-        let watch = match self.destroys_stack() {
-            true => watch_before_delete(client, stack, wait_mode).await?,
-            false => None,
+        let watch = if self.destroys_stack() {
+            watch_before_delete(client, stack, wait_mode).await?
+        } else {
+            None
         };
         let submitted = client.apply(&self.submission, &self.options);
         let reply = match session.unless_interrupted(submitted).await? {
@@ -184,11 +185,12 @@ impl PlanRequest {
             }
             Err(error) => return Err(failure(error)),
         };
-        let goal = match self.destroys_stack() {
-            true => Goal::Deleted,
-            false => Goal::Converged {
+        let goal = if self.destroys_stack() {
+            Goal::Deleted
+        } else {
+            Goal::Converged {
                 revision: reply.revision,
-            },
+            }
         };
         let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
         // After waiting for a change, the CLI normally re-reads the stack's external objects, which

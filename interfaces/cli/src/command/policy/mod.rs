@@ -166,9 +166,10 @@ async fn set(ctx: &CliContext, client: &Client, args: &SetArgs) -> Outcome {
         }
     }
     let reply = client.set_policy(&RequestId::fresh(), request).await;
-    let headline = match args.dry_run {
-        true => "Dry run: this policy was not stored.",
-        false => "Policy set.",
+    let headline = if args.dry_run {
+        "Dry run: this policy was not stored."
+    } else {
+        "Policy set."
     };
     render::change(ctx.format(), reply.map_err(failure)?, headline)
 }

@@ -136,9 +136,10 @@ fn approval(policy: &NamespacePolicy) -> String {
 }
 
 fn host_access(policy: &NamespacePolicy) -> &'static str {
-    match policy.deny_host_access {
-        true => "deny",
-        false => "allow",
+    if policy.deny_host_access {
+        "deny"
+    } else {
+        "allow"
     }
 }
 

@@ -130,9 +130,10 @@ impl Logs {
     fn show(&self, ctx: &CliContext, out: &mut Out, reply: v1::LogsReply) -> Outcome {
         if ctx.format() == OutputFormat::Table {
             out.text(&reply.text)?;
-            return match reply.text.is_empty() || reply.text.ends_with('\n') {
-                true => Ok(()),
-                false => out.line(""),
+            return if reply.text.is_empty() || reply.text.ends_with('\n') {
+                Ok(())
+            } else {
+                out.line("")
             };
         }
         let printed = LogsJson {
@@ -142,9 +143,10 @@ impl Logs {
             last_printed_at: text::time(reply.changed_ms),
             text: reply.text,
         };
-        match self.follow {
-            true => out.json_line(&printed),
-            false => out.json(&printed),
+        if self.follow {
+            out.json_line(&printed)
+        } else {
+            out.json(&printed)
         }
     }
 }

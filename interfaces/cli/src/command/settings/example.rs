@@ -42,12 +42,11 @@ fn commented(text: &str) -> String {
     let mut lines = vec![String::from("#")];
     for word in text.split_whitespace() {
         let line = lines.last_mut().expect("`lines` starts with one element");
-        match line.len() + 1 + word.len() > WIDTH {
-            true => lines.push(format!("# {word}")),
-            false => {
-                line.push(' ');
-                line.push_str(word);
-            }
+        if line.len() + 1 + word.len() > WIDTH {
+            lines.push(format!("# {word}"))
+        } else {
+            line.push(' ');
+            line.push_str(word);
         }
     }
     lines.join("\n") + "\n"

@@ -73,9 +73,10 @@ fn parse(keys: &ConfigKeys, text: &str) -> Result<Vec<FileEntry>, Vec<(usize, St
             Err(message) => problems.push((key_line, message)),
         }
     }
-    match problems.is_empty() {
-        true => Ok(entries),
-        false => Err(problems),
+    if problems.is_empty() {
+        Ok(entries)
+    } else {
+        Err(problems)
     }
 }
 

@@ -51,9 +51,10 @@ pub(crate) struct Approve {
 
 impl Approve {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        let purpose = match self.preview {
-            true => Purpose::RequestOnly,
-            false => Purpose::ChangeThenExecute,
+        let purpose = if self.preview {
+            Purpose::RequestOnly
+        } else {
+            Purpose::ChangeThenExecute
         };
         let session = ctx.open(purpose).await?;
         let outcome = self.review(ctx, &session).await;

@@ -55,9 +55,10 @@ impl List {
             });
             let mut listing = Listing::open(ctx.format(), table::STACK_COLUMNS);
             while let Some(page) = pages.next().await.map_err(failure)? {
-                let row = match self.all_namespaces {
-                    true => table::qualified_stack_row,
-                    false => table::stack_row,
+                let row = if self.all_namespaces {
+                    table::qualified_stack_row
+                } else {
+                    table::stack_row
                 };
                 listing.page(page, row, |stack| {
                     json::Stack::new(stack, self.read.show_secrets)

@@ -52,9 +52,10 @@ impl Rollback {
         }
         // Computing a plan requires reading the real objects, so choose a `Purpose` that lets an
         // embedded member read them.
-        let purpose = match self.preview {
-            true => Purpose::ReadObjects,
-            false => Purpose::ChangeThenExecute,
+        let purpose = if self.preview {
+            Purpose::ReadObjects
+        } else {
+            Purpose::ChangeThenExecute
         };
         let session = ctx.open(purpose).await?;
         let outcome = self.run_with_plan(ctx, &session).await;

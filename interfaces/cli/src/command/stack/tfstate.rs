@@ -61,9 +61,10 @@ impl TfstateImport<'_> {
                 self.file.display()
             )));
         }
-        let purpose = match self.preview {
-            true => Purpose::RequestOnly,
-            false => Purpose::for_wait_mode(self.wait.mode()),
+        let purpose = if self.preview {
+            Purpose::RequestOnly
+        } else {
+            Purpose::for_wait_mode(self.wait.mode())
         };
         let session = ctx.open_or_create(purpose).await?;
         let outcome = async {
@@ -96,20 +97,17 @@ impl TfstateImport<'_> {
             for file in &files {
                 output::note(&format!("wrote {}", file.display()));
             }
-            output::note(match has_deposed(&state) {
+            output::note(if has_deposed(&state) {
                 // A "deposed" object is an old object that Terraform has replaced but not yet
                 // deleted. The usual advice, `terraform state rm`, would leak such objects, so ask
                 // for `terraform apply` first.
-                true => {
-                    "note: Terraform still manages these objects, and has deposed objects to \
+                "note: Terraform still manages these objects, and has deposed objects to \
                      delete. Run `terraform apply` before you remove the objects from its \
                      state"
-                }
-                false => {
-                    "note: Terraform still manages these objects. After verifying the stack, \
+            } else {
+                "note: Terraform still manages these objects. After verifying the stack, \
                      remove them from the Terraform state. In the configuration directory, run: \
                      terraform state list | xargs -d '\\n' terraform state rm"
-                }
             });
             let stack = ctx.stack(self.stack);
             let change = CommittedChange::submitted(&stack, &reply);
@@ -143,8 +141,8 @@ impl TfstateImport<'_> {
         let instances = managed.flat_map(|it| &it.instances);
         let known = instances.filter_map(|it| it.attributes.as_ref());
         let bytes: usize = known.map(|it| it.get().len()).sum();
-        match bytes > MAX_IMPORT_STATE_BYTES {
-            true => Err(Failure::with_hint(
+        if bytes > MAX_IMPORT_STATE_BYTES {
+            Err(Failure::with_hint(
                 format!(
                     "{} contains {} MiB of object state, but at most {} MiB can be imported \
                      at once",
@@ -154,8 +152,9 @@ impl TfstateImport<'_> {
                 ),
                 "split the state first: `terraform state mv -state-out=FILE` moves resources \
                  to another state file",
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 

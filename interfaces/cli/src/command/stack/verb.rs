@@ -214,9 +214,10 @@ impl StackOperation<'_> {
         let stack = ctx.stack(&self.target.stack);
         let session = ctx.open_to_change(self.wait).await?;
         let outcome = async {
-            let watch = match self.deletes {
-                true => watch_before_delete(&session.client, &stack, self.wait.mode()).await?,
-                false => None,
+            let watch = if self.deletes {
+                watch_before_delete(&session.client, &stack, self.wait.mode()).await?
+            } else {
+                None
             };
             let reply = send(&session.client, &RequestId::fresh(), &stack)
                 .await
@@ -280,9 +281,10 @@ impl Check {
             session.start_executing();
         }
         let checked = async {
-            match self.report_only {
-                true => session.client.detect_drift(&stack).await,
-                false => session.client.check(&RequestId::fresh(), &stack).await,
+            if self.report_only {
+                session.client.detect_drift(&stack).await
+            } else {
+                session.client.check(&RequestId::fresh(), &stack).await
             }
         };
         let reply = session.unless_interrupted(checked).await?;

@@ -58,9 +58,10 @@ struct LoadedCertificate {
 
 impl Show {
     pub(super) fn run(self, ctx: &CliContext) -> Outcome {
-        let files = match self.files.is_empty() {
-            true => certificate_files_in(&self.directory)?,
-            false => self.files,
+        let files = if self.files.is_empty() {
+            certificate_files_in(&self.directory)?
+        } else {
+            self.files
         };
         let (mut found, mut failed) = (Vec::new(), false);
         for file in files {
@@ -89,9 +90,10 @@ impl Show {
             }
         }
         out.finish()?;
-        match failed {
-            true => Err(Failure::Silent(FAILURE)),
-            false => Ok(()),
+        if failed {
+            Err(Failure::Silent(FAILURE))
+        } else {
+            Ok(())
         }
     }
 }
@@ -111,11 +113,12 @@ fn certificate_files_in(directory: &Path) -> Outcome<Vec<PathBuf>> {
         .filter(|path| path.extension().is_some_and(|extension| extension == "crt"))
         .collect();
     files.sort();
-    match files.is_empty() {
-        true => Err(Failure::new(format!(
+    if files.is_empty() {
+        Err(Failure::new(format!(
             "no .crt files found in {display_path}"
-        ))),
-        false => Ok(files),
+        )))
+    } else {
+        Ok(files)
     }
 }
 

@@ -103,9 +103,10 @@ fn scrape_until(address: &str, metric: &str) -> String {
         .unwrap();
         let mut response = String::new();
         connection.read_to_string(&mut response).unwrap();
-        match response.contains(&format!("# HELP {metric} ")) {
-            true => Ok(response),
-            false => Err(response),
+        if response.contains(&format!("# HELP {metric} ")) {
+            Ok(response)
+        } else {
+            Err(response)
         }
     })
 }

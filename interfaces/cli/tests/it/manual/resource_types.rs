@@ -64,9 +64,10 @@ fn property_rows(properties: &Value, prefix: &str) -> Vec<[String; 4]> {
 fn type_section(name: &str) -> String {
     let schema = json_of(&["provider", "schema", name]);
     let mut section = format!("\n## {name}\n\n{}\n", text(&schema["description"]));
-    section += match schema["stateful"] == true {
-        true => "\n[Stateful](../concepts/consent.md#stateful-objects): yes.\n",
-        false => "\nStateful: no.\n",
+    section += if schema["stateful"] == true {
+        "\n[Stateful](../concepts/consent.md#stateful-objects): yes.\n"
+    } else {
+        "\nStateful: no.\n"
     };
     let properties = property_rows(&schema["properties"], "");
     if !properties.is_empty() {

@@ -44,9 +44,10 @@ impl Terminal {
     pub(crate) fn question(&self) -> String {
         eventually("the command asks", TEST_TIMEOUT, || {
             let screen = self.screen();
-            match screen.contains(PROMPT) {
-                true => Ok(screen),
-                false => Err(screen),
+            if screen.contains(PROMPT) {
+                Ok(screen)
+            } else {
+                Err(screen)
             }
         })
     }

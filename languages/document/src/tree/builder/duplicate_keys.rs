@@ -53,14 +53,13 @@ impl<'l> TreeBuilder<'l> {
                 index,
             };
             let (name, position) = (node(*later).raw_text(), node(*later).position());
-            let message = match node(later + 1).content_eq(node(earlier + 1)) {
-                true => {
-                    format!("duplicate key {name:?} with the same value; remove one of the entries")
-                }
-                false => format!(
+            let message = if node(later + 1).content_eq(node(earlier + 1)) {
+                format!("duplicate key {name:?} with the same value; remove one of the entries")
+            } else {
+                format!(
                     "duplicate key {name:?}; the earlier value on line {} is ignored",
                     node(earlier).position().line
-                ),
+                )
             };
             self.add_warning(position, message);
         }

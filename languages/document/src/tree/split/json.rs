@@ -29,9 +29,10 @@ pub(super) fn scan(builder: &mut LayoutBuilder<'_, '_>, section: &str) -> Option
                     builder.start_section(name, start)?;
                     continue;
                 }
-                position.column += match is_ascii {
-                    true => start - counted,
-                    false => text[counted..start].chars().count(),
+                position.column += if is_ascii {
+                    start - counted
+                } else {
+                    text[counted..start].chars().count()
                 } as u32;
                 counted = start;
                 builder.start_entry(name, start, position)?;

@@ -70,13 +70,11 @@ impl<'t> Folder<'_, 't, '_> {
         if let Err(exhausted) = function::charge_result(weight, self.uses.gathered_bytes) {
             return Err(self.error(entry.key, exhausted));
         }
-        match self.uses.gathered_bytes > limit {
-            true => {
-                let message =
-                    format!("function results exceed the total size limit of {limit} bytes");
-                Err(self.error(entry.key, message))
-            }
-            false => Ok(value),
+        if self.uses.gathered_bytes > limit {
+            let message = format!("function results exceed the total size limit of {limit} bytes");
+            Err(self.error(entry.key, message))
+        } else {
+            Ok(value)
         }
     }
 
@@ -107,9 +105,10 @@ impl<'t> Folder<'_, 't, '_> {
         if let Err(message) = function::validate_arguments(function, &arguments) {
             let is_computed = contains_call(entry.value);
             return Err(
-                match function::fails_lazily(function, &arguments, is_computed) {
-                    true => self.lazy_error(entry.key, message),
-                    false => self.error(entry.key, message),
+                if function::fails_lazily(function, &arguments, is_computed) {
+                    self.lazy_error(entry.key, message)
+                } else {
+                    self.error(entry.key, message)
                 },
             );
         }
@@ -468,11 +467,10 @@ impl<'t> Folder<'_, 't, '_> {
                 continue;
             };
             if schema.at(inside).is_some_and(|schema| schema.as_written) {
-                let yaml_conversion = match hidden {
-                    true => {
-                        "YAML converts an unquoted value to a type other than string".to_owned()
-                    }
-                    false => misread.describe(),
+                let yaml_conversion = if hidden {
+                    "YAML converts an unquoted value to a type other than string".to_owned()
+                } else {
+                    misread.describe()
                 };
                 let message = format!(
                     "{yaml_conversion} in the parameter {name:?}, but this property needs the \

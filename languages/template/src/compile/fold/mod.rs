@@ -202,9 +202,10 @@ impl<'t> Folder<'_, 't, '_> {
         }
         let expected = schema.map_or(ExpectedType::Anything, wanted);
         if let Some(misread) = Misread::of(node).filter(|misread| misread.surprises(expected)) {
-            let message = match schema.is_some_and(|schema| schema.secret) {
-                true => Misread::HIDDEN_MESSAGE.to_owned(),
-                false => misread.message(),
+            let message = if schema.is_some_and(|schema| schema.secret) {
+                Misread::HIDDEN_MESSAGE.to_owned()
+            } else {
+                misread.message()
             };
             let path = self.place.text();
             self.reporter.warning(node, path, message);

@@ -160,9 +160,10 @@ impl Batches {
         if self.members.is_some_and(|members| index >= members) {
             return None;
         }
-        Some(match self.pause > 0.0 {
-            true => BatchDependency::Pause(index / batch_size),
-            false => BatchDependency::Member(earlier),
+        Some(if self.pause > 0.0 {
+            BatchDependency::Pause(index / batch_size)
+        } else {
+            BatchDependency::Member(earlier)
         })
     }
 

@@ -193,9 +193,10 @@ impl Group {
             // choose the members, even if its values, the server ids, are still unknown.
             return property == SERVERS && !matches!(value.unmarked().0, Value::Map(_));
         }
-        match self.has_launch_config() {
-            true => launch::SIZES.iter().any(|(name, _)| *name == property),
-            false => !["resource_def", "resource", "resource_properties"].contains(&property),
+        if self.has_launch_config() {
+            launch::SIZES.iter().any(|(name, _)| *name == property)
+        } else {
+            !["resource_def", "resource", "resource_properties"].contains(&property)
         }
     }
 
@@ -309,12 +310,13 @@ impl GroupProperties<'_> {
                 }
             }
         }
-        match member.type_name.is_empty() {
-            true => Err((
+        if member.type_name.is_empty() {
+            Err((
                 property,
                 "the group's resource definition must specify the `type` of the members".into(),
-            )),
-            false => Ok(member),
+            ))
+        } else {
+            Ok(member)
         }
     }
 
@@ -377,9 +379,10 @@ impl GroupProperties<'_> {
         let concurrent = self.known("concurrent")? == Some(Json::Bool(true));
         Ok(Members {
             members: members.into_iter().collect(),
-            batches: match concurrent {
-                true => Batches::default(),
-                false => Batches::sequential(),
+            batches: if concurrent {
+                Batches::default()
+            } else {
+                Batches::sequential()
             },
             ..Members::default()
         })
@@ -392,16 +395,17 @@ fn check_count(
     count: usize,
     previous: &PreviousGroup<'_>,
 ) -> GroupResult<()> {
-    match count > previous.max_members {
-        true => Err((
+    if count > previous.max_members {
+        Err((
             property,
             format!(
                 "the resource limit allows {} more resources, but the group has {count} members",
                 previous.max_members
             )
             .into(),
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 

@@ -223,12 +223,13 @@ impl<'x> MemberAttribute<'x> {
 /// Encodes an attribute name and a path as a single name. Attribute names never contain the
 /// separator.
 pub(super) fn encode_attribute_path(name: &str, subpath: &[Value]) -> String {
-    match subpath.is_empty() {
-        true => name.to_owned(),
-        false => format!(
+    if subpath.is_empty() {
+        name.to_owned()
+    } else {
+        format!(
             "{name}{PATH_SEPARATOR}{}",
             Value::List(subpath.to_vec()).to_json()
-        ),
+        )
     }
 }
 

@@ -42,9 +42,10 @@ impl<'a> SizeEstimator<'a> {
     pub(crate) fn minimum(&mut self, resource: NodeRef<'_>) -> usize {
         // If the environment overrides the types of individual resources, any nested template could
         // be replaced by a plain resource. The only safe lower bound is then 0.
-        match self.registry.has_resource_aliases() {
-            true => 0,
-            false => self.resource(resource, "", 0).unwrap_or(0),
+        if self.registry.has_resource_aliases() {
+            0
+        } else {
+            self.resource(resource, "", 0).unwrap_or(0)
         }
     }
 

@@ -88,9 +88,10 @@ impl<'a> ResourceCompiler<'a, '_> {
         ResourceSpec {
             properties,
             depends_on,
-            meta: match meta == *plain_meta {
-                true => plain_meta,
-                false => Arc::new(meta),
+            meta: if meta == *plain_meta {
+                plain_meta
+            } else {
+                Arc::new(meta)
             },
             update_policy,
             uses,

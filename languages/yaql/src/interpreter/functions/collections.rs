@@ -255,9 +255,10 @@ pub(super) fn split_at(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
 }
 
 pub(super) fn default_if_empty(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
-    match call.collection(0)?.items.is_empty() {
-        true => call.value(1),
-        false => call.value(0),
+    if call.collection(0)?.items.is_empty() {
+        call.value(1)
+    } else {
+        call.value(0)
     }
 }
 
@@ -283,9 +284,10 @@ fn insert_values(call: &mut Call<'_, '_>, values: Vec<Item>) -> YaqlResult<Item>
 /// end.
 fn span(at: i128, count: i128, length: usize) -> std::ops::Range<usize> {
     let start = clamp_index(at.max(0), length);
-    let end = match count < 0 {
-        true => length,
-        false => clamp_index(at.saturating_add(count).max(0), length),
+    let end = if count < 0 {
+        length
+    } else {
+        clamp_index(at.saturating_add(count).max(0), length)
     };
     start..end.max(start)
 }

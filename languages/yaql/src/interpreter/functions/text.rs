@@ -167,9 +167,10 @@ pub(super) fn norm(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
         return Ok(Item::Null);
     }
     let text = trimmed(call, 1, true, true)?;
-    match text.is_empty() {
-        true => Ok(Item::Null),
-        false => call.evaluator.text(text),
+    if text.is_empty() {
+        Ok(Item::Null)
+    } else {
+        call.evaluator.text(text)
     }
 }
 
@@ -180,9 +181,10 @@ pub(super) fn is_empty(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let trims = call
         .optional(1, "trim")?
         .is_none_or(|trims| trims.is_truthy());
-    Ok(Item::Bool(match trims {
-        true => trimmed(call, 2, true, true)?.is_empty(),
-        false => call.text(0)?.is_empty(),
+    Ok(Item::Bool(if trims {
+        trimmed(call, 2, true, true)?.is_empty()
+    } else {
+        call.text(0)?.is_empty()
     }))
 }
 
@@ -371,9 +373,10 @@ fn find_index(call: &mut Call<'_, '_>, is_last: bool) -> YaqlResult<Item> {
                 _ => count,
             };
             let within: String = characters[start as usize..end as usize].iter().collect();
-            let byte = match is_last {
-                true => within.rfind(&*part),
-                false => within.find(&*part),
+            let byte = if is_last {
+                within.rfind(&*part)
+            } else {
+                within.find(&*part)
             };
             byte.map(|byte| start as usize + within[..byte].chars().count())
         }

@@ -69,9 +69,10 @@ impl ExportWriter {
     fn push(&mut self, comma: &mut &str, item: &Value) -> Result<(), SubmitError> {
         self.buffer.push_str(&format!("{comma}{item}"));
         *comma = ",";
-        match self.buffer.len() >= CHUNK_BYTES {
-            true => self.send(),
-            false => Ok(()),
+        if self.buffer.len() >= CHUNK_BYTES {
+            self.send()
+        } else {
+            Ok(())
         }
     }
 

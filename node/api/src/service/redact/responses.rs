@@ -152,9 +152,10 @@ impl Redactor {
 
     pub(in crate::service) fn event(&self, event: &mut v1::Event) {
         let is_routine = ROUTINE_EVENTS.contains(&event.kind.as_str());
-        match is_routine && event.physical_id.is_empty() {
-            true => self.load_nested_parameters(&event.resource),
-            false => self.load_resource(&event.resource),
+        if is_routine && event.physical_id.is_empty() {
+            self.load_nested_parameters(&event.resource)
+        } else {
+            self.load_resource(&event.resource)
         }
         let horizon = self.loaded.borrow().batch.horizon;
         let is_too_old = horizon.is_some_and(|(revision, _)| event.revision < revision.0);
@@ -179,9 +180,10 @@ impl Redactor {
                 .and_then(|it| it.row.physical_id.as_deref());
             id.is_some_and(|id| shown_id(id) == event.physical_id)
         });
-        match is_current {
-            true => self.physical_id(instance, &mut event.physical_id),
-            false => MASK.clone_into(&mut event.physical_id),
+        if is_current {
+            self.physical_id(instance, &mut event.physical_id)
+        } else {
+            MASK.clone_into(&mut event.physical_id)
         }
     }
 

@@ -325,9 +325,10 @@ impl Masking<'_> {
                 let is_call = function.is_some();
                 for (key, inner) in entries {
                     let types = self.scanner.external_types.as_ref();
-                    match is_call || types.is_some_and(|it| it.is_compiled(type_name, key)) {
-                        true => self.uncompiled_keys(type_name, inner),
-                        false => self.literals(inner, false),
+                    if is_call || types.is_some_and(|it| it.is_compiled(type_name, key)) {
+                        self.uncompiled_keys(type_name, inner)
+                    } else {
+                        self.literals(inner, false)
                     }
                 }
             }
@@ -349,9 +350,10 @@ impl Masking<'_> {
             Value::Object(entries) if entries.contains_key(VERSION_KEYS[0]) => {}
             Value::Object(entries) => {
                 for (key, inner) in entries {
-                    match keys.contains(key) {
-                        true => self.literals(inner, collect),
-                        false => self.keys(inner, keys, collect),
+                    if keys.contains(key) {
+                        self.literals(inner, collect)
+                    } else {
+                        self.keys(inner, keys, collect)
                     }
                 }
             }

@@ -102,9 +102,10 @@ pub(super) fn counts(plan: &v1::ReviewedPlan) -> String {
         }),
     ];
     let parts: Vec<String> = actions.into_iter().chain(others).flatten().collect();
-    match parts.is_empty() {
-        true => "no resource changes".to_owned(),
-        false => parts.join(", "),
+    if parts.is_empty() {
+        "no resource changes".to_owned()
+    } else {
+        parts.join(", ")
     }
 }
 

@@ -232,17 +232,18 @@ fn blocked(resource: &Text, wait: &Message, is_deleting: bool) -> Message {
         wait.code().into(),
         wait.to_string().into(),
     );
-    match is_deleting {
-        true => Message::DeletionBlocked {
+    if is_deleting {
+        Message::DeletionBlocked {
             resource,
             cause,
             reason,
-        },
-        false => Message::ResourceBlocked {
+        }
+    } else {
+        Message::ResourceBlocked {
             resource,
             cause,
             reason,
-        },
+        }
     }
 }
 

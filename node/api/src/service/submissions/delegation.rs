@@ -84,9 +84,10 @@ impl Api {
     ) -> Result<Vec<v1::PreviewItem>, Status> {
         let submitter = self.submitter_with_observation(delegation.observed_ms);
         let submitter = submitter.await?;
-        let items = match delegation.is_apply {
-            true => submitter.verify_delegated(Arc::new(received)).await,
-            false => preview(&submitter, Arc::new(received)).await,
+        let items = if delegation.is_apply {
+            submitter.verify_delegated(Arc::new(received)).await
+        } else {
+            preview(&submitter, Arc::new(received)).await
         };
         items.map_err(to_status)
     }

@@ -59,9 +59,10 @@ impl Selector {
                     && !self.pending.contains(&next.work)
             })
             .collect();
-        match followers.len() + 1 >= MIN_CHAIN_STEPS {
-            true => followers,
-            false => Vec::new(),
+        if followers.len() + 1 >= MIN_CHAIN_STEPS {
+            followers
+        } else {
+            Vec::new()
         }
     }
 

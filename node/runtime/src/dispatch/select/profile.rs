@@ -42,9 +42,10 @@ pub(super) fn type_profile(schema: &TypeSchema) -> (Text, TypeProfile) {
     let time_ms = time.map_or(DEFAULT_CALL_TIMEOUT_MS, |time| {
         u64::try_from(time.as_millis()).unwrap_or(DEFAULT_CALL_TIMEOUT_MS)
     });
-    let load_kind = match schema.capabilities.derived_id {
-        true => LoadKind::Inline,
-        false => LoadKind::Call,
+    let load_kind = if schema.capabilities.derived_id {
+        LoadKind::Inline
+    } else {
+        LoadKind::Call
     };
     (
         schema.name.as_str().into(),

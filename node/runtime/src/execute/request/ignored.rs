@@ -64,9 +64,10 @@ impl ProviderRequest {
             && !self.has_computed_config()
             && self.prior_state.properties.as_ref() == Some(&self.properties)
             && config(&applied.body) == config(&self.definition.body);
-        match is_unchanged {
-            true => self.stored_result(rows, used).map(Some),
-            false => Ok(None),
+        if is_unchanged {
+            self.stored_result(rows, used).map(Some)
+        } else {
+            Ok(None)
         }
     }
 

@@ -291,9 +291,10 @@ impl LogStore {
                 found.first().is_some_and(|found| found.log_id == after)
             }
         };
-        match found {
-            true => self.read(next, u64::MAX, store::MAX_READ_BYTES).map(Some),
-            false => Ok(None),
+        if found {
+            self.read(next, u64::MAX, store::MAX_READ_BYTES).map(Some)
+        } else {
+            Ok(None)
         }
     }
 

@@ -83,13 +83,14 @@ fn compact(db: &DB) -> io::Result<()> {
     options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
     db.compact_range_cf_opt(entries_cf(db), None::<&[u8]>, None::<&[u8]>, &options);
     // The compaction call reports no errors, so verify that every table file was replaced.
-    match tables(db)?.is_disjoint(&before) {
-        true => Ok(()),
-        false => Err(io::Error::other(format!(
+    if tables(db)?.is_disjoint(&before) {
+        Ok(())
+    } else {
+        Err(io::Error::other(format!(
             "failed to encrypt the log in {}: compaction did not rewrite its table files. \
              Check that the disk has space for a second copy of the log",
             db.path().display()
-        ))),
+        )))
     }
 }
 

@@ -67,9 +67,10 @@ pub(super) fn action_of(server_config: &Value) -> DeployAction {
     let mut inputs = server_config["inputs"].as_array().into_iter().flatten();
     let is_update =
         |input: &Value| input["name"] == ACTION && input["value"] == DeployAction::Update.as_str();
-    match inputs.any(is_update) {
-        true => DeployAction::Update,
-        false => DeployAction::Create,
+    if inputs.any(is_update) {
+        DeployAction::Update
+    } else {
+        DeployAction::Create
     }
 }
 

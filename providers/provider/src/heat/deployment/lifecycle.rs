@@ -63,9 +63,10 @@ pub(super) fn follow_suspension(
     spec: &DeploymentSpec,
     request: &SuspensionRequest<'_>,
 ) -> Result<bool, Failure> {
-    let (action, may_run) = match request.is_suspended {
-        true => (DeployAction::Suspend, request.is_ordered),
-        false => (DeployAction::Resume, true),
+    let (action, may_run) = if request.is_suspended {
+        (DeployAction::Suspend, request.is_ordered)
+    } else {
+        (DeployAction::Resume, true)
     };
     let unfinished = state.lifecycle.take_if(|it| !it.is_complete);
     match (unfinished, request.signals) {

@@ -45,24 +45,21 @@ pub(super) fn evaluate_signals(
     let names = STANDARD_OUTPUTS.into_iter().chain(declared);
     let mut attributes = Values::new();
     for name in names {
-        match group {
-            false => {
-                let payload = results.first().and_then(|(_, payload)| payload.get(name));
-                attributes.insert(name.to_owned(), payload.cloned().unwrap_or_default());
-            }
-            true => {
-                let by_server = results.iter().map(|(server, payload)| {
-                    let value = payload.get(name).cloned().unwrap_or_default();
-                    ((*server).clone(), value)
-                });
-                let by_server: Map<String, Value> = by_server.collect();
-                let plural = if STANDARD_OUTPUTS.contains(&name) {
-                    "s"
-                } else {
-                    ""
-                };
-                attributes.insert(format!("{name}{plural}"), by_server.into());
-            }
+        if group {
+            let by_server = results.iter().map(|(server, payload)| {
+                let value = payload.get(name).cloned().unwrap_or_default();
+                ((*server).clone(), value)
+            });
+            let by_server: Map<String, Value> = by_server.collect();
+            let plural = if STANDARD_OUTPUTS.contains(&name) {
+                "s"
+            } else {
+                ""
+            };
+            attributes.insert(format!("{name}{plural}"), by_server.into());
+        } else {
+            let payload = results.first().and_then(|(_, payload)| payload.get(name));
+            attributes.insert(name.to_owned(), payload.cloned().unwrap_or_default());
         }
     }
     Ok(Some(attributes))

@@ -35,12 +35,11 @@ pub(super) fn schema(type_name: &str) -> TypeSchema {
             "The config to deploy: `get_resource` of a SoftwareConfig or a related type.",
         )
         .whole("definition"),
-        match is_group(type_name) {
-            true => {
-                PropertySchema::new("servers", &[Kind::Map], "The ids of the servers, by name.")
-            }
-            false => PropertySchema::new("server", &[Kind::String], "The id of the server.")
-                .on_change(OnChange::Replace),
+        if is_group(type_name) {
+            PropertySchema::new("servers", &[Kind::Map], "The ids of the servers, by name.")
+        } else {
+            PropertySchema::new("server", &[Kind::String], "The id of the server.")
+                .on_change(OnChange::Replace)
         }
         .required(),
         PropertySchema::new(

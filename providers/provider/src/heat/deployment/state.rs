@@ -103,9 +103,10 @@ impl DeploymentState {
         let mut applied = self.applied.clone();
         if let Some(text) = given(declared, "config").and_then(config_text) {
             applied.record("config", &single_attribute("config", text.into()));
-            match applied == self.applied {
-                true => applied.record("config", declared),
-                false => applied.clone_from(&self.applied),
+            if applied == self.applied {
+                applied.record("config", declared)
+            } else {
+                applied.clone_from(&self.applied)
             }
         }
         applied
@@ -134,9 +135,10 @@ impl DeploymentState {
         if let Some(server) = self.servers.get("") {
             attributes.insert(SERVER_ID.to_owned(), server.clone());
         }
-        match self.runs_on_suspend {
-            true => attributes.insert(RUNS_ON_SUSPEND.to_owned(), true.into()),
-            false => attributes.remove(RUNS_ON_SUSPEND),
+        if self.runs_on_suspend {
+            attributes.insert(RUNS_ON_SUSPEND.to_owned(), true.into())
+        } else {
+            attributes.remove(RUNS_ON_SUSPEND)
         };
         ObjectState {
             physical_id,

@@ -132,9 +132,10 @@ outputs:
     project.ok(&["resource", "signal", "web", "grow"]);
     let stack = eventually("the group has grown", TEST_TIMEOUT, || {
         let stack = show(&project, "web");
-        match stack["outputs"]["got"][1].is_string() {
-            true => Ok(stack),
-            false => Err(stack.to_string()),
+        if stack["outputs"]["got"][1].is_string() {
+            Ok(stack)
+        } else {
+            Err(stack.to_string())
         }
     });
     assert_eq!(stack["outputs"]["got"], json!(["first", "first"]));

@@ -36,12 +36,13 @@ impl Aggregates {
     fn check_unique_name(&self, id: &str, spec: &Value) -> Result<(), Box<ApiResponse>> {
         let name = text(&spec["name"]);
         let mut others = self.table.filter_by("name", name);
-        match others.any(|other| other["id"] != id) {
-            true => Err(error_response(
+        if others.any(|other| other["id"] != id) {
+            Err(error_response(
                 409,
                 format!("Aggregate {name} already exists."),
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 

@@ -116,15 +116,16 @@ fn paginate(world: &World, request: &ApiRequest, found: &[&Server], detailed: bo
     };
     let page_size = limit.filter(|limit| *limit > 0).unwrap_or(1000).min(1000);
     let page: Vec<&&Server> = found.iter().skip(start).take(page_size).collect();
-    let rendered = page.iter().map(|server| match detailed {
-        true => {
+    let rendered = page.iter().map(|server| {
+        if detailed {
             let mut rendered = server.render(world, request);
             if let Some(fields) = rendered.as_object_mut() {
                 fields.shift_remove("server_groups");
             }
             rendered
+        } else {
+            json!({ "id": server.id, "name": server.name, "links": server.links(&world.url) })
         }
-        false => json!({ "id": server.id, "name": server.name, "links": server.links(&world.url) }),
     });
     let mut body = json!({ "servers": rendered.collect::<Value>() });
     if let (true, Some(last)) = (page.len() == page_size, page.last()) {

@@ -68,9 +68,10 @@ impl Network {
         if object["security_groups"] == "" {
             let needs_default_group = !is_service_port && object["port_security_enabled"] == true;
             let project = text(&object["project_id"]).to_owned();
-            object["security_groups"] = match needs_default_group {
-                true => json!([self.default_group(&project)]),
-                false => json!([]),
+            object["security_groups"] = if needs_default_group {
+                json!([self.default_group(&project)])
+            } else {
+                json!([])
             };
         }
         self.check_groups(caller, &object)?;

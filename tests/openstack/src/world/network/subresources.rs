@@ -112,15 +112,16 @@ impl Network {
             let is_same = |other: &Value| {
                 other["external_port"] == *port && other["protocol"] == part["protocol"]
             };
-            return match others.any(is_same) {
-                true => Err(error_response(
+            return if others.any(is_same) {
+                Err(error_response(
                     400,
                     "BadRequest",
                     format!(
                         "Bad port_forwarding request: There is a port collision with the external_port_range. The following ranges collide: {port}:{port} and {port}:{port}."
                     ),
-                )),
-                false => Ok(()),
+                ))
+            } else {
+                Ok(())
             };
         }
         match others.find(|other| other["direction"] == part["direction"]) {

@@ -41,9 +41,10 @@ pub(crate) fn reserve(
 
 /// Builds the error for a volume that cannot be reserved in its current status.
 pub(crate) fn not_reservable(world: &World, id: &str, status: &str) -> Box<ApiResponse> {
-    let allowed = match world.volumes.is_multiattach(id) {
-        true => "available or in-use or downloading",
-        false => "available or downloading",
+    let allowed = if world.volumes.is_multiattach(id) {
+        "available or in-use or downloading"
+    } else {
+        "available or downloading"
     };
     bad_request(format!(
         "Invalid volume: Volume {id} status must be {allowed} to reserve, but the current status is {status}."

@@ -210,9 +210,10 @@ fn create_that_outlives_its_engine_is_not_repeated() {
     anneal.ok(&["stack", "create", "stack", "-f", "stack.yaml"]);
     eventually("the create is in flight", TEST_TIMEOUT, || {
         let shown = anneal.json(&["resource", "show", "stack", "slow"])?;
-        match shown["phase"] == "in_flight" {
-            true => Ok(()),
-            false => Err(shown.to_string()),
+        if shown["phase"] == "in_flight" {
+            Ok(())
+        } else {
+            Err(shown.to_string())
         }
     });
     fixture.cluster.members[0].kill();
@@ -220,9 +221,10 @@ fn create_that_outlives_its_engine_is_not_repeated() {
     fs::remove_file(&wait).expect("failed to remove the wait file");
     eventually("the stack converges", TEST_TIMEOUT, || {
         let shown = anneal.json(&["stack", "show", "stack"])?;
-        match shown["status"] == "converged" {
-            true => Ok(()),
-            false => Err(shown.to_string()),
+        if shown["status"] == "converged" {
+            Ok(())
+        } else {
+            Err(shown.to_string())
         }
     });
     assert_eq!(fixture.count(is_created), 1);

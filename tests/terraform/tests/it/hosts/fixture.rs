@@ -159,9 +159,10 @@ impl MultiHostFixture {
     pub(crate) fn wait_for_convergence(&self, stack: &str) -> Json {
         eventually("the stack converges", TEST_TIMEOUT, || {
             let shown = self.anneal().json(&["stack", "show", stack])?;
-            match shown["status"] == "converged" {
-                true => Ok(shown),
-                false => Err(shown.to_string()),
+            if shown["status"] == "converged" {
+                Ok(shown)
+            } else {
+                Err(shown.to_string())
             }
         })
     }

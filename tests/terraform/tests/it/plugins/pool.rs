@@ -28,9 +28,10 @@ fn plan(pool: &PluginPool, workspace: &Workspace, region: &str) -> u32 {
 
 fn wait_for_exit(pid: u32) {
     eventually("the plugin has exited", TEST_TIMEOUT, || {
-        match Path::new(&format!("/proc/{pid}")).exists() {
-            true => Err(format!("process {pid} exists")),
-            false => Ok(()),
+        if Path::new(&format!("/proc/{pid}")).exists() {
+            Err(format!("process {pid} exists"))
+        } else {
+            Ok(())
         }
     });
 }

@@ -339,9 +339,10 @@ impl<'a> Applier<'a> {
     ) -> Outcome<Submitted> {
         let (ctx, session, stack) = (self.ctx, self.session, &request.stack());
         let wait_mode = self.execution.wait.mode();
-        let watch = match destroys_stack(request) {
-            true => watch_before_delete(&session.client, stack, wait_mode).await?,
-            false => None,
+        let watch = if destroys_stack(request) {
+            watch_before_delete(&session.client, stack, wait_mode).await?
+        } else {
+            None
         };
         let request_id = RequestId::fresh();
         let reply = session
@@ -359,11 +360,12 @@ impl<'a> Applier<'a> {
         // the stack uses but does not manage. Skip that step here, because finding drift could
         // start repairs that were not in the plan.
         change.refresh_external = false;
-        let goal = match destroys_stack(request) {
-            true => Goal::Deleted,
-            false => Goal::Converged {
+        let goal = if destroys_stack(request) {
+            Goal::Deleted
+        } else {
+            Goal::Converged {
                 revision: reply.revision,
-            },
+            }
         };
         let is_last = goal == Goal::Deleted || plan.summary.deferred.is_empty();
         if is_last || ctx.format() == OutputFormat::Table {

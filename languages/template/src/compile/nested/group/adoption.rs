@@ -40,9 +40,10 @@ pub fn adopt_group(
         adopt_resource_group(&numbers, members.len(), &mut state);
     }
     if kind.is_none_or(|kind| kind == Group::AutoScaling || kind.has_launch_config()) {
-        match is_numbered {
-            true => auto_scaling::adopt(numbers.into_iter().collect(), &mut state),
-            false => auto_scaling::adopt_named(members, &mut state),
+        if is_numbered {
+            auto_scaling::adopt(numbers.into_iter().collect(), &mut state)
+        } else {
+            auto_scaling::adopt_named(members, &mut state)
         }
     }
     if kind.is_none_or(Group::is_deployment) {

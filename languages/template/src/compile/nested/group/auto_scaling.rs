@@ -177,16 +177,18 @@ impl Size {
         let is_changed = desired.is_some_and(|it| Some(it as u64) != state.number("wanted"));
         // Heat treats a `desired_capacity` of 0 as unset.
         let ignores_zero = is_heat && is_changed && desired == Some(0) && present.min(max) > 0;
-        let requested = match ignores_zero {
-            true => present,
-            false => requested_size(state, desired).unwrap_or(min),
+        let requested = if ignores_zero {
+            present
+        } else {
+            requested_size(state, desired).unwrap_or(min)
         };
         // Unless a new size was requested, keep at least the current number of members. As in Heat,
         // raising `min_size` and then lowering it again therefore leaves the added members in
         // place.
-        let members = match is_changed || state.number(SCALED_TO).is_some() {
-            true => requested,
-            false => requested.max(present),
+        let members = if is_changed || state.number(SCALED_TO).is_some() {
+            requested
+        } else {
+            requested.max(present)
         };
         Ok(Self {
             min,
@@ -220,9 +222,10 @@ pub(super) fn members(
     let (existing, first_unused) = (numbers.members.clone(), numbers.next);
     let exchanged = surge::exchanged_members(&updates, existing.len(), size.members)
         .filter(|_| has_heat_form && Batches::is_due(&member, continued));
-    let reused = match is_replaced {
-        true => 0,
-        false => size.members.min(existing.len()) - exchanged.unwrap_or(0),
+    let reused = if is_replaced {
+        0
+    } else {
+        size.members.min(existing.len()) - exchanged.unwrap_or(0)
     };
     numbers.resize(size.members, reused, before)?;
     let mut now = json!({

@@ -25,9 +25,10 @@ pub(super) const SINGLE: &str = "single";
 /// Maps a group attribute to the member attribute that it collects, for example `deploy_stdouts` to
 /// `deploy_stdout`. Returns other names unchanged.
 pub(in crate::compile::nested) fn member_attribute(name: &str) -> &str {
-    match ATTRIBUTES.contains(&name) {
-        true => name.trim_end_matches('s'),
-        false => name,
+    if ATTRIBUTES.contains(&name) {
+        name.trim_end_matches('s')
+    } else {
+        name
     }
 }
 

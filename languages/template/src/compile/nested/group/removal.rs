@@ -43,9 +43,12 @@ pub(super) fn apply(
     let mut removals = Removals::default();
     let entries = entries(given, &mut removals.warnings)?;
     let is_secret = given.0.get(REMOVAL_POLICIES).is_some_and(Value::is_marked);
-    let label = |entry: &str| match is_secret {
-        true => "a hidden entry".to_owned(),
-        false => format!("{entry:?}"),
+    let label = |entry: &str| {
+        if is_secret {
+            "a hidden entry".to_owned()
+        } else {
+            format!("{entry:?}")
+        }
     };
     let state = StoredGroupState(before.state);
     let was_removed: BTreeSet<String> = state.names("removed").into_iter().collect();
@@ -88,12 +91,11 @@ pub(super) fn apply(
     }
     removals.choose_members(count, &unmatched);
     for entry in &unmatched {
-        let effect = match removals.removed.contains(entry) {
-            true => "this name will not be given to new group members",
-            false => {
-                "identify the member to remove by its name or by its value in the group's \
+        let effect = if removals.removed.contains(entry) {
+            "this name will not be given to new group members"
+        } else {
+            "identify the member to remove by its name or by its value in the group's \
                  `refs_map` attribute"
-            }
         };
         removals.warnings.push(format!(
             "{} matches no member of {}, so no group member is removed; {effect}",
