@@ -2,6 +2,7 @@
 
 import contextlib
 import hashlib
+import re
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -87,6 +88,16 @@ def test_name_identifies_a_program_at_any_path(sandbox: Sandbox) -> None:
     moved = sandbox.write("v2/job.py", 'import anneal; anneal.identify("shop")' + steps("v2") + 'run("a"); run("b"); anneal.identify("x")')
     assert "already runs as application shop" in sandbox.run(moved, check=False, ANNEAL_APP="ignored").stderr
     assert sandbox.lines("journal") == ["v1 a", "v2 b"]
+
+
+def test_first_example_in_the_guide_runs_as_printed_and_pays_once_after_a_rename(sandbox: Sandbox) -> None:
+    guide = (Path(__file__).parents[2] / "docs/guides/python-steps.md").read_text()
+    source, transcript = re.findall(r"```\w+\n(.*?)```", guide, re.DOTALL)[:2]
+    _, first, second = transcript.split("$ python order.py\n")
+    script = sandbox.write("order.py", source)
+    assert sandbox.run(script).stdout == first
+    assert sandbox.run(script.rename(script.with_name("renamed.py"))).stdout == second
+    assert len(list(sandbox.path.glob("receipt-*"))) == 1
 
 
 @pytest.mark.parametrize("name", ["", "..", "two words", "order.py"])

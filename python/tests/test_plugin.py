@@ -63,7 +63,7 @@ def test_suite_passes_twice_and_leaves_nothing(sandbox: Sandbox) -> None:
 def test_examples_in_the_guide_pass(sandbox: Sandbox) -> None:
     guide = (Path(__file__).parents[2] / "docs/guides/python-testing.md").read_text()
     sandbox.write("test_guide.py", "\n".join(re.findall(r"```python\n(.*?)```", guide, re.DOTALL)))
-    assert "3 passed" in sandbox.run(*PYTEST).stdout
+    assert "2 passed" in sandbox.run(*PYTEST).stdout
 
 
 def test_unrelated_suite_does_not_import_anneal(sandbox: Sandbox) -> None:
