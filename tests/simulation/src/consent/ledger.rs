@@ -146,7 +146,7 @@ impl Ledger {
                 Outcome::Accepted,
             ) if *stack == id => {
                 let instance = entry.before.current[&entry.before.names[&(id, resource.clone())]];
-                if unhealthy {
+                if *unhealthy {
                     self.marked.insert(instance)
                 } else {
                     self.marked.remove(&instance)
