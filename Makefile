@@ -47,12 +47,16 @@ COST_release = A release build takes about 20 minutes on two cores.
 DEMO = $(if $(wildcard $(CARGO_TARGET_DIR)/release/anneal),release,demo)
 DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features)
 
-.PHONY: help setup build install test test-python test-sso test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-heat-imports test-hcl test-hcl-edits test-providers test-hcl-round-trip test-hcl-openstack test-hcl-expressions bench-hcl bench-beside-heat debug-binary check verify fix demo demo-aws demo-openstack cluster bench bench-compare bench-groups bench-modules bench-drift bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-beside-graphs bench-teams bench-plugins bench-openstack openstack-cloud audit chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball wheel container package-test clean
+.PHONY: $(shell sed -nE 's,^([a-z][a-z/-]*):.*,\1,p' $(MAKEFILE_LIST))
 
-help: ## List the targets
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
+# Prints the documented targets that start with PREFIX, without that prefix. Usage: PREFIX
+list = sed -nE 's,^$(1)([a-z-]+):.*\#\# ,\1\t,p' $(MAKEFILE_LIST) | expand -t 16
 
-setup: ## Install missing system packages with apt, or list them
+help:
+	@$(call list,)
+
+# Installs missing system packages with apt, or lists them.
+setup:
 	@scripts/setup.sh
 
 build: setup ## Build the release binary and print its path
@@ -80,7 +84,8 @@ wheel: $(if $(ANNEAL),,setup) ## Build a Python wheel that contains a statically
 container: $(if $(ANNEAL),,build) ## Build a container image with podman, buildah or docker, and print its name (BASE=debian:12-slim)
 	@package=$$($(deb)) && scripts/container.sh "$$package"
 
-package-test: $(if $(ANNEAL),,build) ## Test the package, tarball and container image (FROM_GIT=yes also tests cargo install)
+# Tests the package, tarball and container image (FROM_GIT=yes also tests cargo install).
+package-test: $(if $(ANNEAL),,build)
 	@package=$$($(deb)) && tarball=$$($(tarball)) && CARGO="$(CARGO)" scripts/package-test.sh "$$package" "$$tarball"
 
 test: ## Run all tests (CRATE=node selects a crate, ONLY=members:: filters by name)
@@ -88,86 +93,18 @@ test: ## Run all tests (CRATE=node selects a crate, ONLY=members:: filters by na
 	$(call first-build,debug)
 	@CARGO="$(CARGO)" FAST= scripts/test.sh "$$CRATE" "$$ONLY"
 
-IDENTITY_PROVIDER = $(CARGO_TARGET_DIR)/identity-provider
-
-test-sso: ## Sign in with the CLI and Chromium at a real identity provider on loopback (needs npm)
-	@scripts/setup.sh chromium chromium-driver npm
-	@npm install --prefix "$(IDENTITY_PROVIDER)" --ignore-scripts --no-audit --no-fund oidc-provider@8.8.1
-	@cp tests/teams/identity-provider/server.mjs "$(IDENTITY_PROVIDER)"
-	@IDENTITY_PROVIDER="$(abspath $(IDENTITY_PROVIDER))/server.mjs" \
-		$(CARGO) test --locked --all-features -p anneal-test-teams -p anneal-test-features --test it sso:: -- --include-ignored
-
-openstack-cloud:
-	@[ -n "$$OS_CLOUD$$OS_AUTH_URL$(FAKE)" ] || { echo "No OpenStack cloud is configured. Set OS_CLOUD to an entry in clouds.yaml, or source an openrc file."; exit 1; }
-
-test-openstack: openstack-cloud setup ## Test the OpenStack provider against the clouds.yaml entry named by OS_CLOUD
-	@[ -n "$$OS_CLOUD" ] || { echo "OS_CLOUD is not set. The tests read the cloud configuration from clouds.yaml."; exit 1; }
-	$(call first-build,debug)
-	@CARGO="$(CARGO)" scripts/test-openstack.sh
-
 DEBUG_BINARY = $(CARGO_TARGET_DIR)/debug/anneal
 
 debug-binary: setup
 	$(call first-build,debug)
 	@$(BUILD) --locked --all-features -p anneal -p anneal-test-features --bin anneal
 
-test-python: debug-binary ## Run only the Python package's tests (ONLY=wheel filters by file name)
+# Runs only the Python package's tests (ONLY=wheel filters by file name).
+test-python: debug-binary
 	@scripts/test-python.sh "$(DEBUG_BINARY)" "$$ONLY"
 
-test-heat: debug-binary ## Run Heat's own functional tests from PyPI (ONLY=hooks filters by name; OS_CLOUD adds the cloud tests)
-	@scripts/test-heat.sh "$(DEBUG_BINARY)" --only "$$ONLY" --image "$(IMAGE)" --flavor "$(FLAVOR)" \
-		--larger-flavor "$(LARGER_FLAVOR)" --network "$(NETWORK)" --public-network "$(PUBLIC_NETWORK)"
-
-test-agent: debug-binary ## Run software deployments with the real guest agent from PyPI (an administrator's OS_CLOUD adds Nova servers)
-	@scripts/test-agent.sh "$(DEBUG_BINARY)" --image "$(IMAGE)" --flavor "$(FLAVOR)"
-
-CALLERS_VENV = $(CARGO_TARGET_DIR)/heat-callers
-
-$(CALLERS_VENV)/ready: tests/heat/callers/requirements.txt tests/heat/requirements.txt
-	@python3 -m venv --clear "$(@D)"
-	@"$(@D)/bin/pip" install --quiet $(addprefix --requirement ,$^) && touch "$@"
-
-test-callers: openstack-cloud debug-binary $(CALLERS_VENV)/ready ## Compare the results of openstacksdk and Ansible with those from the Heat of OS_CLOUD
-	@"$(CALLERS_VENV)/bin/python" -B tests/heat/callers/compare.py --anneal "$(DEBUG_BINARY)"
-
-test-heat-move: openstack-cloud debug-binary $(CALLERS_VENV)/ready ## Move live stacks from the Heat of OS_CLOUD to Anneal and back
-	@"$(CALLERS_VENV)/bin/python" -B tests/heat/move.py --anneal "$(DEBUG_BINARY)"
-
-test-heat-updates: openstack-cloud debug-binary ## Compare updates with real Heat; source an administrator's openrc first (ONLY=pattern selects cases)
-	@PYTHONPATH=tests/heat python3 -B -m differential compare --anneal "$(DEBUG_BINARY)" --only "$$ONLY" \
-		--cache "$(CARGO_TARGET_DIR)/heat-differential"
-
-test-heat-imports: openstack-cloud debug-binary ## Move objects with edge values from real Heat, and require empty plans; source an administrator's openrc first (ONLY=pattern)
-	@PYTHONPATH=tests/heat python3 -B -m differential import --anneal "$(DEBUG_BINARY)" --only "$$ONLY"
-
-HCL_FLAGS = $(if $(REGISTRY),--registry "$(REGISTRY)") \
-	--moto "$$(command -v moto_server || scripts/moto.sh "$(CARGO_TARGET_DIR)/demo-aws/moto")"
-
-test-hcl: debug-binary ## Compare plans with those of tofu for the Terraform configurations in DIRS (REGISTRY=DIR holds registry modules)
-	@python3 -B tests/hcl/compare.py --anneal "$(DEBUG_BINARY)" --cache "$(CARGO_TARGET_DIR)/hcl" $(HCL_FLAGS) \
-		$(or $(DIRS),tests/hcl/configurations/*)
-
-test-hcl-edits: debug-binary ## Apply random edits with tofu and Anneal, and compare the provider's changes (SEED=1 SEQUENCES=20)
-	@$(BUILD) --locked --all-features -p anneal-test-provider -p anneal-test-features --bin terraform-provider-rehearsal
-	@python3 -B tests/hcl/differential.py --anneal "$(DEBUG_BINARY)" --provider "$(CARGO_TARGET_DIR)/debug/terraform-provider-rehearsal" \
-		--seed $(SEED) $(if $(SEQUENCES),--sequences $(SEQUENCES))
-
-test-providers: export PROVIDER_RELEASES = $(CARGO_TARGET_DIR)/provider-releases
-test-providers: setup ## Apply with a 2023 release of a real provider, and upgrade to its current release (needs micromamba)
-	@scripts/conda.sh "$$PROVIDER_RELEASES/old" --no-deps terraform-provider-random=3.5.1
-	@scripts/conda.sh "$$PROVIDER_RELEASES/current" --no-deps terraform-provider-random
-	@$(CARGO) test --locked --all-features -p anneal-test-configurations -p anneal-test-features --test it -- --ignored real_provider
-
-test-hcl-round-trip: debug-binary ## Move the objects of the configurations in DIRS from tofu to Anneal and back, on moto
-	@python3 -B tests/hcl/round_trip.py --anneal "$(DEBUG_BINARY)" $(HCL_FLAGS) $(or $(DIRS),tests/hcl/round-trip)
-
-test-hcl-openstack: openstack-cloud debug-binary ## Move a network and a server from tofu to Anneal and back, with Terraform's OpenStack provider (IMAGE, FLAVOR)
-	@TF_VAR_image="$(IMAGE)" TF_VAR_flavor="$(FLAVOR)" \
-		python3 -B tests/hcl/round_trip.py --anneal "$(DEBUG_BINARY)" --openstack tests/hcl/openstack
-
-test-hcl-expressions: ## Compare the results of 100,000 random expressions with those of tofu
-	@$(BUILD) --release --locked -p anneal-hcl-eval --example answers
-	@python3 -B tests/hcl/expressions/compare.py --cases 100000 --anneal "$(CARGO_TARGET_DIR)/release/examples/answers"
+openstack-cloud:
+	@[ -n "$$OS_CLOUD$$OS_AUTH_URL$(FAKE)" ] || { echo "No OpenStack cloud is configured. Set OS_CLOUD to an entry in clouds.yaml, or source an openrc file."; exit 1; }
 
 check: ## Run formatting, clippy and the fast tests for the crates that you changed (BASE=main compares with another commit)
 	@scripts/setup.sh git xz-utils
@@ -208,72 +145,6 @@ demo-openstack: openstack-cloud setup ## Run the demo on the OpenStack cloud set
 cluster: build ## Run a local three-member cluster until Ctrl-C
 	@scripts/cluster.sh "$(CARGO_TARGET_DIR)/release/anneal"
 
-bench: setup ## Run the main benchmarks (N=100000 resources)
-	@$(BUILD) --release --locked -p anneal --bin anneal
-	@$(CARGO) run --release --locked -p anneal-bench -- --resources $(N)
-
-bench-compare: build ## Compare wall time, CPU time and memory with a released commit (RELEASE=9944062c N=100000)
-	@released=$$(scripts/released.sh) && $(CARGO) run --release --locked -p anneal-bench -- compare --released "$$released" --resources $(N)
-
-bench-curves: setup ## Measure and plot how each operation scales with graph shape and size (SIZES=1000,10000,100000)
-	@$(BUILD) --release --locked -p anneal --bin anneal
-	@$(CARGO) run --release --locked -p anneal-bench -- curves --sizes $(SIZES) \
-		--json "$(CARGO_TARGET_DIR)/curves.json" --svg "$(CARGO_TARGET_DIR)/curves.svg"
-
-bench-reaction: ## Measure the latency of updates and of small stacks while N=100000 resources converge
-bench-patch: ## Compare patching a single resource in a large stack (N=100000) and in a small stack
-bench-groups: ## Compare adding a member to a large group of nested templates (N=100000) and to a small group
-bench-modules: ## Compare changing a module's input in a large Terraform configuration (N=100000) and in a small one
-bench-restart: ## Measure recovery from a member restart, a leader crash and an engine crash (N=100000)
-bench-secure: ## Measure the overhead of TLS and encryption (N=100000)
-bench-idle: ## Measure the idle cost of N=100000 settled resources
-bench-profile: ## Profile CPU time by stage while N=100000 resources are created (needs perf)
-bench-browser: ## Measure web UI load time and responsiveness for a stack of N=100000 (needs chromium-driver)
-bench-reaction bench-patch bench-groups bench-modules bench-restart bench-secure bench-idle bench-profile bench-browser: bench-%: setup
-	@$(BUILD) --release --locked -p anneal --bin anneal
-	@$(CARGO) run --release --locked -p anneal-bench -- $* --resources $(N)
-
-bench-heat: setup ## Benchmark the Heat API: create 10,000 small stacks concurrently, list them, and query a large stack
-	@$(BUILD) --release --locked -p anneal --bin anneal
-	@$(CARGO) run --release --locked -p anneal-bench -- heat
-
-bench-flows: $(if $(ANNEAL),,build) ## Compare small flows of Python steps with Temporal and TaskFlow (FLOWS=3000 CONCURRENCY=32; needs temporal or micromamba)
-	@temporal=$$(scripts/temporal.sh "$(CARGO_TARGET_DIR)/temporal") && python=$$(scripts/venv.sh bench) && \
-		TEMPORAL="$$temporal" PYTHONPATH=python/src PYTHONDONTWRITEBYTECODE=1 \
-		ANNEAL_BINARY="$(abspath $(or $(ANNEAL),$(CARGO_TARGET_DIR)/release/anneal))" \
-		"$$python" python/bench $(if $(FLOWS),--flows $(FLOWS)) $(if $(CONCURRENCY),--concurrency $(CONCURRENCY))
-
-bench-calls: ## Compare slow provider calls with the limit that concurrency allows (PROVIDER=http, hosted or openstack)
-bench-drift: ## Measure the CPU time of background drift checks of 100,000 objects (PROVIDER=file or hosted)
-bench-calls bench-drift: bench-%: build
-	@$(BUILD) --release --locked -p anneal-tests --bin cloud
-	@$(BUILD) --release --locked -p anneal-test-provider
-	@$(CARGO) run --release --locked -p anneal-bench -- $* $(if $(PROVIDER),--provider $(PROVIDER))
-
-bench-beside: build ## Compare a running member with tofu: create, change and destroy 200 AWS objects on moto
-	@python3 -B tests/hcl/beside.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS)
-
-bench-plugins: build ## Measure the plugin memory and drift checks of 500 small AWS stacks on moto
-	@python3 -B tests/hcl/stacks.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS)
-
-bench-teams: build ## Measure one team's small applies while another team works against the limits of its policy
-	@$(CARGO) run --release --locked -p anneal-bench -- teams
-
-bench-beside-graphs: build ## Compare templates with Terraform or OpenTofu, if installed, on the same dependency graphs
-	@$(CARGO) run --release --locked -p anneal-bench -- beside
-
-bench-hcl: build ## Compare validate and plan with tofu on the configurations in DIRS and on 10,000 instances
-	@python3 -B tests/hcl/bench.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS) $(DIRS)
-
-bench-openstack: openstack-cloud setup ## Compare with direct API calls for GROUPS=60 servers, each with a network, subnet, port and volume (IMAGE, FLAVOR; FAKE=yes uses a fake cloud)
-	@$(BUILD) --release --locked -p anneal --bin anneal
-	@$(CARGO) run --release --locked -p anneal-bench -- openstack --groups $(GROUPS) --image "$(IMAGE)" --flavor "$(FLAVOR)" \
-		$(if $(FAKE),--fake) --json "$(CARGO_TARGET_DIR)/openstack.json"
-
-bench-beside-heat: openstack-cloud build $(CALLERS_VENV)/ready ## Compare with the Heat of OS_CLOUD on the OpenStack examples (START_HEAT and STOP_HEAT also count Heat's API calls)
-	@"$(CALLERS_VENV)/bin/python" -B tests/heat/bench.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" --image "$(IMAGE)" --flavor "$(FLAVOR)" \
-		--public-network "$(PUBLIC_NETWORK)" --start-heat "$$START_HEAT" --stop-heat "$$STOP_HEAT"
-
 audit: debug-binary ## Run random histories through the CLI, and check every cloud call against the permits (AUDIT_SEEDS=1-30)
 	@$(BUILD) --locked --all-features -p anneal-test-provider -p anneal-test-features --bin terraform-provider-rehearsal
 	@python3 -B tests/audit --anneal "$(DEBUG_BINARY)" --provider "$(CARGO_TARGET_DIR)/debug/terraform-provider-rehearsal" \
@@ -294,7 +165,9 @@ chaos: chaos-build ## Inject faults into a cluster (SEED=1 MINUTES=10 MEMBERS=3 
 		$(if $(OPENSTACK),--openstack --image "$(IMAGE)" --flavor "$(FLAVOR)") \
 		--report "$(CARGO_TARGET_DIR)/chaos-$(SEED).json" --keep "$(CARGO_TARGET_DIR)/chaos-$(SEED)"
 
-chaos-long: chaos-build ## Run chaos tests in the background for an hour, starting at SEED=1 (see scripts/chaos-long.sh to report or stop)
+# Runs chaos tests in the background for LONG_MINUTES, starting at SEED. See scripts/chaos-long.sh
+# to report or stop.
+chaos-long: chaos-build
 	@export RELEASED; RELEASED=$$(scripts/released.sh) || true; scripts/chaos-long.sh start "$(CHAOS_DIR)" "$(CARGO_TARGET_DIR)/chaos-long" $(LONG_MINUTES) $(SEED)
 
 upgrade-test: MINUTES = 4
@@ -330,9 +203,157 @@ soak: setup ## Run three members under load for SOAK=30 minutes, and check for m
 storm: setup ## Stress-test proposals, log purges and checkpoints for STORM=150 seconds
 	@ANNEAL_STORM_SECONDS=$(STORM) $(CARGO) test --release --locked -p anneal-node --test it -- storm:: --nocapture
 
-record-release: build ## Record this release's data directories as fixtures for compatibility tests (NAME=0.2.0)
+# Records this release's data directories as fixtures for compatibility tests (NAME=0.2.0).
+record-release: build
 	@$(BUILD) --release --locked -p anneal-test-provider
 	@scripts/record-release.sh "$(NAME)" "$(CARGO_TARGET_DIR)/release/anneal" "$(CARGO_TARGET_DIR)/release/terraform-provider-rehearsal"
 
+bench: bench/$(or $(NAME),main) ## Run a benchmark (NAME=list lists them; default: the main benchmark with N=100000 resources)
+
+compare: compare/$(or $(NAME),list) ## Check against a real counterpart, such as Heat or OpenTofu (NAME=list lists the checks)
+
 clean: ## Remove build artifacts
 	@$(CARGO) clean
+
+bench/list compare/list:
+	@$(call list,$(@D)/)
+
+bench/% compare/%:
+	@{ echo "make $(@D) has no NAME=$*. The valid names are:"; $(call list,$(@D)/); } >&2; exit 1
+
+# The recipes of `make compare NAME=x`.
+
+IDENTITY_PROVIDER = $(CARGO_TARGET_DIR)/identity-provider
+
+compare/sso: ## Sign in with the CLI and Chromium at a real identity provider on loopback (needs npm)
+	@scripts/setup.sh chromium chromium-driver npm
+	@npm install --prefix "$(IDENTITY_PROVIDER)" --ignore-scripts --no-audit --no-fund oidc-provider@8.8.1
+	@cp tests/teams/identity-provider/server.mjs "$(IDENTITY_PROVIDER)"
+	@IDENTITY_PROVIDER="$(abspath $(IDENTITY_PROVIDER))/server.mjs" \
+		$(CARGO) test --locked --all-features -p anneal-test-teams -p anneal-test-features --test it sso:: -- --include-ignored
+
+compare/openstack: openstack-cloud setup ## Test the OpenStack provider against the clouds.yaml entry named by OS_CLOUD
+	@[ -n "$$OS_CLOUD" ] || { echo "OS_CLOUD is not set. The tests read the cloud configuration from clouds.yaml."; exit 1; }
+	$(call first-build,debug)
+	@CARGO="$(CARGO)" scripts/test-openstack.sh
+
+compare/heat: debug-binary ## Run Heat's own functional tests from PyPI (ONLY=hooks filters by name; OS_CLOUD adds the cloud tests)
+	@scripts/test-heat.sh "$(DEBUG_BINARY)" --only "$$ONLY" --image "$(IMAGE)" --flavor "$(FLAVOR)" \
+		--larger-flavor "$(LARGER_FLAVOR)" --network "$(NETWORK)" --public-network "$(PUBLIC_NETWORK)"
+
+compare/agent: debug-binary ## Run software deployments with the real guest agent from PyPI (an administrator's OS_CLOUD adds Nova servers)
+	@scripts/test-agent.sh "$(DEBUG_BINARY)" --image "$(IMAGE)" --flavor "$(FLAVOR)"
+
+CALLERS_VENV = $(CARGO_TARGET_DIR)/heat-callers
+
+$(CALLERS_VENV)/ready: tests/heat/callers/requirements.txt tests/heat/requirements.txt
+	@python3 -m venv --clear "$(@D)"
+	@"$(@D)/bin/pip" install --quiet $(addprefix --requirement ,$^) && touch "$@"
+
+compare/callers: openstack-cloud debug-binary $(CALLERS_VENV)/ready ## Compare the results of openstacksdk and Ansible with those from the Heat of OS_CLOUD
+	@"$(CALLERS_VENV)/bin/python" -B tests/heat/callers/compare.py --anneal "$(DEBUG_BINARY)"
+
+compare/heat-move: openstack-cloud debug-binary $(CALLERS_VENV)/ready ## Move live stacks from the Heat of OS_CLOUD to Anneal and back
+	@"$(CALLERS_VENV)/bin/python" -B tests/heat/move.py --anneal "$(DEBUG_BINARY)"
+
+compare/heat-updates: openstack-cloud debug-binary ## Compare updates with real Heat; source an administrator's openrc first (ONLY=pattern selects cases)
+	@PYTHONPATH=tests/heat python3 -B -m differential compare --anneal "$(DEBUG_BINARY)" --only "$$ONLY" \
+		--cache "$(CARGO_TARGET_DIR)/heat-differential"
+
+compare/heat-imports: openstack-cloud debug-binary ## Move objects with edge values from real Heat, and require empty plans; source an administrator's openrc first (ONLY=pattern)
+	@PYTHONPATH=tests/heat python3 -B -m differential import --anneal "$(DEBUG_BINARY)" --only "$$ONLY"
+
+HCL_FLAGS = $(if $(REGISTRY),--registry "$(REGISTRY)") \
+	--moto "$$(command -v moto_server || scripts/moto.sh "$(CARGO_TARGET_DIR)/demo-aws/moto")"
+
+compare/hcl: debug-binary ## Compare plans with those of tofu for the Terraform configurations in DIRS (REGISTRY=DIR holds registry modules)
+	@python3 -B tests/hcl/compare.py --anneal "$(DEBUG_BINARY)" --cache "$(CARGO_TARGET_DIR)/hcl" $(HCL_FLAGS) \
+		$(or $(DIRS),tests/hcl/configurations/*)
+
+compare/hcl-edits: debug-binary ## Apply random edits with tofu and Anneal, and compare the provider's changes (SEED=1 SEQUENCES=20)
+	@$(BUILD) --locked --all-features -p anneal-test-provider -p anneal-test-features --bin terraform-provider-rehearsal
+	@python3 -B tests/hcl/differential.py --anneal "$(DEBUG_BINARY)" --provider "$(CARGO_TARGET_DIR)/debug/terraform-provider-rehearsal" \
+		--seed $(SEED) $(if $(SEQUENCES),--sequences $(SEQUENCES))
+
+compare/providers: export PROVIDER_RELEASES = $(CARGO_TARGET_DIR)/provider-releases
+compare/providers: setup ## Apply with a 2023 release of a real provider, and upgrade to its current release (needs micromamba)
+	@scripts/conda.sh "$$PROVIDER_RELEASES/old" --no-deps terraform-provider-random=3.5.1
+	@scripts/conda.sh "$$PROVIDER_RELEASES/current" --no-deps terraform-provider-random
+	@$(CARGO) test --locked --all-features -p anneal-test-configurations -p anneal-test-features --test it -- --ignored real_provider
+
+compare/hcl-round-trip: debug-binary ## Move the objects of the configurations in DIRS from tofu to Anneal and back, on moto
+	@python3 -B tests/hcl/round_trip.py --anneal "$(DEBUG_BINARY)" $(HCL_FLAGS) $(or $(DIRS),tests/hcl/round-trip)
+
+compare/hcl-openstack: openstack-cloud debug-binary ## Move a network and a server from tofu to Anneal and back, with Terraform's OpenStack provider (IMAGE, FLAVOR)
+	@TF_VAR_image="$(IMAGE)" TF_VAR_flavor="$(FLAVOR)" \
+		python3 -B tests/hcl/round_trip.py --anneal "$(DEBUG_BINARY)" --openstack tests/hcl/openstack
+
+compare/hcl-expressions: ## Compare the results of 100,000 random expressions with those of tofu
+	@$(BUILD) --release --locked -p anneal-hcl-eval --example answers
+	@python3 -B tests/hcl/expressions/compare.py --cases 100000 --anneal "$(CARGO_TARGET_DIR)/release/examples/answers"
+
+# The recipes of `make bench NAME=x`.
+
+release-binary: setup
+	@$(BUILD) --release --locked -p anneal --bin anneal
+
+bench/main: release-binary ## Run the main benchmarks (N=100000 resources)
+	@$(CARGO) run --release --locked -p anneal-bench -- --resources $(N)
+
+bench/release: build ## Compare wall time, CPU time and memory with a release (RELEASE=0.2.0 N=100000)
+	@released=$$(scripts/released.sh) && $(CARGO) run --release --locked -p anneal-bench -- compare --released "$$released" --resources $(N)
+
+bench/curves: release-binary ## Measure and plot how each operation scales with graph shape and size (SIZES=1000,10000,100000)
+	@$(CARGO) run --release --locked -p anneal-bench -- curves --sizes $(SIZES) \
+		--json "$(CARGO_TARGET_DIR)/curves.json" --svg "$(CARGO_TARGET_DIR)/curves.svg"
+
+bench/reaction: ## Measure the latency of updates and of small stacks while N=100000 resources converge
+bench/patch: ## Compare patching a single resource in a large stack (N=100000) and in a small stack
+bench/groups: ## Compare adding a member to a large group of nested templates (N=100000) and to a small group
+bench/modules: ## Compare changing a module's input in a large Terraform configuration (N=100000) and in a small one
+bench/restart: ## Measure recovery from a member restart, a leader crash and an engine crash (N=100000)
+bench/secure: ## Measure the overhead of TLS and encryption (N=100000)
+bench/idle: ## Measure the idle cost of N=100000 settled resources
+bench/profile: ## Profile CPU time by stage while N=100000 resources are created (needs perf)
+bench/browser: ## Measure web UI load time and responsiveness for a stack of N=100000 (needs chromium-driver)
+bench/reaction bench/patch bench/groups bench/modules bench/restart bench/secure bench/idle bench/profile bench/browser: bench/%: release-binary
+	@$(CARGO) run --release --locked -p anneal-bench -- $* --resources $(N)
+
+bench/heat: release-binary ## Benchmark the Heat API: create 10,000 small stacks concurrently, list them, and query a large stack
+	@$(CARGO) run --release --locked -p anneal-bench -- heat
+
+bench/flows: $(if $(ANNEAL),,build) ## Compare small flows of Python steps with Temporal and TaskFlow (FLOWS=3000 CONCURRENCY=32; needs temporal or micromamba)
+	@temporal=$$(scripts/temporal.sh "$(CARGO_TARGET_DIR)/temporal") && python=$$(scripts/venv.sh bench) && \
+		TEMPORAL="$$temporal" PYTHONPATH=python/src PYTHONDONTWRITEBYTECODE=1 \
+		ANNEAL_BINARY="$(abspath $(or $(ANNEAL),$(CARGO_TARGET_DIR)/release/anneal))" \
+		"$$python" python/bench $(if $(FLOWS),--flows $(FLOWS)) $(if $(CONCURRENCY),--concurrency $(CONCURRENCY))
+
+bench/calls: ## Compare slow provider calls with the limit that concurrency allows (PROVIDER=http, hosted or openstack)
+bench/drift: ## Measure the CPU time of background drift checks of 100,000 objects (PROVIDER=file or hosted)
+bench/calls bench/drift: bench/%: build
+	@$(BUILD) --release --locked -p anneal-tests --bin cloud
+	@$(BUILD) --release --locked -p anneal-test-provider
+	@$(CARGO) run --release --locked -p anneal-bench -- $* $(if $(PROVIDER),--provider $(PROVIDER))
+
+bench/beside: build ## Compare a running member with tofu: create, change and destroy 200 AWS objects on moto
+	@python3 -B tests/hcl/beside.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS)
+
+bench/plugins: build ## Measure the plugin memory and drift checks of 500 small AWS stacks on moto
+	@python3 -B tests/hcl/stacks.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS)
+
+bench/teams: build ## Measure one team's small applies while another team works against the limits of its policy
+	@$(CARGO) run --release --locked -p anneal-bench -- teams
+
+bench/beside-graphs: build ## Compare templates with Terraform or OpenTofu, if installed, on the same dependency graphs
+	@$(CARGO) run --release --locked -p anneal-bench -- beside
+
+bench/hcl: build ## Compare validate and plan with tofu on the configurations in DIRS and on 10,000 instances
+	@python3 -B tests/hcl/bench.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS) $(DIRS)
+
+bench/openstack: openstack-cloud release-binary ## Compare with direct API calls for GROUPS=60 servers, each with a network, subnet, port and volume (IMAGE, FLAVOR; FAKE=yes uses a fake cloud)
+	@$(CARGO) run --release --locked -p anneal-bench -- openstack --groups $(GROUPS) --image "$(IMAGE)" --flavor "$(FLAVOR)" \
+		$(if $(FAKE),--fake) --json "$(CARGO_TARGET_DIR)/openstack.json"
+
+bench/beside-heat: openstack-cloud build $(CALLERS_VENV)/ready ## Compare with the Heat of OS_CLOUD on the OpenStack examples (START_HEAT and STOP_HEAT also count Heat's API calls)
+	@"$(CALLERS_VENV)/bin/python" -B tests/heat/bench.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" --image "$(IMAGE)" --flavor "$(FLAVOR)" \
+		--public-network "$(PUBLIC_NETWORK)" --start-heat "$$START_HEAT" --stop-heat "$$STOP_HEAT"

@@ -1,4 +1,4 @@
-"""Compare the throughput of small flows with Temporal and TaskFlow. Run with `make bench-flows`.
+"""Compare the throughput of small flows with Temporal and TaskFlow. Run with `make bench NAME=flows`.
 
 Each flow has two steps, and the second uses the result of the first. A fixed number of clients each start a flow, wait
 for its result, check the result and repeat. The systems run one after another. Each has one Python process for its

@@ -1,5 +1,5 @@
-// Runs `oidc-provider` on loopback for `make test-sso`. Any password works, and the user NAME is in
-// the group NAME.
+// Runs `oidc-provider` on loopback for `make compare NAME=sso`. Any password works, and the user
+// NAME is in the group NAME.
 //
 // Usage: node server.mjs PORT CERTIFICATE KEY UI_REDIRECT_URI
 

@@ -150,7 +150,8 @@ const COMMAND_LINES: &[&str] = &[
 ];
 
 /// Subcommands that need no cluster, or that need a cluster whose state changes. Other tests cover
-/// these with real members. The `heat` commands need Heat, so `make test-heat-move` covers them.
+/// these with real members. The `heat` commands need Heat, so `make compare NAME=heat-move` covers
+/// them.
 const TESTED_ELSEWHERE: &[&str] = &[
     "namespace set",
     "namespace show",

@@ -1,5 +1,5 @@
 //! Lifecycle tests of the main resource types: create, read, update or replace, and delete. They
-//! run against the fake cloud, or against a real cloud with `make test-openstack`.
+//! run against the fake cloud, or against a real cloud with `make compare NAME=openstack`.
 
 use crate::support::{Cloud, done, format_differences, found};
 use anneal_provider::{Applied, ObjectState, Observed};

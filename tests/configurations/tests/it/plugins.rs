@@ -137,7 +137,7 @@ fn plan_updates_the_dependents_of_an_attribute_that_a_drift_check_saw_change() {
 }
 
 #[test]
-#[ignore = "needs a download: run `make test-providers`"]
+#[ignore = "needs a download: run `make compare NAME=providers`"]
 fn objects_survive_an_upgrade_from_an_old_release_of_a_real_provider() {
     let releases = std::env::var("PROVIDER_RELEASES").unwrap();
     let source = r#"resource "random_pet" "a" { length = 2 }

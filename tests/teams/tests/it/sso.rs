@@ -1,4 +1,5 @@
-//! Tests for single sign-on. `real_provider` needs `make test-sso`; the other tests use a fake.
+//! Tests for single sign-on. `real_provider` needs `make compare NAME=sso`; the other tests use a
+//! fake.
 
 mod issuer;
 mod login;

@@ -1,6 +1,6 @@
 //! Lifecycle tests of the less common resource types: create, read, update or replace, and delete.
-//! They run against the fake cloud, or against a real cloud with `make test-openstack` if admin
-//! credentials are configured.
+//! They run against the fake cloud, or against a real cloud with `make compare NAME=openstack` if
+//! admin credentials are configured.
 
 mod alarms;
 mod balancers;

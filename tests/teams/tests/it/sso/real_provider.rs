@@ -10,7 +10,8 @@ use serde_json::json;
 use super::{Fixture, assert_fails, wait_for_exit, wait_for_output};
 
 fn start() -> (Fixture, Daemon) {
-    let script = std::env::var("IDENTITY_PROVIDER").expect("run this test with `make test-sso`");
+    let script =
+        std::env::var("IDENTITY_PROVIDER").expect("run this test with `make compare NAME=sso`");
     let (dir, port) = (tempfile::tempdir().unwrap(), free_port().to_string());
     let flags = Credentials::generate(&dir.path().join("tls"), vec!["localhost".into()]).flags();
     let file = |flag: &str| {
@@ -56,7 +57,7 @@ async fn clear_cookies(browser: &Browser) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Node.js and a download: run `make test-sso`"]
+#[ignore = "needs Node.js and a download: run `make compare NAME=sso`"]
 async fn cli_signs_in_with_both_flows_renews_and_signs_out() {
     let (fixture, _provider) = start();
     let (cli, browser) = (fixture.cli(0, &[]), Browser::open(1200, 800).await);
@@ -107,7 +108,7 @@ async fn cli_signs_in_with_both_flows_renews_and_signs_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Node.js and a download: run `make test-sso`"]
+#[ignore = "needs Node.js and a download: run `make compare NAME=sso`"]
 async fn web_ui_signs_in_and_stays_live_after_the_token_expires() {
     let (fixture, _provider) = start();
     let (cli, browser) = (fixture.cli(0, &[]), Browser::open(1200, 800).await);
