@@ -33,9 +33,9 @@ impl Template {
         let mut arguments = BTreeMap::new();
         for attribute in &content.attributes {
             if schema.attributes.contains_key(attribute.name.as_str()) {
-                drop(arguments.insert(attribute.name.as_str(), &attribute.expr))
+                arguments.insert(attribute.name.as_str(), &attribute.expr);
             } else {
-                diagnostics.push(unknown_member(&attribute.name, false, schema))
+                diagnostics.push(unknown_member(&attribute.name, false, schema));
             }
         }
         let mut blocks = group_blocks(&content.blocks, schema, diagnostics);
