@@ -147,13 +147,12 @@ fn teams_cannot_read_each_others_files_and_credentials() {
         let token = of_red("token");
         (token == "new-credential\n").then_some(()).ok_or(token)
     });
-    let logs = shared
-        .run("red", &["resource", "logs", "app", "server"])
-        .unwrap();
-    assert!(
-        logs.contains("******") && !logs.contains("-credential"),
-        "{logs}"
-    );
+    // The output of a process reaches its log a moment after the process has written it.
+    eventually("the log has the masked secret", TEST_TIMEOUT, || {
+        let logs = shared.run("red", &["resource", "logs", "app", "server"])?;
+        assert!(!logs.contains("-credential"), "{logs}");
+        logs.contains("******").then_some(()).ok_or(logs)
+    });
     for team in ["red", "blue"] {
         shared.run(team, &["destroy", "app", "--yes"]).unwrap();
     }
