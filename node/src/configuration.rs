@@ -4,12 +4,10 @@
 use anneal_configuration::{Configurations, Settings};
 use anneal_definition::{Files, Limits};
 pub use anneal_planner::configuration::ConfigurationPlan;
-use anneal_planner::{
-    configuration::{ConfigurationRequest, IncrementalPlans, Purpose},
-    submit::SubmitError,
-};
+use anneal_planner::configuration::{ConfigurationRequest, IncrementalPlans, Purpose};
 use anneal_proto::v1;
 use anneal_provider::{Sandbox, Seals, default_host_dir};
+use anneal_submission::SubmitError;
 
 /// Plans the configuration in the header's `local_directory` for a stack that does not exist yet.
 /// The plan can be displayed but not applied. This function blocks.

@@ -13,7 +13,7 @@ pub mod member;
 
 pub use anneal_api::service;
 pub use anneal_failpoint as failpoint;
-pub use anneal_planner::machine;
+pub use anneal_memory as machine;
 pub use anneal_runtime::{dispatch, engine, lease, observe};
 pub use anneal_store::{codec, storage};
 pub use member::{Config, Member};
@@ -51,8 +51,7 @@ pub mod execute {
 pub mod network {
     pub use anneal_store::{
         network::{
-            Addressed, Addressee, Channels, MAX_MESSAGE_BYTES, PeerNetwork, Purpose, Tls, TlsError,
-            TlsFiles,
+            Addressee, Channels, MAX_MESSAGE_BYTES, PeerNetwork, Purpose, Tls, TlsError, TlsFiles,
         },
         replica::PeerService,
     };
@@ -82,14 +81,12 @@ pub use telemetry as seen;
 
 /// Compilation and submission of templates.
 pub mod submit {
-    pub use anneal_planner::{
-        submit::{
-            Claim, Compiler, ConstraintCheckers, ConstraintChecks, ConstraintResults, CurrentStack,
-            DesiredPage, InvalidTemplate, MAX_IMPORT_STATE_BYTES, Pool, PreparedChange,
-            ReceivedSubmission, StackReader, SubmissionReceiver, SubmitError, SubmittedFile,
-            TooLarge, Unavailable, ValidatedTemplate, author, catalog, check_name, is_by_cluster,
-            namespace, plan_id, request_id, rollback_difference, with_effects,
-        },
-        submitter::{ChangeContext, SubmitOutcome, Submitter},
+    pub use anneal_planner::submitter::{ChangeContext, SubmitOutcome, Submitter};
+    pub use anneal_submission::{
+        Claim, Compiler, ConstraintCheckers, ConstraintChecks, ConstraintResults, CurrentStack,
+        DesiredPage, InvalidTemplate, Pool, PreparedChange, ReceivedSubmission, StackReader,
+        SubmissionReceiver, SubmitError, SubmittedFile, TooLarge, Unavailable, ValidatedTemplate,
+        author, catalog, check_name, is_by_cluster, namespace, plan_id, request_id,
+        rollback_difference, stage::MAX_IMPORT_STATE_BYTES, with_effects,
     };
 }

@@ -45,14 +45,11 @@ use http_body::Body as HttpBody;
 use tonic::{Status, body::Body};
 use tower::Service;
 
-use anneal_template::stack_uuid as uid;
+use anneal_definition::stack_uuid as uid;
 
 use crate::{body::LargeBodies, failure::ApiError, member::Services, uid::UuidCodec};
 
-pub use nested::NestedStackRef;
-pub use software::deployment_stack_prefix;
 pub use stack::source::to_heat_format;
-pub use uid::stack_id_from_uuid;
 
 /// Request extension that marks a TLS connection, so that links in the response use `https`.
 #[derive(Clone, Copy, Debug)]

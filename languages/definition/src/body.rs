@@ -362,12 +362,6 @@ pub fn external_id(body: &[u8]) -> Option<String> {
     texts.next()?.ok()
 }
 
-/// Extracts the provider configuration from a resource's encoded definition. Returns the non-secret
-/// settings, and the name of the hidden stack parameter that holds the secret settings.
-pub fn decode_provider(body: &[u8]) -> Result<Option<(Value, Option<String>)>, BodyError> {
-    Ok(decode_provider_parts(body)?.map(|parts| (parts.config, parts.secrets)))
-}
-
 /// The decoded `provider` field of a resource body.
 pub(crate) struct ProviderParts {
     pub(crate) config: Value,
@@ -572,11 +566,14 @@ mod tests {
         );
         assert_eq!(String::from_utf8(body.clone()).unwrap(), golden);
         assert_eq!(external_id(&body).as_deref(), Some("a\"b"));
-        let found = decode_provider(&body).unwrap();
-        assert_eq!(found, Some((config, Some("s".to_owned()))));
+        let found = decode_provider_parts(&body).unwrap().unwrap();
+        assert_eq!(
+            (found.config, found.secrets.as_deref()),
+            (config, Some("s"))
+        );
         let plain = encode_resource("T", &Entries::new(), BodyExtras::default());
         assert_eq!(external_id(&plain), None);
-        assert_eq!(decode_provider(&plain), Ok(None));
+        assert!(matches!(decode_provider_parts(&plain), Ok(None)));
     }
 
     #[test]

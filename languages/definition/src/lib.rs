@@ -31,6 +31,7 @@ pub mod provider;
 pub mod rename;
 mod schema;
 pub mod source_stack;
+pub mod stack_name;
 pub mod stack_uuid;
 mod stack_view;
 pub mod text_constraint;

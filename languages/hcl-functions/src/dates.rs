@@ -86,7 +86,7 @@ pub(crate) fn functions() -> Vec<Function> {
 
 fn clock(seconds: Option<i64>) -> Value {
     match seconds {
-        Some(seconds) => Timestamp::from_unix(seconds).to_string().into(),
+        Some(seconds) => crate::timestamp::format_unix_time(seconds).into(),
         None => Value::unknown(Type::String),
     }
 }

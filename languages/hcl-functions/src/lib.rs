@@ -36,3 +36,4 @@ pub use files::read_text;
 pub use function::{Function, Param};
 pub use host::{FileError, FileKind, Host, NoHost};
 pub use table::{EVALUATOR_FUNCTIONS, lookup, names};
+pub use timestamp::format_unix_time;

@@ -10,6 +10,11 @@ const DAYS_PER_CYCLE: i64 = 146_097;
 /// Days from 0000-01-01 to 1970-01-01.
 const EPOCH_DAY: i64 = 719_528;
 
+/// Formats `seconds` since 1970 as an RFC 3339 timestamp in UTC.
+pub fn format_unix_time(seconds: i64) -> String {
+    Timestamp::from_unix(seconds).to_string()
+}
+
 /// The forms of timestamps that different functions accept.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Syntax {

@@ -211,12 +211,6 @@ impl Number {
         }
     }
 
-    /// Returns the float that equals this number exactly, if any.
-    pub fn to_exact_f64(&self) -> Option<f64> {
-        let float = self.to_f64();
-        (Self::from_f64(float).as_ref() == Some(self)).then_some(float)
-    }
-
     /// Returns `true` for finite numbers without a fraction.
     pub fn is_integer(&self) -> bool {
         match &self.repr {

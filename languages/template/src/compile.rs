@@ -57,7 +57,7 @@ pub fn compile(input: &Input<'_>) -> Result<Compiled, Problems> {
 
 /// Like [`compile`], but for an existing stack. `deployed` describes each group's current members,
 /// and is used to decide which of them to keep.
-pub fn compile_update(
+pub(crate) fn compile_update(
     input: &Input<'_>,
     deployed: Option<&dyn DeployedGroups>,
 ) -> Result<Compiled, Problems> {

@@ -270,12 +270,8 @@ fn strategies(
     reporter: &mut Reporter<'_>,
 ) -> BTreeMap<String, MergeStrategy> {
     let path = "parameter_merge_strategies";
-    if section.entries().is_none() && section.kind() != NodeKind::Null {
-        let message = format!("must be a map, not {}", section.describe_type());
-        reporter.error(section, path, message);
-    }
     let mut strategies = BTreeMap::new();
-    for entry in section.entries().into_iter().flatten() {
+    for entry in reporter.section(section, path).into_iter().flatten() {
         let word = entry.value.raw_text();
         match MergeStrategy::NAMES
             .iter()
@@ -351,15 +347,7 @@ pub(crate) fn values(
     values: &mut BTreeMap<String, SuppliedValue>,
     reporter: &mut Reporter<'_>,
 ) {
-    if section.value.kind() == NodeKind::Null {
-        return;
-    }
-    let Some(entries) = section.value.entries() else {
-        reporter.error(
-            section.value,
-            section.name(),
-            format!("must be a map, not {}", section.value.describe_type()),
-        );
+    let Some(entries) = reporter.section(section.value, section.name()) else {
         return;
     };
     for entry in entries {

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use anneal_definition::problem::Collector;
 use anneal_definition::{Files, Limits, Problems, SourceText};
+use anneal_template_eval::function::Function;
 
 use crate::environment::is_template_file;
-use crate::function::Function;
 use crate::source::is_blank;
 use crate::tree::{Entry, NodeRef, SyntaxError, Tree};
 

@@ -10,6 +10,7 @@ use anneal_definition::{
     Frontend, Incremental, Input, Limits, Locator, Lookup, ParameterValues, PartlyEvaluated,
     PatchInput, PatchedTemplate, Problems, RenderError, SourceText, StoredText,
 };
+use anneal_template_eval::{evaluate, evaluate_output, evaluate_partial};
 use serde_json::Value as Json;
 
 use crate::compile::blocks::compile_incremental;
@@ -18,7 +19,6 @@ use crate::compile::nested::{
 };
 use crate::compile::provider::carry_provider_secrets;
 use crate::compile::{compile_update, inspect_nested};
-use crate::evaluate::{evaluate, evaluate_output, evaluate_partial};
 use crate::introspect::declared_parameters;
 use crate::locate::SourceLocator;
 use crate::patch::{compile_patch, merge_patch, needs_full_compile};

@@ -3,10 +3,10 @@
 
 use anneal_definition::problem::Collector;
 use anneal_definition::{Limits, budget};
+use anneal_template_eval::function::Function;
 use serde_json::Value as Json;
 
 use crate::compile::condition;
-use crate::function::Function;
 use crate::head;
 use crate::legacy::{self, translate_legacy};
 use crate::literal::{Reporter, json};
@@ -54,7 +54,7 @@ pub fn to_hot_json(text: &str, limits: &Limits) -> Result<Json, String> {
 /// # Errors
 ///
 /// Returns an error if the template cannot be parsed.
-pub fn declared_parameters(text: &str, limits: &Limits) -> Result<Json, String> {
+pub(crate) fn declared_parameters(text: &str, limits: &Limits) -> Result<Json, String> {
     budget::metered(limits, || {
         budget::credit(text.len() as u64);
         let tree = translated(text, limits)?;

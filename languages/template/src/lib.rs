@@ -8,7 +8,7 @@
 //! | function | result |
 //! |---|---|
 //! | [`files_used`] | the files that the documents include, for the caller to fetch |
-//! | [`compile`](fn@compile) | a whole template: every resource's [`Definition`] and [`Fragment`] |
+//! | [`compile`](fn@compile) | a whole template: every resource's `Definition` and [`Fragment`] |
 //! | [`compile_patch`] | a patch document against a stored stack, compiling only the affected resources |
 //! | [`evaluate`](fn@evaluate) | a definition's properties, once its references are known |
 //! | [`evaluate_partial`] | the same for a preview, with unknown values marked |
@@ -18,18 +18,13 @@
 //!
 //! [`Hot`] offers the compiler and the evaluator to the planner as a
 //! [`Frontend`](anneal_definition::Frontend). The language-neutral types are defined in
-//! [`anneal_definition`] and re-exported here.
+//! [`anneal_definition`], and those in the signatures of these functions are re-exported here.
 
-mod coerce;
-mod coercion;
 mod compile;
-mod constraint;
 mod environment;
-mod evaluate;
 mod field_path;
 mod files;
 mod frontend;
-mod function;
 mod guard;
 mod head;
 mod implicit;
@@ -46,42 +41,25 @@ mod source;
 
 use anneal_document::{scalar, tree};
 
-pub use anneal_definition::body::{external_id, with_suspended};
-pub use anneal_definition::nested::{
-    ALL_GROUPS, DeployedGroups, LAST_SIGNAL_PREFIX, LastScaling, MemberHealth, MemberReferences,
-    NestedView, RESOLVED_ATTRIBUTE, RESOLVED_PREFIX, SCALING_POLICY, Scale, clear_rejections,
-    is_group, is_internal_parameter, is_nested, mark_sensitive_properties, override_file,
-    reference_text, reject_on_rollback, reject_resolved, store_resolved,
-};
-pub use anneal_definition::provider::{
-    PLUGIN_KEY, ProviderConfig, keep_provider_secrets, selected_plugin,
-};
+pub use anneal_definition::body::external_id;
+pub use anneal_definition::nested::{is_nested, override_file};
+pub use anneal_definition::provider::{PLUGIN_KEY, ProviderConfig};
 pub use anneal_definition::{
-    Allowance, AttributeSchema, Budget, Catalog, ComesAfter, Compiled, CompiledOutput,
-    CompiledPatch, CompiledResource, Constraint, CustomCheck, Definition, Delegated,
-    DeletionPolicy, DependencyGraph, DriftPolicy, EvaluateError, Evaluated, EvaluatedOutput,
-    Exhausted, FileContent, Files, Fragment, Head, Input, Kind, KnownValue, Limits, Lookup,
-    MapCatalog, Meta, Moved, Nested, ParameterValue, ParameterValues, PartlyEvaluated, PatchInput,
-    PatchedTemplate, Placement, Position, Problem, Problems, PropertySchema, Reference,
-    RenderError, ReplacementPolicy, Severity, SourceText, StackView, Step, StoredText, TypeSchema,
-    text_constraints,
+    Allowance, AttributeSchema, Budget, ComesAfter, Compiled, Constraint, Delegated,
+    DeletionPolicy, Exhausted, Files, Fragment, Head, Input, Kind, KnownValue, Limits, Lookup,
+    MapCatalog, Meta, Nested, ParameterValue, ParameterValues, PatchInput, Problem, Problems,
+    PropertySchema, Reference, RenderError, Severity, SourceText, StackView, TypeSchema,
 };
 
-pub use anneal_definition::{ProblemCode, ProblemMessage, stack_uuid};
-pub use coerce::coerce_evaluated;
-pub use compile::nested::{
-    NestedLookup, adopt_group, carry_scaling_state, is_composite_type, longest_pause_ms,
-    with_rejection,
-};
-pub use compile::provider::carry_provider_secrets;
-pub use compile::{compile, compile_update, inspect_nested};
-pub use evaluate::{evaluate, evaluate_output, evaluate_partial};
+pub use anneal_definition::ProblemCode;
+pub use anneal_template_eval::{evaluate, evaluate_output, evaluate_partial};
+pub use compile::nested::{adopt_group, is_composite_type};
+pub use compile::{compile, inspect_nested};
 pub use files::{FileReference, files_used, folder_of, resolve_path, scan_files};
 pub use frontend::Hot;
 pub use introspect::{
-    condition_functions, declared_parameters, document, functions, legacy_functions,
-    legacy_versions, to_hot_json, versions,
+    condition_functions, document, functions, legacy_functions, legacy_versions, to_hot_json,
+    versions,
 };
-pub use locate::SourceLocator;
-pub use patch::{compile_patch, merge_patch, needs_full_compile};
+pub use patch::compile_patch;
 pub use render::{TemplateRenderer, as_json, hide_defaults, render_template};

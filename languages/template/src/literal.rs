@@ -6,7 +6,7 @@ use anneal_definition::problem::{Collector, Reported, SourceId, nearest};
 use anneal_definition::value::{Entries, Value};
 use serde_json::{Map, Value as Json};
 
-use crate::tree::{NodeKind, NodeRef};
+use crate::tree::{Entry, NodeKind, NodeRef};
 use anneal_definition::{ProblemCode, ProblemMessage};
 
 /// Reports problems for the nodes of a single source document.
@@ -93,6 +93,20 @@ impl Reporter<'_> {
             node.raw_text()
         );
         self.error(node, path, message)
+    }
+
+    /// Returns the entries of an optional section. Reports a section that is neither a map nor null.
+    pub(crate) fn section<'t>(
+        &mut self,
+        node: NodeRef<'t>,
+        path: &str,
+    ) -> Option<impl Iterator<Item = Entry<'t>> + use<'t>> {
+        let entries = node.entries();
+        if entries.is_none() && node.kind() != NodeKind::Null {
+            let message = format!("must be a map, not {}", node.describe_type());
+            self.error(node, path, message);
+        }
+        entries
     }
 
     /// Converts a node to a value without evaluating functions.

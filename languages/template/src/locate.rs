@@ -12,13 +12,13 @@ use crate::tree::Tree;
 
 /// Maps paths to source positions in a document.
 #[derive(Debug)]
-pub struct SourceLocator {
+pub(crate) struct SourceLocator {
     tree: Option<Tree>,
 }
 
 impl SourceLocator {
     /// Parses a previously compiled document. If parsing fails, every lookup returns `None`.
-    pub fn of(text: &str, limits: &Limits) -> Self {
+    pub(crate) fn of(text: &str, limits: &Limits) -> Self {
         let mut collector = Collector::new(0);
         let source = collector.source("");
         let mut reporter = Reporter {
@@ -36,7 +36,7 @@ impl SourceLocator {
     /// If only a prefix of `path` exists in the source, returns the position of that prefix. For
     /// example, a path into a function's result yields the position of the call. Returns `None` if
     /// the prefix is shorter than `needed` steps.
-    pub fn find(&self, path: &[Step<'_>], needed: usize) -> Option<Position> {
+    pub(crate) fn find(&self, path: &[Step<'_>], needed: usize) -> Option<Position> {
         let mut node = self.tree.as_ref()?.root();
         for (taken, step) in path.iter().enumerate() {
             let next = match step {

@@ -38,7 +38,7 @@ use anneal_hcl_host::providers::PluginPool;
 use anneal_planner::configuration::{
     Attempt, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest,
 };
-use anneal_planner::submit::SubmitError;
+use anneal_submission::SubmitError;
 use anneal_terraform::FileAccess;
 
 use crate::directory::WorkingDirectory;

@@ -2,9 +2,9 @@
 
 use anneal_definition::budget::{self, Exhausted};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
-use anneal_planner::submit::{InvalidTemplate, SubmitError};
 use anneal_policy::Violation;
 use anneal_proto::v1;
+use anneal_submission::{InvalidTemplate, SubmitError};
 
 /// Maximum number of problems in a response. A mistake in a block with `count` repeats for every
 /// instance.

@@ -15,8 +15,8 @@ use anneal_plan::{Base, RecordedChange, Reviewed, Stale};
 use anneal_planner::configuration::{
     ConfigurationRequest, InstanceAction, PlannedInstance, Purpose, RecordedDrift,
 };
-use anneal_planner::submit::SubmitError;
 use anneal_proto::v1;
+use anneal_submission::SubmitError;
 use prost::Message;
 
 use crate::stored::Stored;

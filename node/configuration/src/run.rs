@@ -23,8 +23,8 @@ use anneal_plan::id_of;
 use anneal_planner::configuration::{
     Attempt, ConfigurationPlan, ConfigurationRequest, Purpose, StoredStack,
 };
-use anneal_planner::submit::SubmitError;
 use anneal_proto::v1;
+use anneal_submission::SubmitError;
 use anneal_terraform::FileAccess;
 use serde_json::Value as Json;
 

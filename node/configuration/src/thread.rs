@@ -5,7 +5,7 @@ use std::time::Duration;
 use std::{panic, thread};
 
 use anneal_definition::{Budget, Limits};
-use anneal_planner::submit::SubmitError;
+use anneal_submission::SubmitError;
 use rustix::process::{Pid, getpriority_process, setpriority_process};
 use rustix::thread::gettid;
 

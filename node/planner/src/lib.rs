@@ -1,13 +1,11 @@
-//! The planner compiles a submitted template, compares it with the stored stack, and previews or
-//! proposes the difference.
+//! The planner previews or proposes the changes that `anneal-submission` prepares.
 //!
-//! [`submit`] computes the difference, [`preview`] predicts its effects, and [`submitter`] runs
-//! both on the leader. This crate does not depend on engines, leases or gRPC services, and never
-//! modifies an external object.
+//! [`preview`] predicts the effects of a template's change, [`configuration`] converts the plan of
+//! a Terraform configuration into a change, and [`submitter`] runs both on the leader. This crate
+//! does not depend on engines, leases or gRPC services, and never modifies an external object.
 
 pub mod configuration;
 pub mod preview;
-pub mod submit;
 pub mod submitter;
 
-pub use anneal_memory as machine;
+pub use anneal_submission as submit;

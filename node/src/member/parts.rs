@@ -11,13 +11,8 @@ use anneal_api::{
 };
 use anneal_configuration::{Configurations, LateInputs, Settings};
 use anneal_definition::Frontend;
-use anneal_planner::{
-    configuration::StoredStacks,
-    machine::MemoryMonitor,
-    preview::plan_cascade,
-    submit::{Compiler, Pool},
-    submitter::Submitter,
-};
+use anneal_memory::MemoryMonitor;
+use anneal_planner::{configuration::StoredStacks, preview::plan_cascade, submitter::Submitter};
 use anneal_proto::peer::v1::{LateInputRequest, LateInputResponse};
 use anneal_provider_core::{Registry, default_host_dir};
 use anneal_runtime::{
@@ -28,6 +23,7 @@ use anneal_runtime::{
     plugins, worker,
 };
 use anneal_store::replica::Replica;
+use anneal_submission::{Compiler, Pool};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::service::RoutesBuilder;

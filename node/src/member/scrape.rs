@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, fmt, path::Path, sync::atomic::AtomicU64};
 
-use anneal_planner::machine::DiskSpace;
+use anneal_memory::DiskSpace;
 use anneal_runtime::queue;
 use anneal_statemachine::{
     StateMachine,

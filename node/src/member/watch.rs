@@ -7,7 +7,7 @@ use std::{
 };
 
 use anneal_api::access::oidc::unrestricted_roles;
-use anneal_planner::machine::DiskSpace;
+use anneal_memory::DiskSpace;
 use anneal_provider::BootTime;
 use anneal_runtime::lease::clock::BootTimeExt;
 use anneal_statemachine::event::EventKind;

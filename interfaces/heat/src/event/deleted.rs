@@ -2,11 +2,7 @@
 //! that the nested stack contained.
 
 use super::read;
-use crate::{
-    call::Call,
-    failure::ApiError,
-    nested::{HeatStack, path_id},
-};
+use crate::{call::Call, failure::ApiError, nested::HeatStack, uid::path_id};
 
 impl Call {
     /// Searches the event history of `root` for a deleted nested stack whose path hashes to

@@ -4,14 +4,15 @@
 use std::time::Duration;
 
 use anneal_client::RequestId;
+use anneal_definition::stack_name::deployment_stack_prefix;
 use anneal_proto::{codes, v1};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use tonic::Code;
 
 use super::{
-    DEPLOYMENT_GROUP_TYPES, DEPLOYMENT_TYPES, SECRET_CONFIG, Software, config,
-    deployment_stack_prefix, field_or, has_secret_config, spec_field, submit_standalone,
+    DEPLOYMENT_GROUP_TYPES, DEPLOYMENT_TYPES, SECRET_CONFIG, Software, config, field_or,
+    has_secret_config, spec_field, submit_standalone,
 };
 use crate::{
     call::{ApiResult, Call, JsonObject, wrapped_response},

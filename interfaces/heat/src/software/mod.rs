@@ -16,12 +16,12 @@ use serde_json::{Value, json};
 use crate::{
     call::{ApiResult, Call, JsonObject, empty_response},
     failure::ApiError,
-    nested::{HeatStack, fnv1a, path_id},
+    nested::HeatStack,
     stack::{
         list::{HIDDEN_TAG, fetch_all_stacks},
         submission::{Submission, SubmitMode},
     },
-    uid::UuidCodec,
+    uid::{UuidCodec, path_id},
 };
 
 /// Resource types that are software configs.
@@ -60,12 +60,6 @@ const SECRET_CONFIG: &str = "secret_config";
 fn has_secret_config(spec: &JsonObject) -> bool {
     let definition = spec.get("definition");
     definition.is_some_and(|definition| definition[SECRET_CONFIG] == true)
-}
-
-/// Each software deployment created through the API is stored in its own hidden stack. Returns the
-/// name prefix that these stacks share for `server`.
-pub fn deployment_stack_prefix(server: &str) -> String {
-    format!("software-deployment-{:016x}-", fnv1a(server))
 }
 
 /// Returns the UUID that identifies a software config or deployment in the Heat API. The UUID

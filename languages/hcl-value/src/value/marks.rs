@@ -91,11 +91,6 @@ impl Value {
         (value, self.deep_marks())
     }
 
-    /// Removes all marks, and returns their locations for [`Value::mark_paths`].
-    pub fn unmark_with_paths(&self) -> (Self, Vec<(Path, Marks)>) {
-        (self.unmark_deep().0, self.marked_paths())
-    }
-
     /// Returns the path and marks of every marked value within `self`, parents before their
     /// children.
     pub fn marked_paths(&self) -> Vec<(Path, Marks)> {

@@ -17,7 +17,7 @@ fn values_at_the_depth_limit_fit_in_half_of_a_thread_stack() {
             Some(&lists)
         );
         let converted = convert(&deep, &lists).unwrap();
-        let (plain, paths) = converted.unmark_with_paths();
+        let (plain, paths) = (converted.unmark_deep().0, converted.marked_paths());
         let decoded = json::decode_typed(&json::encode(&plain).unwrap(), &lists).unwrap();
         assert_eq!(
             decoded.mark_paths(&paths).known_equals(&converted),

@@ -10,7 +10,7 @@ fn secret() -> Value {
 fn marks_survive_removal_and_reapplication() {
     let token = Value::bool(true).with_marks(Marks::EPHEMERAL);
     let marked = Value::object([("a", Value::tuple([value("1"), secret()])), ("b", token)]);
-    let (plain, paths) = marked.unmark_with_paths();
+    let (plain, paths) = (marked.unmark_deep().0, marked.marked_paths());
     let shown: Vec<_> = paths.iter().map(|(path, _)| path.to_string()).collect();
     assert_eq!(shown, [".a[1]", ".b"]);
     assert!(!plain.contains_marks());

@@ -18,7 +18,7 @@ fn floats_print_like_the_standard_library() {
         let number = Number::from_f64(float).unwrap();
         assert_eq!(number.to_string(), float.to_string());
         assert_eq!(number.format('f', Some(2)), format!("{float:.2}"));
-        assert_eq!(number.to_exact_f64(), Some(float));
+        assert_eq!(number.to_f64(), float);
     }
 }
 

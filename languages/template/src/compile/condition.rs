@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::problem::{Reported, WithdrawnError};
 use anneal_definition::value::Value;
+use anneal_template_eval::python_eq;
 
-use crate::coercion::python_eq;
 use crate::compile::fold::{Folder, Uses};
 use crate::field_path::{FieldPath, Step};
 use crate::tree::{Entry, NodeKind, NodeRef};
@@ -126,15 +126,7 @@ fn unknown<'w>(
 
 /// Evaluates all conditions in `section`. `folder.conditions` must be `None`.
 pub(crate) fn decide<'t>(section: NodeRef<'t>, folder: &mut Folder<'_, 't, '_>) -> Conditions {
-    if section.kind() == NodeKind::Null {
-        return Conditions::default();
-    }
-    let Some(entries) = section.entries() else {
-        folder.reporter.error(
-            section,
-            "conditions",
-            format!("must be a map, not {}", section.describe_type()),
-        );
+    let Some(entries) = folder.reporter.section(section, "conditions") else {
         return Conditions::default();
     };
     let entries: Vec<Entry<'t>> = entries.collect();

@@ -6,12 +6,12 @@
 use anneal_definition::problem::{Collector, SourceId, WithdrawnError};
 use anneal_definition::value::Value;
 use anneal_definition::{CompiledOutput, Problem, ProblemCode, body, budget};
+use anneal_template_eval::function;
 
 use crate::compile::condition::{Conditions, EvaluatedConditions, holds};
 use crate::compile::fold::{Folder, Scope, Uses};
 use crate::compile::nested::references_bytes;
 use crate::field_path::{FieldPath, Step};
-use crate::function;
 use crate::literal::Reporter;
 use crate::tree::{Entry, NodeKind};
 

@@ -44,7 +44,7 @@ use computed::Expressions;
 pub(crate) use computed::may_read_resources;
 pub(crate) use plugin::provider_of;
 use plugin::{Versions, is_address, versions};
-pub use secrets::carry_provider_secrets;
+pub(crate) use secrets::carry_provider_secrets;
 pub(crate) use split::is_secret_name;
 use split::split_secrets;
 
@@ -200,12 +200,7 @@ impl ProviderReader<'_> {
         providers: &mut Providers,
         reporter: &mut Reporter<'_>,
     ) {
-        if section.kind() == NodeKind::Null {
-            return;
-        }
-        let Some(entries) = section.entries() else {
-            let message = format!("must be a map, not {}", section.describe_type());
-            reporter.error(section, "providers", message);
+        let Some(entries) = reporter.section(section, "providers") else {
             return;
         };
         let entries: Vec<Entry<'_>> = entries

@@ -144,15 +144,7 @@ impl Registry {
 
     /// Merges the `resource_registry` section of an environment.
     pub(super) fn merge(&mut self, section: Entry<'_>, reporter: &mut Reporter<'_>) {
-        if section.value.kind() == NodeKind::Null {
-            return;
-        }
-        let Some(entries) = section.value.entries() else {
-            reporter.error(
-                section.value,
-                section.name(),
-                format!("must be a map, not {}", section.value.describe_type()),
-            );
+        let Some(entries) = reporter.section(section.value, section.name()) else {
             return;
         };
         for entry in entries {

@@ -2,8 +2,9 @@
 
 use anneal_definition::pattern::Pattern;
 use anneal_definition::{Constraint, budget};
+use anneal_template_eval::{KINDS, ParameterKind};
 
-use super::{Declaration, KINDS, PSEUDO_PARAMETERS, ParameterConstraint, ParameterKind};
+use super::{Declaration, PSEUDO_PARAMETERS, ParameterConstraint};
 use crate::literal::Reporter;
 use crate::misread::Misread;
 use crate::tree::{Entry, NodeKind, NodeRef};
@@ -31,15 +32,7 @@ const CONSTRAINTS: &[&str] = &[
 
 /// Parses all parameter declarations, in template order.
 pub(crate) fn declarations(section: NodeRef<'_>, reporter: &mut Reporter<'_>) -> Vec<Declaration> {
-    if section.kind() == NodeKind::Null {
-        return Vec::new();
-    }
-    let Some(entries) = section.entries() else {
-        reporter.error(
-            section,
-            "parameters",
-            format!("must be a map, not {}", section.describe_type()),
-        );
+    let Some(entries) = reporter.section(section, "parameters") else {
         return Vec::new();
     };
     if let Err(exhausted) = budget::retain(section.footprint()) {
@@ -115,7 +108,7 @@ fn warn_about_misread_scalars(
     reporter: &mut Reporter<'_>,
 ) {
     let mut warn = |misread: &[Misread], path: String| {
-        for found in declared.kind.unintended_scalars(misread) {
+        for found in super::unintended_scalars(declared.kind, misread) {
             let message = if declared.hidden {
                 Misread::HIDDEN_MESSAGE.to_owned()
             } else {
@@ -335,7 +328,7 @@ fn parse_number_pair(
         };
         let number = match entry.value.kind() {
             NodeKind::Null => continue,
-            NodeKind::Text => crate::coercion::parse_number(entry.value.raw_text()),
+            NodeKind::Text => anneal_template_eval::parse_number(entry.value.raw_text()),
             _ => entry.value.number(),
         };
         let Some(number) = number.and_then(|number| number.as_f64()) else {

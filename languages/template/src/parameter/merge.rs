@@ -1,10 +1,11 @@
 //! Merges the values that several environments specify for one parameter
 //! (`parameter_merge_strategies`).
 
-use super::resolve::coerce;
-use super::{Declaration, ParameterKind};
 use anneal_definition::value::{Entries, Value, number_text};
+use anneal_template_eval::{ParameterKind, coerce_parameter};
 use serde_json::{Number, Value as Json};
+
+use super::Declaration;
 
 /// Strategy for combining a parameter's value with the value from a later environment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,7 +36,8 @@ pub(crate) fn merge_parameter(
     strategy: MergeStrategy,
 ) -> Result<Json, String> {
     let read = |value| {
-        coerce(value, declared.kind).map_err(|expected| format!("the value is not {expected}"))
+        coerce_parameter(value, declared.kind)
+            .map_err(|expected| format!("the value is not {expected}"))
     };
     let merged = match (declared.kind, read(earlier)?, read(later)?) {
         (ParameterKind::Boolean, ..) => {

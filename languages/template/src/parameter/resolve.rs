@@ -9,13 +9,11 @@ use anneal_definition::value::{Value, json_weight};
 use anneal_definition::{
     Constraint, CustomCheck, ParameterValue, ParameterValues, Position, text_constraints,
 };
+use anneal_template_eval::{ParameterKind, coerce_parameter, describe_violation};
 use serde_json::Value as Json;
 
-use super::{Declaration, KINDS, ParameterKind};
-use crate::coercion::{parse_bool, parse_number, python_str};
-use crate::constraint;
+use super::Declaration;
 use crate::misread::Misread;
-use crate::scalar::{self, Scalar};
 use anneal_definition::{ProblemCode, ProblemMessage};
 
 /// A user-supplied parameter value and its origin.
@@ -143,14 +141,6 @@ impl Parameters {
             .filter_map(|(name, value)| value.map(|value| (name, value)))
             .collect()
     }
-}
-
-/// Coerces `value` to the parameter type named `type_name`.
-pub(crate) fn coerce_to_type(value: &Value, type_name: &str) -> Result<Value, String> {
-    let kind = KINDS.iter().find(|(known, _)| *known == type_name);
-    let (_, kind) = kind.ok_or_else(|| format!("unknown parameter type {type_name:?}"))?;
-    coerce(&kind.convert_property(value.to_json()), *kind)
-        .map_err(|expected| format!("the parameter value is not {expected}"))
 }
 
 /// Resolves and validates the `declared` parameters and adds their values to `parameters`.
@@ -292,7 +282,7 @@ impl<'g> SelectedValue<'g> {
         } else {
             self.misread
         };
-        for found in declaration.kind.unintended_scalars(unreported) {
+        for found in super::unintended_scalars(declaration.kind, unreported) {
             let message = if declaration.hidden {
                 Misread::HIDDEN_MESSAGE.to_owned()
             } else {
@@ -337,7 +327,7 @@ fn resolve_one(
     let mut problem = |message: ProblemMessage| {
         collector.error(source, position, format!("parameters.{name}"), message);
     };
-    let value = match coerce(json, declaration.kind) {
+    let value = match coerce_parameter(json, declaration.kind) {
         Ok(value) => value,
         Err(expected) => {
             let displayed = if declaration.hidden {
@@ -364,8 +354,7 @@ fn resolve_one(
                 truncate_for_display(&value.to_json())
             }
         };
-        let Some(misfit) = constraint::describe_violation(&value, &item.constraint, displayed)
-        else {
+        let Some(misfit) = describe_violation(&value, &item.constraint, displayed) else {
             continue;
         };
         budget::spend(0).ok()?;
@@ -440,87 +429,4 @@ fn truncate_for_display(value: &Json) -> String {
     }
     let start: String = text.chars().take(MAX_DISPLAYED_CHARS).collect();
     format!("{start}…")
-}
-
-/// Coerces `json` to the parameter type `kind`. On failure, returns a description of the expected
-/// value.
-pub(super) fn coerce(json: &Json, kind: ParameterKind) -> Result<Value, &'static str> {
-    if let (ParameterKind::CommaDelimitedList | ParameterKind::Json, Some(text)) =
-        (kind, json.as_str())
-    {
-        budget::probe_values_in(text).map_err(|_| "small enough to be parsed")?;
-    }
-    match kind {
-        ParameterKind::String => Ok(Value::Text(python_str(json))),
-        ParameterKind::Number => match json {
-            // Accept a boolean as a number, as Heat does, because Python's `bool` is an integer
-            // type.
-            Json::Number(_) | Json::Bool(_) => Ok(Value::from_json(json)),
-            Json::String(text) => exact_number(text),
-            _ => Err("a number"),
-        },
-        ParameterKind::Boolean => boolean(json).map(Value::Bool).ok_or("a boolean"),
-        ParameterKind::CommaDelimitedList => match json {
-            Json::Array(items) => Some(Value::List(
-                items.iter().map(python_str).map(Value::Text).collect(),
-            )),
-            Json::String(text) if text.is_empty() => Some(Value::List(Vec::new())),
-            Json::String(text) => Some(Value::List(
-                text.split(',')
-                    .map(|part| Value::Text(part.to_owned()))
-                    .collect(),
-            )),
-            _ => None,
-        }
-        .ok_or("a list or a comma-separated string"),
-        ParameterKind::Json => match json {
-            // Heat accepts an empty string, which `get_param` returns for a path that does not
-            // exist.
-            Json::String(text) if text.is_empty() => Ok(Value::Text(String::new())),
-            Json::String(text) => match serde_json::from_str::<Json>(text) {
-                Ok(_) if has_oversized_integer(text) => Err(
-                    "JSON whose integers fit in 64 bits; quote larger integers to preserve \
-                     their digits",
-                ),
-                Err(_) => Err("valid JSON"),
-                Ok(parsed) => Ok(Value::from_json(&parsed)),
-            },
-            _ => Ok(Value::from_json(json)),
-        },
-    }
-}
-
-/// Parses a number, rejecting integers that would lose precision as a float, such as long numeric
-/// IDs.
-fn exact_number(text: &str) -> Result<Value, &'static str> {
-    let digits = text.trim().trim_start_matches(['-', '+']);
-    let is_integer = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
-    match (text.trim().parse::<u64>(), parse_number(text)) {
-        (Ok(integer), _) => Ok(Value::Number(integer.into())),
-        (_, Some(number)) if is_integer && number.is_f64() => {
-            Err("a number that fits in 64 bits; use a string parameter to preserve all digits")
-        }
-        (_, Some(number)) => Ok(Value::Number(number)),
-        (_, None) => Err("a number"),
-    }
-}
-
-/// Returns `true` if `json` contains an integer that does not fit in 64 bits.
-fn has_oversized_integer(json: &str) -> bool {
-    // Once escaped quotes are removed, splitting on `"` alternates between unquoted and quoted
-    // parts.
-    let plain = json.replace("\\\\", "").replace("\\\"", "");
-    let is_between = |c: char| !c.is_ascii_alphanumeric() && !matches!(c, '+' | '-' | '.');
-    let unquoted = plain.split('"').step_by(2);
-    let mut words = unquoted.flat_map(|part| part.split(is_between));
-    words.any(|word| scalar::resolve(word) == Scalar::Int && scalar::parse_int(word).is_none())
-}
-
-fn boolean(json: &Json) -> Option<bool> {
-    match json {
-        Json::Bool(flag) => Some(*flag),
-        Json::String(text) => parse_bool(text),
-        Json::Number(number) => parse_bool(&number.to_string()),
-        _ => None,
-    }
 }

@@ -21,7 +21,7 @@ use crate::tree::{Entry, NodeKind, NodeRef, Tree};
 use anneal_definition::ProblemCode;
 
 /// Returns whether a patch requires recompiling the whole stack.
-pub fn needs_full_compile(
+pub(crate) fn needs_full_compile(
     patch: SourceText<'_>,
     environment: &str,
     parameters: &ParameterValues,
@@ -58,7 +58,7 @@ pub fn needs_full_compile(
 /// # Errors
 ///
 /// Returns an error if the patch document is invalid.
-pub fn merge_patch(
+pub(crate) fn merge_patch(
     stored: StoredText<'_>,
     patch: SourceText<'_>,
     overrides: &BTreeMap<String, Json>,

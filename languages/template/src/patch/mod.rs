@@ -32,7 +32,7 @@ use crate::parameter::Parameters;
 use crate::source::{finish, read};
 use crate::tree::{Entry, NodeKind, Tree};
 
-pub use full_recompile::{merge_patch, needs_full_compile};
+pub(crate) use full_recompile::{merge_patch, needs_full_compile};
 
 use document::PatchDocument;
 use overlay::Overlay;

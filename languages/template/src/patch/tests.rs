@@ -9,11 +9,11 @@ use anneal_definition::{
     AttributeSchema, ComesAfter, Compiled, Files, Fragment, Head, Input, KnownValue, Limits,
     Lookup, MapCatalog, ParameterValues, SourceText, StackView, TypeSchema,
 };
+use anneal_template_eval::evaluate_output;
 use serde_json::{Value as Json, json};
 
 use super::{CompiledPatch, PatchInput, compile_patch};
 use crate::compile::compile;
-use crate::evaluate::evaluate_output;
 use crate::render::render_template;
 
 fn catalog() -> MapCatalog {

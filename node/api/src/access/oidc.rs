@@ -3,8 +3,8 @@
 use std::path::Path;
 
 pub use anneal_oidc::{Config, Error};
-use anneal_planner::submit::namespace;
 use anneal_statemachine::access::{Grant, Role};
+use anneal_submission::namespace;
 use tonic::{Code, Status};
 
 use super::permit::unauthenticated;

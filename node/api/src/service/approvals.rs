@@ -1,6 +1,6 @@
 //! Lists the actions that are held for approval, and releases them.
 
-use anneal_planner::{submit::SubmitError, submitter::SubmitOutcome};
+use anneal_planner::submitter::SubmitOutcome;
 use anneal_proto::v1;
 use anneal_provider_core::shown_id;
 use anneal_statemachine::{
@@ -9,6 +9,7 @@ use anneal_statemachine::{
     id::{InstanceId, StackId},
     outcome::HoldReason,
 };
+use anneal_submission::SubmitError;
 use anneal_telemetry::alarms::APPROVAL_REQUIRED;
 use tonic::Status;
 

@@ -4,9 +4,9 @@
 //! credentials, and forwards them to the leader with the request.
 
 use anneal_definition::Delegated;
-use anneal_planner::submit::{StackReader as _, SubmitError, namespace, values::stored_delegation};
 use anneal_proto::v1;
 use anneal_statemachine::{StateMachine, access::Role, id::Text, level::Feature};
+use anneal_submission::{StackReader as _, SubmitError, namespace, values::stored_delegation};
 use tonic::{Request, Status, metadata::MetadataValue};
 
 use super::Api;

@@ -1,6 +1,5 @@
 //! The `Cluster` service: membership, status and cluster-wide operations.
 
-use anneal_planner::submit::{SubmitError, request_id};
 use anneal_proto::v1::{self, cluster_client::ClusterClient, cluster_server::Cluster};
 use anneal_runtime::queue;
 use anneal_statemachine::{
@@ -17,6 +16,7 @@ use anneal_store::{
         MemberView, MembershipError, ProposeError, RaiseError, ReadError, Role, blocking_members,
     },
 };
+use anneal_submission::{SubmitError, request_id};
 use anneal_telemetry::{clock::now_ms, totals::Totals};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_heat::deployment_stack_prefix;
+use anneal_definition::stack_name::deployment_stack_prefix;
 use anneal_provider_core::agent::{CONFIG, DEPLOYMENTS, TOKEN_DIGEST};
 use anneal_resource::values::canonical;
 use anneal_statemachine::{

@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 
-use anneal_planner::submit::{is_by_cluster, values::has_hidden_parameters};
 use anneal_proto::v1::{self, events_server::Events};
 use anneal_provider_core::shown_id;
 use anneal_statemachine::{
@@ -13,6 +12,7 @@ use anneal_statemachine::{
     row::{RevisionRow, RowKey, RowValue},
 };
 use anneal_store::replica::Rows;
+use anneal_submission::{is_by_cluster, values::has_hidden_parameters};
 use tonic::{Code, Request, Response, Status};
 
 use super::{

@@ -8,10 +8,6 @@ mod resource_data;
 use std::{collections::BTreeSet, sync::Arc};
 
 use anneal_definition::head_language;
-use anneal_planner::submit::{
-    PastDeclaration, StackReader as _, SubmitError, declaration_at, each_desired, read_fragment,
-    read_parameters, stored_head,
-};
 use anneal_proto::v1;
 use anneal_provider_core::{Registry, shown_id};
 use anneal_statemachine::{
@@ -19,6 +15,10 @@ use anneal_statemachine::{
     view::Phase,
 };
 use anneal_store::replica::Replica;
+use anneal_submission::{
+    PastDeclaration, StackReader as _, SubmitError, declaration_at, each_desired, read_fragment,
+    read_parameters, stored_head,
+};
 use anneal_template::{hide_defaults, is_nested};
 use bytes::Bytes;
 use futures_util::Stream;

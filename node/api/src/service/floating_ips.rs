@@ -4,11 +4,11 @@
 //! the addresses again for each output. Anneal takes them from the stack's floating IP resources.
 
 use anneal_definition::{KnownValue, Lookup};
-use anneal_planner::submit::values::{StackValues, present_instance};
 use anneal_statemachine::{
     StateMachine,
     id::{ResourceId, Text},
 };
+use anneal_submission::values::{StackValues, present_instance};
 use serde_json::Value;
 
 const SERVER: &str = "OS::Nova::Server";

@@ -5,9 +5,9 @@ use anneal_definition::{
     ParameterValues,
     nested::{ADDED_BY_ROLLOUT, LastScaling, RESOLVED_PREFIX, ROLLOUT_SUFFIX, generation},
 };
-use anneal_planner::submit::{StackReader as _, SubmitError, read_parameters};
 use anneal_statemachine::{StateMachine, digest::Digest, id::StackId, row::LastAction};
 use anneal_store::replica::Replica;
+use anneal_submission::{StackReader as _, SubmitError, read_parameters};
 
 /// The scaling and replacement history of a group.
 #[derive(Default)]

@@ -1,13 +1,13 @@
 //! Evaluates stack outputs on demand from the resources' current attributes.
 
 use anneal_definition::{EvaluatedOutput, Evaluator, nested::NestedView};
-use anneal_planner::submit::values::{SecretScope, StackValues, present_instance};
 use anneal_policy::Policy;
 use anneal_proto::{stored::v1 as stored, v1};
 use anneal_provider_core::Registry;
 use anneal_resource::ceilings::evaluate_for_read;
 use anneal_statemachine::id::StackId;
 use anneal_store::replica::Replica;
+use anneal_submission::values::{SecretScope, StackValues, present_instance};
 
 use super::{
     mask::mask,

@@ -7,7 +7,6 @@ mod secret_ids;
 use std::collections::BTreeSet;
 
 use anneal_definition::body::external_id;
-use anneal_planner::submit::values::is_secret_by_type;
 use anneal_proto::v1;
 use anneal_provider_core::{Registry, shown_id};
 use anneal_statemachine::{
@@ -21,6 +20,7 @@ use anneal_statemachine::{
     view::{InstanceView, Phase, ResourceView},
 };
 use anneal_store::replica::{Replica, Rows};
+use anneal_submission::values::is_secret_by_type;
 
 use self::last_action::last_action;
 pub(crate) use self::secret_ids::is_secret_id;

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use anneal_planner::submit::{SubmitError, namespace, request_id};
 use anneal_proto::v1::{self, secrets_client::SecretsClient, secrets_server::Secrets};
 use anneal_resource::credentials::{self, ROTATION_MARKER};
 use anneal_statemachine::{
@@ -10,6 +9,7 @@ use anneal_statemachine::{
     command::CommandKind,
     record::{RecordAudit, RecordKey, RecordKind, RecordWrite},
 };
+use anneal_submission::{SubmitError, namespace, request_id};
 use bytes::Bytes;
 use tonic::{Code, Request, Response, Status};
 

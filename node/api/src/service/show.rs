@@ -1,15 +1,13 @@
 //! Reads a single stack, its outputs, or a single resource. Each read starts with the in-memory
 //! state, and then loads the details from storage.
 
-use anneal_planner::{
-    preview::given_properties,
-    submit::{
-        StackReader as _, SubmitError, stored_head,
-        values::{SecretScope, StackValues},
-    },
-};
+use anneal_planner::preview::given_properties;
 use anneal_proto::v1;
 use anneal_statemachine::id::StackId;
+use anneal_submission::{
+    StackReader as _, SubmitError, stored_head,
+    values::{SecretScope, StackValues},
+};
 use tonic::Status;
 
 use super::{

@@ -2,7 +2,6 @@
 //! metadata.
 
 use anneal_definition::nested::is_scaling_policy;
-use anneal_planner::submit::{SubmitError, metadata, namespace, request_id};
 use anneal_proto::{
     SUSPENDED_SIGNAL_ID,
     v1::{self, signals_client::SignalsClient, signals_server::Signals},
@@ -18,6 +17,7 @@ use anneal_statemachine::{
     view::InstanceView,
 };
 use anneal_store::attribution::{self, Attribution};
+use anneal_submission::{SubmitError, metadata, namespace, request_id};
 use bytes::Bytes;
 use serde_json::{Map, Value};
 use tonic::{Code, Request, Response, Status};

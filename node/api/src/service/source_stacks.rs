@@ -13,11 +13,11 @@ use anneal_definition::{
     ParameterValues,
     source_stack::{BACKEND, OutputValue, SourceOutput, SourceOutputs, SourceStack, is_record},
 };
-use anneal_planner::submit::{OutputReader, SourceSelector, read_head, read_parameters};
 use anneal_proto::{stored::v1 as stored, v1};
 use anneal_statemachine::{
     StateMachine, access::Role, digest::Digest, id::StackId, level::Feature, row::StackRow,
 };
+use anneal_submission::{OutputReader, SourceSelector, read_head, read_parameters};
 use bytes::Bytes;
 
 use super::Api;
@@ -106,7 +106,7 @@ impl OutputReader for Api {
 impl Api {
     fn find_by_reference(&self, header: &v1::SubmitHeader, reference: &str) -> Option<Candidate> {
         let cluster_id = &self.replica.addressee().cluster_id;
-        let uuid = || anneal_heat::stack_id_from_uuid(cluster_id, reference);
+        let uuid = || anneal_definition::stack_uuid::stack_id_from_uuid(cluster_id, reference);
         let id = reference.parse::<u64>().ok().or_else(uuid).map(StackId);
         let own = (header.namespace.as_str(), reference);
         let (namespace, name) = reference.split_once('/').unwrap_or(own);

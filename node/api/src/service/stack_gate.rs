@@ -3,9 +3,10 @@
 //! The gate opens only after a request has been committed. A rejected request must not resume the
 //! work of an earlier change.
 
-use anneal_planner::{submit::SubmitError, submitter::SubmitOutcome};
+use anneal_planner::submitter::SubmitOutcome;
 use anneal_proto::v1;
 use anneal_statemachine::id::StackId;
+use anneal_submission::SubmitError;
 use tonic::{Response, Status};
 
 use super::{Api, submissions::change_reply};

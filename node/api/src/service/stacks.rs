@@ -2,15 +2,13 @@
 
 use std::pin::Pin;
 
-use anneal_planner::{
-    submit::{StackReader as _, SubmitError, author, namespace, request_id},
-    submitter::ChangeContext,
-};
+use anneal_planner::submitter::ChangeContext;
 use anneal_proto::v1::{self, stacks_client::StacksClient, stacks_server::Stacks};
 use anneal_statemachine::{
     command::Change,
     id::{Revision, StackId},
 };
+use anneal_submission::{StackReader as _, SubmitError, author, namespace, request_id};
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status, Streaming};
 

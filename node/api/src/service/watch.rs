@@ -5,7 +5,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use anneal_planner::submit::namespace;
 use anneal_proto::v1::{self, watch_reply::Reply};
 use anneal_statemachine::{
     StateMachine,
@@ -13,6 +12,7 @@ use anneal_statemachine::{
     id::{StackId, Text},
 };
 use anneal_store::replica::{AppliedChanges, Rows};
+use anneal_submission::namespace;
 use prost::Message as _;
 use tokio::{
     sync::{broadcast, mpsc},
@@ -585,7 +585,7 @@ fn history_start(state: &StateMachine, ids: &[StackId]) -> u64 {
 }
 
 fn stopping() -> Status {
-    crate::status::unavailable(anneal_planner::submit::Unavailable {
+    crate::status::unavailable(anneal_submission::Unavailable {
         reason: "stopping",
         message: "this member is shutting down".to_owned(),
         ..Default::default()

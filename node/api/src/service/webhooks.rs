@@ -1,13 +1,13 @@
 //! The `Webhooks` service: signed notifications about a namespace.
 
 use anneal_notify::WebhookError;
-use anneal_planner::submit::{SubmitError, namespace, request_id};
 use anneal_proto::v1::{self, webhooks_client::WebhooksClient, webhooks_server::Webhooks};
 use anneal_statemachine::{
     StateMachine,
     command::CommandKind,
     record::{RecordAudit, RecordWrite},
 };
+use anneal_submission::{SubmitError, namespace, request_id};
 use tonic::{Code, Request, Response, Status};
 
 use super::{

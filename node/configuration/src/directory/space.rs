@@ -4,9 +4,9 @@ use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use anneal_planner::machine::DiskSpace;
-use anneal_planner::submit::SubmitError;
+use anneal_memory::DiskSpace;
 use anneal_policy::Policy;
+use anneal_submission::SubmitError;
 
 use super::storage::{LOCK, PLAN, Storage};
 use super::{WorkingDirectories, disk_error, tree};

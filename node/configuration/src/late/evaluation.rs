@@ -20,10 +20,10 @@ use anneal_hcl_plan::{
 };
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::{Name, Value};
-use anneal_planner::submit::SubmitError;
 use anneal_policy::Policy;
 use anneal_proto::peer::v1::LateInputRequest;
 use anneal_provider_core::Sandbox;
+use anneal_submission::SubmitError;
 use anneal_terraform::FileAccess;
 use serde_json::Value as Json;
 

@@ -15,8 +15,8 @@ use anneal_hcl_plan::{ReadRequest, Response};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::{Marks, Value, convert, json};
 use anneal_planner::configuration::ConfigurationRequest;
-use anneal_planner::submit::SourceSelector;
 use anneal_proto::v1;
+use anneal_submission::SourceSelector;
 
 use super::usage::Usage;
 use super::with_outputs;

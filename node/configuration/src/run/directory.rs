@@ -1,7 +1,7 @@
 //! The effects of a plan on the stack's working directory.
 
 use anneal_hcl_config::Config;
-use anneal_planner::submit::SubmitError;
+use anneal_submission::SubmitError;
 
 use super::Run;
 use super::changes::Changes;

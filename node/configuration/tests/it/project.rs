@@ -9,10 +9,10 @@ use anneal_planner::configuration::{
     ConfigurationPlan, ConfigurationPlanner as _, ConfigurationRequest, InstanceAction, Purpose,
     StoredInstance, StoredStack,
 };
-use anneal_planner::submit::SubmitError;
 use anneal_policy::Policy;
 use anneal_proto::v1;
 use anneal_provider_core::{Sandbox, Seals};
+use anneal_submission::SubmitError;
 use prost::Message;
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;

@@ -12,12 +12,12 @@ use anneal_statemachine::{
     level::Feature,
 };
 use anneal_store::replica::Replica;
+use anneal_submission::{StackReader as _, SubmitError};
 
 use super::{
     ConfigurationPlan, InstanceAction, PlannedInstance, RecordedDrift, StoredInstance, StoredStack,
     blocks, order, retained,
 };
-use crate::submit::{StackReader as _, SubmitError};
 
 /// Maximum number of actions in a plan's `order` steps, and of instances in its `skip` list. Both
 /// must fit in a single log entry and in the stack's database row.

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use anneal_statemachine::{StateMachine, command::ReplacementPolicy, id::InstanceId, row::Role};
 use anneal_store::replica::Replica;
+use anneal_submission::PAGE;
 
 use super::{
     BlockGraph, ConfigurationPlan, InstanceAction, RecordedDrift, StoredInstance, StoredStack,
     order::Block,
 };
-use crate::submit::PAGE;
 
 /// Groups the plan's actions by configuration block, so that they can be ordered. `removed` holds
 /// the names of the resources that the change removes. `creates_first` holds the instances whose

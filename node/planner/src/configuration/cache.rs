@@ -15,9 +15,9 @@ use anneal_statemachine::{
     id::{StackId, Text},
 };
 use anneal_store::replica::{Replica, RowOwner};
+use anneal_submission::PAGE;
 
 use super::{ConfigurationPlan, IncrementalPlans, StoredStack, UnchangedModule, split_name};
-use crate::submit::PAGE;
 
 /// Maximum estimated size of the cache in bytes. The least recently planned stacks are evicted.
 const MAX_BYTES: usize = 128 << 20;

@@ -15,16 +15,15 @@ use anneal_statemachine::{
     command::{Difference, ExistingObject, Import, StackOptions},
     id::Text,
 };
+use anneal_submission::{
+    Compiler, CurrentStack, DefinitionBuilder, SCHEMA_TIMEOUT, StackReader, SubmitError,
+    block_with_timeout,
+    difference::{StackDeclaration, for_existing_stack, for_new_stack, is_unchanged, of_changes},
+    disambiguate_ids, encode_head, encode_parameters,
+};
 use serde_json::Value;
 
 use super::{InstanceAction, PlannedInstance, StoredStack};
-use crate::submit::{
-    Compiler, CurrentStack, StackReader, SubmitError, blobs,
-    define::DefinitionBuilder,
-    difference::{StackDeclaration, for_existing_stack, for_new_stack, is_unchanged, of_changes},
-    import::disambiguate_ids,
-    plugin_catalog::{SCHEMA_TIMEOUT, block_with_timeout},
-};
 
 /// Compares a compiled Terraform configuration with the stored stack, and builds the `Difference`
 /// between them.
@@ -53,8 +52,8 @@ impl Declarer<'_> {
         let resources = compiled.resources.into_iter().map(|it| builder.define(it));
         let declared = StackDeclaration {
             resources: resources.collect::<Result<_, _>>()?,
-            head: blobs::encode_head(&compiled.head, &compiled.environment, &compiled.outputs),
-            parameters: blobs::encode_parameters(&compiled.parameters),
+            head: encode_head(&compiled.head, &compiled.environment, &compiled.outputs),
+            parameters: encode_parameters(&compiled.parameters),
             options,
             deferred: Vec::new(),
         };

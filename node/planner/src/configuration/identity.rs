@@ -6,9 +6,9 @@ use anneal_plan::Stale;
 use anneal_proto::v1;
 use anneal_statemachine::id::Text;
 use anneal_store::replica::Replica;
+use anneal_submission::{CurrentStack, SubmitError};
 
 use super::StoredStack;
-use crate::submit::{CurrentStack, SubmitError};
 
 /// Fails if the stack belongs to another configuration or environment.
 pub(super) fn check(

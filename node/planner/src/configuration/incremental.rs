@@ -12,13 +12,13 @@ use anneal_statemachine::{
     command::{Consent, Difference, PlannedStep},
     id::InstanceId,
 };
+use anneal_submission::{CurrentStack, PAGE, ReceivedSubmission, StackReader as _, SubmitError};
 
 use super::{
     Attempt, Incremental, IncrementalPlans, Purpose, Retry, StoredStack,
     cache::CachedModules,
     prepare::{ConfigurationSources, Job, PreparedConfiguration},
 };
-use crate::submit::{CurrentStack, PAGE, ReceivedSubmission, StackReader as _, SubmitError};
 
 /// Maximum number of attempts at an incremental plan. The first attempt finds the changed modules,
 /// the second finds the modules needed to order their deletions, and the third produces the plan.

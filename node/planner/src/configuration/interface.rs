@@ -13,9 +13,8 @@ use anneal_definition::{Compiled, Files, Limits, ParameterValues};
 use anneal_policy::Policy;
 use anneal_proto::v1;
 use anneal_provider_core::{Sandbox, Seals, Values};
+use anneal_submission::{OutputReader, SubmitError};
 use bytes::Bytes;
-
-use crate::submit::{OutputReader, SubmitError};
 
 /// Plans and compiles Terraform configurations.
 pub trait ConfigurationPlanner: Send + Sync {

@@ -9,6 +9,11 @@ use anneal_statemachine::{
     outcome::Rejection,
 };
 use anneal_store::replica::Replica;
+use anneal_submission::{
+    Compiler, CurrentStack, Language, Operation, ReceivedSubmission, StackReader as _, SubmitError,
+    difference::{merge_options, merge_tags},
+    predecessor, resolve_base, stage,
+};
 
 use super::{
     Attempt, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest, Incremental,
@@ -23,17 +28,7 @@ use super::{
     stored,
 };
 use super::{actions::has_permits, permits::to_plan};
-use crate::{
-    preview::{DriftMonitor, check_removals},
-    submit::{
-        Compiler, CurrentStack, ReceivedSubmission, StackReader as _, SubmitError,
-        difference::{merge_options, merge_tags},
-        language::is_configuration,
-        plan::predecessor,
-        prepare::resolve_base,
-        stage,
-    },
-};
+use crate::preview::{DriftMonitor, check_removals};
 
 /// A plan may skip refreshing objects if the last complete drift check started within this many
 /// check intervals.
@@ -202,12 +197,7 @@ impl ConfigurationSources<'_> {
         let (name, Some(current)) = (&job.received.header.name, &job.base) else {
             return Ok(None);
         };
-        if !is_configuration(self.replica, current)? {
-            return Err(SubmitError::Argument(format!(
-                "stack {name} is declared by a template, so a Terraform configuration cannot \
-                 change it: choose another name with --stack"
-            )));
-        }
+        Language::of_stack(self.replica, current)?.require(Operation::ApplyConfiguration, name)?;
         Ok(Some(StoredStack {
             observed_ms: job.observed_ms,
             ..stored::read(self.replica, current, omitted)?

@@ -16,9 +16,9 @@ use anneal_statemachine::{
     row::{ObservedState, Role},
 };
 use anneal_store::replica::Replica;
+use anneal_submission::{StackReader as _, SubmitError, restore_resource};
 
 use super::{StoredInstance, StoredStack, actions::has_permits};
-use crate::submit::{StackReader as _, SubmitError, rollback::restore_resource};
 
 /// Adds the definitions of the `retained` resources that have pending work, or that depend on a
 /// removed resource, to `difference`.

@@ -15,9 +15,9 @@ use anneal_statemachine::{
     row::Action,
 };
 use anneal_store::replica::Replica;
+use anneal_submission::PAGE;
 
 use super::{ConfigurationPlan, InstanceAction, PlannedInstance, StoredInstance, StoredStack};
-use crate::submit::PAGE;
 
 /// Checks the resources that `plan` redefines or acts on against the replica's latest state, which
 /// may be newer than `stack`.

@@ -8,12 +8,11 @@ use anneal_provider_core::Sandbox;
 use anneal_resource::sandbox;
 use anneal_statemachine::{StateMachine, id::StackId, record::RecordKind};
 use anneal_store::replica::Replica;
+use anneal_submission::{
+    CurrentStack, StackReader, SubmitError, current_stack, stored_head, stored_parameters,
+};
 
 use super::{StoredStack, stored};
-use crate::submit::{
-    CurrentStack, StackReader, SubmitError, prepare::stored_parameters, replica::current_stack,
-    stored_head,
-};
 
 /// The stacks in a member's replica.
 pub struct StoredStacks(Replica);

@@ -13,13 +13,13 @@ use anneal_store::{
     cluster_id::id_at_creation,
     replica::{Replica, Rows},
 };
+use anneal_submission::{
+    CurrentStack, PAGE, StackReader as _, SubmitError, read_fragment, stored_head,
+    stored_parameters, values::read_value,
+};
 
 use super::{
     RecordedDrift, StoredInstance, StoredStack, actions::has_permits, cache::CachedModules,
-};
-use crate::submit::{
-    CurrentStack, PAGE, StackReader as _, SubmitError, prepare::stored_parameters, read_fragment,
-    stored_head, values::read_value,
 };
 
 /// A partly filled `StoredInstance`, taken from the in-memory state. The digests identify the

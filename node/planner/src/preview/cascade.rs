@@ -15,9 +15,9 @@ use anneal_statemachine::{
     view::Phase,
 };
 use anneal_store::replica::Replica;
+use anneal_submission::StackReader as _;
 
 use super::planner::Planner;
-use crate::submit::StackReader as _;
 
 /// Plans the dependents of `resource` and returns those that would be replaced along with it.
 /// Blocks on provider calls.

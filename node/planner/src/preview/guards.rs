@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 
 use anneal_proto::v1;
 use anneal_statemachine::command::{DeletionPolicy, Policy, StackOptions, TypeTraits};
-
-use crate::submit::{PreparedChange, StackReader, error::list_names};
+use anneal_submission::{PreparedChange, StackReader, list_names};
 
 /// The settings that protect a resource's objects from deletion. They come from the resource, its
 /// type and its stack.
@@ -67,7 +66,7 @@ pub(super) fn warnings(stored: &dyn StackReader, prepared: &PreparedChange) -> V
     let of_stack = removed_from_stack(&old_options, new_options).map(str::to_owned);
     let warning = |message: String| v1::Problem {
         severity: "warning".to_owned(),
-        code: anneal_template::ProblemCode::GuardRemoved.to_string(),
+        code: anneal_definition::ProblemCode::GuardRemoved.to_string(),
         message,
         ..Default::default()
     };

@@ -8,13 +8,13 @@ use anneal_resource::{
     ignore::{ignored_paths, keep_values},
 };
 use anneal_statemachine::{command::Definition, id::Text};
+use anneal_submission::{StackReader as _, SubmitError};
 use tokio::runtime::Handle;
 
 use super::{
     planned_change::ResourceInstances, planned_values::PlannedValues, planner::Planner,
     resource::evaluate,
 };
-use crate::submit::{StackReader as _, SubmitError};
 
 impl Planner<'_> {
     /// Evaluates the properties that an update of the current instance would send.

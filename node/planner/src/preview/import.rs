@@ -20,13 +20,13 @@ use anneal_resource::{
 };
 use anneal_statemachine::{command::Difference, id::StackId, outcome::Rejection};
 use anneal_store::replica::Replica;
-use tokio::sync::watch;
-
-use super::read_call::{read_only_context, resolve_prepared};
-use crate::submit::{
+use anneal_submission::{
     StackReader as _, SubmitError,
     values::{SecretScope, StackValues},
 };
+use tokio::sync::watch;
+
+use super::read_call::{read_only_context, resolve_prepared};
 
 /// Timeout for reading the object.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);

@@ -14,6 +14,7 @@ use anneal_statemachine::{
     id::Text,
     row::ID_SUFFIX_SEPARATOR,
 };
+use anneal_submission::{SubmitError, adoption_property, may_be_enabled};
 use futures_util::{StreamExt as _, stream};
 use tokio::runtime::Handle;
 
@@ -24,10 +25,6 @@ use super::{
     planner::Planner,
     read_call::MAX_CONCURRENT_READS,
     resource::evaluate,
-};
-use crate::submit::{
-    SubmitError,
-    adoption::{adoption_property, may_be_enabled},
 };
 
 pub(super) const ALREADY_OWNED: &str = "another resource already owns the object; run `anneal stack abandon` on its stack to release it";

@@ -21,14 +21,14 @@ use anneal_statemachine::{
     row::ObservedState,
 };
 use anneal_store::replica::Replica;
+use anneal_submission::{
+    PAGE, StackReader as _, SubmitError, read_parameters,
+    values::{SecretScope, StackValues},
+};
 use futures_util::{StreamExt as _, stream};
 use tokio::{sync::watch, time::sleep};
 
 use super::read_call::{MAX_CONCURRENT_READS, read_only_context};
-use crate::submit::{
-    PAGE, StackReader as _, SubmitError, read_parameters,
-    values::{SecretScope, StackValues},
-};
 
 /// Timeout for the whole search, during which a user is waiting for the preview. For any resource
 /// not covered in time, the search happens later, just before the resource is created.

@@ -44,6 +44,12 @@ use anneal_statemachine::{
     level::Feature,
 };
 use anneal_store::replica::Replica;
+use anneal_submission::{
+    Compiler, ConstraintChecks, PreparedChange, ReceivedSubmission, SubmitError, UnknownValues,
+    plan_base, plan_id,
+    values::{SecretScope, StackValues},
+    with_consent, with_effects,
+};
 
 pub use self::cascade::plan_cascade;
 pub use self::full::given_properties;
@@ -58,13 +64,6 @@ use self::{
     full::PreviewDetails,
     planner::Planner,
     stack_plan::{PlanOptions, Refresh, StackPlan},
-};
-use crate::submit::{
-    Compiler, ConstraintChecks, PreparedChange, ReceivedSubmission, SubmitError, UnknownValues,
-    plan::base,
-    plan_id,
-    values::{SecretScope, StackValues},
-    with_consent, with_effects,
 };
 
 /// The type of the internal resource that represents a nested stack or group, so that other
@@ -120,7 +119,7 @@ fn incomplete_warning(resource: &str, message: String) -> v1::Problem {
     v1::Problem {
         severity: "warning".to_owned(),
         field: format!("resources.{resource}"),
-        code: anneal_template::ProblemCode::PreviewIncomplete.to_string(),
+        code: anneal_definition::ProblemCode::PreviewIncomplete.to_string(),
         message,
         ..Default::default()
     }
@@ -245,7 +244,7 @@ impl PlanSources<'_> {
                            level: run `anneal cluster upgrade` first";
             return Err(SubmitError::Argument(message.to_owned()));
         }
-        let mut record = Record::new(base(self.replica, header, &prepared));
+        let mut record = Record::new(plan_base(self.replica, header, &prepared));
         let id = plan_id(&header.namespace, &header.name, &prepared);
         let options = PlanOptions {
             refresh,

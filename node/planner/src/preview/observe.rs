@@ -23,6 +23,7 @@ use anneal_statemachine::{
     view::{InstanceView, Phase, ResourceView},
 };
 use anneal_store::cluster_id::id_at_creation;
+use anneal_submission::SubmitError;
 use futures_util::{StreamExt as _, future::BoxFuture, stream};
 use tokio::runtime::Handle;
 
@@ -31,7 +32,6 @@ use super::{
     read_call::{MAX_CONCURRENT_READS, call_with_timeout},
     resource::evaluate,
 };
-use crate::submit::SubmitError;
 
 /// The result of a drift check on an object: its differences from the template, or `None` if the
 /// object no longer exists.

@@ -10,6 +10,7 @@ use anneal_statemachine::{
     outcome::HoldReason,
     row::{InstanceRow, ObservedState, ReportedDrift},
 };
+use anneal_submission::{SubmitError, property_path};
 
 use super::{
     change::drift_change,
@@ -20,7 +21,6 @@ use super::{
     read_only::ResultCache,
     resource::evaluate,
 };
-use crate::submit::{SubmitError, property_path};
 
 const HEALTHY: ObservedState = ObservedState::Present { healthy: true };
 const UNFINISHED: &str = "an earlier update or repair has not completed";

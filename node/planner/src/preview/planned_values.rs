@@ -3,9 +3,9 @@
 
 use anneal_definition::{KnownValue, Lookup};
 use anneal_resource::computed::NewValues;
+use anneal_submission::values::StackValues;
 
 use super::planner::Planner;
-use crate::submit::values::StackValues;
 
 /// A [`Lookup`] that prefers planned values and falls back to the current ones.
 pub(super) struct PlannedValues<'a> {

@@ -20,6 +20,10 @@ use anneal_statemachine::{
     id::{StackId, Text},
 };
 use anneal_store::replica::Replica;
+use anneal_submission::{
+    Compiler, CurrentStack, PreparedChange, StackReader as _, SubmitError, read_parameters,
+    values::{SecretScope, StackValues},
+};
 
 use super::{
     NESTED_TYPE,
@@ -30,10 +34,6 @@ use super::{
     refresh::RefreshCache,
     rehearsal::DryRunImports,
     resource::evaluate,
-};
-use crate::submit::{
-    Compiler, CurrentStack, PreparedChange, StackReader as _, SubmitError, read_parameters,
-    values::{SecretScope, StackValues},
 };
 
 pub(super) struct Planner<'a> {

@@ -9,9 +9,9 @@ use anneal_statemachine::{
     outcome::Rejection,
 };
 use anneal_store::replica::Replica;
+use anneal_submission::{Compiler, CurrentStack, PAGE, PreparedChange, SubmitError};
 
 use super::{planned_change::PlannedChange, planner::Planner, with_difference};
-use crate::submit::{Compiler, CurrentStack, PAGE, PreparedChange, SubmitError};
 
 /// Returns whether the change sets or removes resources in a stack that has any protection before
 /// or after the change. Only such a change needs [`check_protected`].

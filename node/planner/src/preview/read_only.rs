@@ -16,6 +16,7 @@ use anneal_statemachine::{
     digest::value_digest,
     id::Text,
 };
+use anneal_submission::{StackReader as _, SubmitError};
 use tokio::runtime::Handle;
 
 use super::{
@@ -24,7 +25,6 @@ use super::{
     planner::Planner,
     resource::evaluate,
 };
-use crate::submit::{StackReader as _, SubmitError};
 
 /// The result or error of each read-only resource that this plan has read.
 pub(super) type ResultCache = RefCell<HashMap<Text, Result<ObjectState, String>>>;

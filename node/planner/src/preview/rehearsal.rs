@@ -21,6 +21,7 @@ use anneal_statemachine::{
     command::{Definition, ExistingObject, Import},
     id::Text,
 };
+use anneal_submission::SubmitError;
 use serde_json::Value;
 use tokio::runtime::Handle;
 
@@ -28,7 +29,6 @@ use super::{
     NESTED_TYPE, imported::ALREADY_OWNED, planned_change::PlannedChange, planner::Planner,
     resource::evaluate,
 };
-use crate::submit::SubmitError;
 
 /// The only provider that supports dry-run imports. Its `import` modifies nothing when called with
 /// a read-only context.

@@ -3,9 +3,9 @@
 use std::collections::HashSet;
 
 use anneal_statemachine::{command::MAX_APPROVALS_PER_ENTRY, id::Text};
+use anneal_submission::SubmitError;
 
 use super::{NESTED_TYPE, planner::Planner, stack_plan::StoredResource};
-use crate::submit::SubmitError;
 
 impl Planner<'_> {
     /// Returns the resources that `names` select. The name of a group or nested template selects

@@ -15,6 +15,7 @@ use anneal_resource::{
     values::canonical,
 };
 use anneal_statemachine::{command::Definition, digest::value_digest, id::Text, row::InstanceRow};
+use anneal_submission::{SubmitError, property_path};
 use tokio::runtime::Handle;
 
 use super::{
@@ -23,7 +24,6 @@ use super::{
     planner::Planner,
     refresh::DriftedAttribute,
 };
-use crate::submit::{SubmitError, property_path};
 
 /// Maximum size of the values shown for a new resource, in bytes. Each resource must fit in one
 /// gRPC message.

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use anneal_statemachine::{command::Definition, row::Action};
+use anneal_submission::{StackReader as _, SubmitError};
 
 use super::{
     planned_change::{PlannedChange, ResourceInstances, unfinished_action},
@@ -11,7 +12,6 @@ use super::{
     planner::Planner,
     resource::{changed_properties, evaluate},
 };
-use crate::submit::{StackReader as _, SubmitError};
 
 impl Planner<'_> {
     /// Extends `change` so that it covers every outcome of the instance's unfinished action.

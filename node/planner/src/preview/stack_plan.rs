@@ -12,6 +12,7 @@ use anneal_statemachine::{
     row::ObservedState,
     view::{Phase, ResourceView},
 };
+use anneal_submission::{PAGE, SubmitError};
 
 use super::{
     effects::PlanEffects,
@@ -21,7 +22,6 @@ use super::{
     planned_change::PlannedChange,
     planner::Planner,
 };
-use crate::submit::{PAGE, SubmitError};
 
 const ON_HOLD_MESSAGE: &str = "on hold until an operator runs `anneal resource resolve`";
 /// Maximum number of unreadable objects that a preview names in its warnings.

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use anneal_definition::{KnownValue, Lookup as _, PartlyEvaluated};
 use anneal_provider_core::{OnChange, PlannedAction, PropertyPath, Values, is_hosted};
 use anneal_statemachine::command::{Definition, Reference, ReplacementPolicy};
+use anneal_submission::{SubmitError, property_path};
 use serde_json::Value as Json;
 
 use super::{
@@ -17,7 +18,6 @@ use super::{
     planner::Planner,
     resource::{evaluate, prior_state},
 };
-use crate::submit::{SubmitError, property_path};
 
 /// A dummy value that replaces an unknown property value in a request to a provider. The provider's
 /// plan then shows whether changing that property would replace the object.

@@ -4,14 +4,11 @@
 use anneal_memory::DiskSpace;
 use anneal_resource::storage::added_bytes;
 use anneal_statemachine::{command::Difference, id::StackId};
+use anneal_submission::{Admission, StackVersion, SubmitError};
 
 use super::{
     ChangeContext, Submitter,
     lanes::{Lane, Turn},
-};
-use crate::submit::{
-    SubmitError,
-    admission::{Admission, StackVersion},
 };
 
 impl Submitter {
@@ -108,12 +105,7 @@ impl Submitter {
     }
 
     fn admission(&self, namespace: &str) -> Option<Admission> {
-        Admission::of(
-            &self.replica,
-            &self.compilers.built_in.registry,
-            &self.compilers.built_in.compliant,
-            namespace,
-        )
+        Admission::of(&self.replica, &self.compilers.built_in, namespace)
     }
 }
 

@@ -13,9 +13,10 @@ use anneal_statemachine::{
     id::{InstanceId, RequestId, StackId},
     level::Feature,
 };
+use anneal_submission::SubmitError;
 
 use super::{ChangeContext, SubmitOutcome, Submitter, propose::ChangeKind};
-use crate::{preview::PlanEffects, submit::SubmitError};
+use crate::preview::PlanEffects;
 
 /// Maximum number of observations per log entry, as in a drift check.
 const MAX_OBSERVATIONS_PER_ENTRY: usize = 256;
@@ -63,7 +64,7 @@ impl Submitter {
                      recorded ({error}); plan and apply again, or run `anneal stack approve` if \
                      actions are waiting for approval"
                 ),
-                code: anneal_template::ProblemCode::PreviewIncomplete.to_string(),
+                code: anneal_definition::ProblemCode::PreviewIncomplete.to_string(),
                 ..Default::default()
             }),
         }

@@ -9,9 +9,9 @@ use anneal_statemachine::{
     id::{RequestId, Revision, StackId},
     outcome::Rejection,
 };
+use anneal_submission::{StackReader as _, SubmitError, cluster_author};
 
 use super::{ChangeContext, Submitter, propose::ChangeKind};
-use crate::submit::{error::SubmitError, reader::StackReader as _, receive::cluster_author};
 
 impl Submitter {
     /// Proposes the rollback of a failed stack, if it is still needed.

@@ -9,16 +9,14 @@ use anneal_statemachine::{
     id::{RequestId, Revision, StackId},
     outcome::Rejection,
 };
+use anneal_submission::{ReceivedSubmission, SubmitError};
 
 use super::{
     ChangeContext, STATE_BYTES_PER_RESOURCE, SubmitOutcome, Submitter, propose::ChangeKind,
 };
-use crate::{
-    configuration::{
-        ConfigurationSources, IncrementalPlans, InstanceAction, ModuleCache, PlannedInstance,
-        PreparedConfiguration, Purpose,
-    },
-    submit::{ReceivedSubmission, SubmitError},
+use crate::configuration::{
+    ConfigurationSources, IncrementalPlans, InstanceAction, ModuleCache, PlannedInstance,
+    PreparedConfiguration, Purpose,
 };
 
 /// The stack change to commit for a Terraform plan that the user has reviewed.

@@ -14,13 +14,11 @@ use anneal_statemachine::{
     id::StackId,
 };
 use anneal_store::codec::{decode_command, encode_command};
+use anneal_submission::{ReceivedSubmission, StackReader as _, SubmitError, stored_head};
 use bytes::{Buf as _, Bytes};
 
 use super::{ChangeContext, SubmitOutcome, Submitter, configuration::ConfigurationChange};
-use crate::{
-    configuration::PlanningHost,
-    submit::{ReceivedSubmission, StackReader as _, SubmitError, stored_head},
-};
+use crate::configuration::PlanningHost;
 
 impl Submitter {
     /// Returns the host to which planning must be delegated, because the working directory of the

@@ -18,21 +18,16 @@ use anneal_statemachine::{
     view::Phase,
 };
 use anneal_store::replica::Replica;
+use anneal_submission::{
+    Compiler, CurrentStack, PatchSource, PreparedChange, StackActivity, StackReader as _,
+    SubmitError, cluster_author, encode_parameters, next_suspension_step, read_environment,
+    scaling, stored_parameters,
+    values::{SecretScope, StackValues},
+};
 use serde_json::Value;
 
 use super::{ChangeContext, Submitter, propose::ChangeKind};
 use crate::preview::check_removals;
-use crate::submit::{
-    blobs,
-    error::SubmitError,
-    members::StackActivity,
-    prepare::{Compiler, PatchSource, PreparedChange, stored_parameters},
-    reader::{CurrentStack, StackReader as _},
-    receive::cluster_author,
-    scaling,
-    suspend::next_suspension_step,
-    values::{SecretScope, StackValues},
-};
 
 impl Submitter {
     /// Recompiles the stack's template and proposes the result, if a value that the template needs
@@ -178,7 +173,7 @@ fn next_expansion(
             error @ (SubmitError::Invalid(_) | SubmitError::Argument(_) | SubmitError::Policy(_)),
         ) => {
             let difference = Difference {
-                parameters: Some(blobs::encode_parameters(&accepted.processed)),
+                parameters: Some(encode_parameters(&accepted.processed)),
                 ..Difference::default()
             };
             let cause = format!("{cause}, which changes nothing: {}", first_problem(&error));
@@ -317,7 +312,7 @@ pub(super) fn recompile(
     before: ParameterValues,
     header: &v1::SubmitHeader,
 ) -> Result<PreparedChange, SubmitError> {
-    let environment = blobs::environment(replica, &current)?;
+    let environment = read_environment(replica, &current)?;
     let patch = PatchSource {
         header,
         document: SourceText {

@@ -12,9 +12,9 @@ use anneal_statemachine::{
     id::{RequestId, Revision},
     outcome::Rejection,
 };
+use anneal_submission::SubmitError;
 
 use super::{SubmitOutcome, Submitter};
-use crate::submit::error::SubmitError;
 
 /// An impossible base revision. A submission with this base changes nothing, and only inquires
 /// about the outcome of an earlier request with the same id.

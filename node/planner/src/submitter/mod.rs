@@ -29,6 +29,11 @@ use anneal_statemachine::{
     outcome::{Outcome, Rejection},
 };
 use anneal_store::replica::{Committed, Replica};
+use anneal_submission::{
+    Compiler, CompilerCache, ConstraintChecks, CurrentStack, OutputReader, Pool,
+    ReceivedSubmission, StackReader, SubmitError, Unavailable, author, check_prevent_destroy,
+    from_propose_error, from_read_error, rollback_target,
+};
 use tokio::time::timeout;
 
 pub use self::previews::{find_leftovers, preview};
@@ -36,18 +41,6 @@ use self::{inquiry::INQUIRY_BASE, lanes::Lanes, propose::ChangeKind};
 use crate::{
     configuration::{ConfigurationPlanner, ModuleCache},
     preview::DriftMonitor,
-    submit::{
-        OutputReader,
-        constraints::ConstraintChecks,
-        error::{SubmitError, Unavailable, from_propose_error, from_read_error},
-        language::check_prevent_destroy,
-        memory::Pool,
-        prepare::Compiler,
-        reader::{CurrentStack, StackReader},
-        receive::{ReceivedSubmission, author},
-        revert::rollback_target,
-        workers::CompilerCache,
-    },
 };
 
 /// Maximum number of attempts for a change that keeps conflicting with concurrent changes.

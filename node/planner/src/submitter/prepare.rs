@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
+use anneal_submission::{PreparedChange, ReceivedSubmission, SubmitError, is_revert};
+
 use super::{ChangeContext, Submitter};
-use crate::{
-    preview::{self, PlanEffects, PlanSources},
-    submit::{PreparedChange, ReceivedSubmission, SubmitError, is_revert},
-};
+use crate::preview::{self, PlanEffects, PlanSources};
 
 impl Submitter {
     /// Prepares a submission, verifies its plan id, and checks that no protected object would be

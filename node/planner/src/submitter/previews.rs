@@ -6,12 +6,10 @@ use std::sync::Arc;
 use anneal_plan::Plan;
 use anneal_proto::v1;
 use anneal_statemachine::id::StackId;
+use anneal_submission::{ReceivedSubmission, SubmitError};
 
 use super::Submitter;
-use crate::{
-    preview::{Draft, LeftoverResults, LeftoverSearch, PlanSources},
-    submit::{ReceivedSubmission, SubmitError},
-};
+use crate::preview::{Draft, LeftoverResults, LeftoverSearch, PlanSources};
 
 /// Previews a submission. Returns a summary followed by every resource, sorted by name.
 ///

@@ -9,13 +9,12 @@ use anneal_statemachine::{
     outcome::{Outcome, Rejection},
 };
 use anneal_store::replica::{PendingProposal, ProposeError};
-
-use super::{ChangeContext, SubmitOutcome, Submitter, inquiry::stage_id, to_submit_outcome};
-use crate::submit::{
-    error::{SubmitError, Unavailable},
-    reader::StackReader,
+use anneal_submission::{
+    StackReader, SubmitError, Unavailable,
     stage::{self, SplitDifference},
 };
+
+use super::{ChangeContext, SubmitOutcome, Submitter, inquiry::stage_id, to_submit_outcome};
 
 /// Maximum number of staged parts in flight. Pipelining lets later parts be written and replicated
 /// while an earlier part is applied.
@@ -91,7 +90,7 @@ impl Submitter {
         };
         let outcome = to_submit_outcome(self.commit_accepted(kind).await?)?;
         if let Some(base) = compliant_base.filter(|_| outcome.changed) {
-            (self.compilers.built_in.compliant).advance(base, outcome.stack, outcome.revision);
+            (self.compilers.built_in).record_admitted(base, outcome.stack, outcome.revision);
         }
         Ok(outcome)
     }

@@ -3,15 +3,11 @@
 use anneal_statemachine::command::{Difference, StackAction};
 use anneal_statemachine::id::{RequestId, Revision};
 use anneal_store::replica::Replica;
+use anneal_submission::{Compiler, CurrentStack, SubmitError, rollback_target};
 
 use super::propose::ChangeKind;
 use super::{ChangeContext, MAX_ATTEMPTS, NO_SNAPSHOT, SubmitOutcome, Submitter};
 use crate::preview::check_removals;
-use crate::submit::error::SubmitError;
-use crate::submit::language::require_template;
-use crate::submit::prepare::Compiler;
-use crate::submit::reader::CurrentStack;
-use crate::submit::revert::rollback_target;
 
 impl Submitter {
     /// Rolls back to revision `to`, or by default to the last settled revision. Must be called on
@@ -67,10 +63,6 @@ impl Submitter {
         to: Option<Revision>,
         action: Option<StackAction>,
     ) -> Result<SubmitOutcome, SubmitError> {
-        // Reject the rollback of a stack that a Terraform configuration manages. Restoring an
-        // earlier revision would disregard later imports, `removed` blocks and `prevent_destroy`.
-        let stack = (&*context.namespace, &*context.name);
-        require_template(&self.replica, stack, "roll back")?;
         for _ in 0..MAX_ATTEMPTS {
             self.wait_for_pending_change(&context.namespace, &context.name)
                 .await?;

@@ -4,9 +4,9 @@ use anneal_statemachine::{
     command::{Consent, Difference},
     level::Feature,
 };
+use anneal_submission::{SubmitError, suspension_difference};
 
 use super::{ChangeContext, MAX_ATTEMPTS, SubmitOutcome, Submitter, propose::ChangeKind};
-use crate::submit::{SubmitError, require_template, suspend::suspension_difference};
 
 impl Submitter {
     /// Suspends or resumes a stack. Must be called on the leader.
@@ -34,11 +34,6 @@ impl Submitter {
              upgrade` first";
             return Err(SubmitError::Argument(message.to_owned()));
         }
-        require_template(
-            &self.replica,
-            (&context.namespace, &context.name),
-            "suspend or resume",
-        )?;
         for _ in 0..MAX_ATTEMPTS {
             let current = self.stack(context)?;
             if current.deleting {

@@ -5,12 +5,9 @@
 use anneal_definition::Budget;
 use anneal_resource::sandbox;
 use anneal_store::replica::Replica;
+use anneal_submission::{Claim, Compiler, ReceivedSubmission, SubmitError, within_budget};
 
 use super::{Submitter, lanes::Lane};
-use crate::submit::{
-    budget::within_budget, error::SubmitError, memory::Claim, prepare::Compiler,
-    receive::ReceivedSubmission,
-};
 
 impl Submitter {
     /// Runs a blocking job that the cluster started by itself, such as compiling an automatic

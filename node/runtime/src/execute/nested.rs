@@ -1,8 +1,7 @@
 //! Computes the id of a nested stack as Heat clients see it, which is also the value of
 //! `get_resource`.
 
-use anneal_definition::nested::is_group;
-use anneal_heat::NestedStackRef;
+use anneal_definition::{nested::is_group, stack_name::NestedStackRef};
 use anneal_resource::parameters::read_parameters;
 use anneal_statemachine::row::{Action, DefinitionRow};
 use anneal_store::replica::Rows;

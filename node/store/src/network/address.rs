@@ -73,12 +73,6 @@ impl Addressee {
     }
 }
 
-/// A service that receives RPCs addressed to a specific member.
-pub trait Addressed {
-    /// Returns the identity of the member that runs this service.
-    fn addressee(&self) -> &Addressee;
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -15,7 +15,7 @@ mod send_checkpoint;
 mod tls;
 mod unanswered;
 
-pub use address::{Addressed, Addressee, advertised_level};
+pub use address::{Addressee, advertised_level};
 pub use channels::{Channels, Purpose};
 pub use client::PeerNetwork;
 pub use level::{ClusterLevel, UnsupportedLevel};

@@ -33,7 +33,7 @@ pub(crate) struct PluginSpec {
     /// How long the supervisor may be idle before exiting.
     pub(crate) idle: Duration,
     /// The limits that determine when the plugin process is restarted. Has a default, because older
-    /// engines (release `4b966fbe`) do not send this field.
+    /// engines (release 0.1.1) do not send this field.
     #[serde(default)]
     pub(crate) lifetime: super::Lifetime,
     /// The plugin's working directory. If `None`, the plugin runs in `/`.

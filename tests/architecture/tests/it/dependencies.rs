@@ -1,5 +1,7 @@
 //! Restricts the dependencies between the workspace's crates.
 
+use std::path::Path;
+
 use super::assert_no_violations;
 use super::workspace::{self, Crate};
 
@@ -10,11 +12,16 @@ type Rule = (&'static str, &'static [&'static str]);
 /// are not restricted.
 const RULES: &[Rule] = &[
     ("anneal-proto", &[]),
-    ("anneal-oidc", &[]),
-    ("anneal-seal", &[]),
+    ("anneal-oidc", &["anneal-atomic-file"]),
+    ("anneal-seal", &["anneal-atomic-file"]),
     ("anneal-collections", &[]),
     ("anneal-memory", &[]),
-    ("anneal-plan", &["anneal-proto"]),
+    ("anneal-mask", &[]),
+    ("anneal-atomic-file", &[]),
+    (
+        "anneal-plan",
+        &["anneal-mask", "anneal-message", "anneal-proto"],
+    ),
     ("anneal-message", &[]),
     (
         "anneal-statemachine",
@@ -25,8 +32,16 @@ const RULES: &[Rule] = &[
     ("anneal-yaql", &["anneal-definition"]),
     ("anneal-document", &["anneal-definition"]),
     (
-        "anneal-template",
+        "anneal-template-eval",
         &["anneal-definition", "anneal-document", "anneal-yaql"],
+    ),
+    (
+        "anneal-template",
+        &[
+            "anneal-definition",
+            "anneal-document",
+            "anneal-template-eval",
+        ],
     ),
     ("anneal-hcl-value", &["anneal-budget"]),
     ("anneal-hcl-syntax", &[]),
@@ -74,11 +89,13 @@ const RULES: &[Rule] = &[
             "anneal-hcl-functions",
             "anneal-hcl-syntax",
             "anneal-hcl-value",
+            "anneal-mask",
         ],
     ),
     (
         "anneal-tfconfig",
         &[
+            "anneal-atomic-file",
             "anneal-budget",
             "anneal-hcl-config",
             "anneal-hcl-eval",
@@ -92,31 +109,47 @@ const RULES: &[Rule] = &[
             "anneal-tfplan",
         ],
     ),
-    ("anneal-provider-core", &["anneal-seal"]),
+    ("anneal-provider-core", &["anneal-mask", "anneal-seal"]),
     // Only the two top crates may depend on the built-in providers, so that editing one is cheap.
-    ("anneal-provider", &["anneal-provider-core", "anneal-seal"]),
+    (
+        "anneal-provider",
+        &[
+            "anneal-atomic-file",
+            "anneal-mask",
+            "anneal-provider-core",
+            "anneal-seal",
+        ],
+    ),
     ("anneal-openstack", &["anneal-provider-core"]),
     (
         "anneal-terraform",
-        &["anneal-hcl-value", "anneal-memory", "anneal-provider-core"],
+        &[
+            "anneal-atomic-file",
+            "anneal-hcl-value",
+            "anneal-mask",
+            "anneal-memory",
+            "anneal-provider-core",
+        ],
     ),
     (
         "anneal-configuration",
         &[
+            "anneal-atomic-file",
             "anneal-definition",
             "anneal-hcl-compile",
             "anneal-hcl-config",
-            "anneal-hcl-eval",
             "anneal-hcl-functions",
             "anneal-hcl-host",
             "anneal-hcl-plan",
             "anneal-hcl-syntax",
             "anneal-hcl-value",
+            "anneal-memory",
             "anneal-plan",
             "anneal-planner",
             "anneal-policy",
             "anneal-proto",
             "anneal-provider-core",
+            "anneal-submission",
             "anneal-terraform",
             "anneal-tfplan",
         ],
@@ -124,6 +157,7 @@ const RULES: &[Rule] = &[
     (
         "anneal-hcl-host",
         &[
+            "anneal-atomic-file",
             "anneal-hcl-config",
             "anneal-hcl-functions",
             "anneal-hcl-plan",
@@ -138,9 +172,11 @@ const RULES: &[Rule] = &[
         &[
             "anneal-hcl-config",
             "anneal-hcl-eval",
+            "anneal-hcl-functions",
             "anneal-hcl-plan",
             "anneal-hcl-syntax",
             "anneal-hcl-value",
+            "anneal-message",
         ],
     ),
     (
@@ -155,9 +191,18 @@ const RULES: &[Rule] = &[
     ("anneal-client", &["anneal-proto"]),
     (
         "anneal-heat",
-        &["anneal-client", "anneal-proto", "anneal-template"],
+        &[
+            "anneal-client",
+            "anneal-definition",
+            "anneal-mask",
+            "anneal-proto",
+            "anneal-template",
+        ],
     ),
-    ("anneal-migration", &["anneal-client", "anneal-heat"]),
+    (
+        "anneal-migration",
+        &["anneal-atomic-file", "anneal-client", "anneal-heat"],
+    ),
     ("anneal-ui", &["anneal-proto"]),
     ("anneal-failpoint", &[]),
     (
@@ -175,6 +220,7 @@ const RULES: &[Rule] = &[
     (
         "anneal-store",
         &[
+            "anneal-atomic-file",
             "anneal-failpoint",
             "anneal-proto",
             "anneal-seal",
@@ -186,6 +232,7 @@ const RULES: &[Rule] = &[
         "anneal-resource",
         &[
             "anneal-definition",
+            "anneal-mask",
             "anneal-memory",
             "anneal-policy",
             "anneal-proto",
@@ -204,7 +251,7 @@ const RULES: &[Rule] = &[
         ],
     ),
     (
-        "anneal-planner",
+        "anneal-submission",
         &[
             "anneal-definition",
             "anneal-memory",
@@ -221,11 +268,28 @@ const RULES: &[Rule] = &[
         ],
     ),
     (
-        "anneal-runtime",
+        "anneal-planner",
         &[
             "anneal-definition",
+            "anneal-memory",
+            "anneal-plan",
+            "anneal-policy",
+            "anneal-proto",
+            "anneal-provider-core",
+            "anneal-resource",
+            "anneal-statemachine",
+            "anneal-store",
+            "anneal-submission",
+            "anneal-telemetry",
+        ],
+    ),
+    (
+        "anneal-runtime",
+        &[
+            "anneal-atomic-file",
+            "anneal-definition",
             "anneal-failpoint",
-            "anneal-heat",
+            "anneal-mask",
             "anneal-policy",
             "anneal-proto",
             "anneal-provider-core",
@@ -240,7 +304,7 @@ const RULES: &[Rule] = &[
         "anneal-api",
         &[
             "anneal-definition",
-            "anneal-heat",
+            "anneal-mask",
             "anneal-notify",
             "anneal-oidc",
             "anneal-planner",
@@ -251,6 +315,7 @@ const RULES: &[Rule] = &[
             "anneal-runtime",
             "anneal-statemachine",
             "anneal-store",
+            "anneal-submission",
             "anneal-telemetry",
             "anneal-template",
             "anneal-worker",
@@ -265,6 +330,7 @@ const RULES: &[Rule] = &[
             "anneal-failpoint",
             "anneal-hcl-compile",
             "anneal-heat",
+            "anneal-memory",
             "anneal-notify",
             "anneal-oidc",
             "anneal-planner",
@@ -275,6 +341,7 @@ const RULES: &[Rule] = &[
             "anneal-seal",
             "anneal-statemachine",
             "anneal-store",
+            "anneal-submission",
             "anneal-telemetry",
             "anneal-template",
             "anneal-ui",
@@ -282,13 +349,21 @@ const RULES: &[Rule] = &[
     ),
     (
         "anneal-output",
-        &["anneal-client", "anneal-definition", "anneal-hcl-config"],
+        &[
+            "anneal-client",
+            "anneal-definition",
+            "anneal-hcl-config",
+            "anneal-mask",
+            "anneal-plan",
+        ],
     ),
     (
         "anneal",
         &[
+            "anneal-atomic-file",
             "anneal-client",
             "anneal-hcl-config",
+            "anneal-mask",
             "anneal-migration",
             "anneal-node",
             "anneal-oidc",
@@ -383,14 +458,56 @@ fn crates_depend_only_on_allowed_crates() {
     assert_no_violations(&violations(&workspace::crates(), RULES));
 }
 
+/// Reports each dependency of an engine crate on a crate under `interfaces/`. Only `node` itself,
+/// which serves the Heat API and the web UI, and the tests may have such dependencies.
+fn dependencies_on_interfaces(crates: &[Crate]) -> Vec<String> {
+    let (interfaces, others): (Vec<_>, Vec<_>) = crates
+        .iter()
+        .partition(|member| member.directory.starts_with("interfaces"));
+    assert!(!interfaces.is_empty(), "interfaces/ contains no crate");
+    let mut violations = Vec::new();
+    for member in others {
+        if member.directory == Path::new("node") || member.directory.starts_with("tests") {
+            continue;
+        }
+        for Crate { name, .. } in &interfaces {
+            if member.dependencies.contains(name) {
+                violations.push(format!(
+                    "{} must not depend on the interface {name}: move the shared code down",
+                    member.name
+                ));
+            }
+        }
+    }
+    violations
+}
+
 #[test]
-fn forbidden_dependencies_and_missing_or_stale_rules_are_reported() {
-    let member = |name: &str, dependency: &str| Crate {
+fn engine_does_not_depend_on_interfaces() {
+    assert_no_violations(&dependencies_on_interfaces(&workspace::crates()));
+}
+
+fn member(name: &str, dependency: &str) -> Crate {
+    Crate {
         name: name.to_owned(),
         directory: name.into(),
         roots: Vec::new(),
         dependencies: vec![dependency.to_owned()],
-    };
+    }
+}
+
+#[test]
+fn engine_dependency_on_an_interface_is_reported() {
+    let names = ["interfaces/heat", "node", "node/api", "tests/bench"];
+    let crates = names.map(|name| member(name, "interfaces/heat"));
+    assert_eq!(
+        dependencies_on_interfaces(&crates),
+        ["node/api must not depend on the interface interfaces/heat: move the shared code down"]
+    );
+}
+
+#[test]
+fn forbidden_dependencies_and_missing_or_stale_rules_are_reported() {
     let crates = [member("a", "b"), member("b", "c"), member("c", "a")];
     assert_eq!(
         violations(&crates, &[("a", &["b"]), ("b", &[]), ("d", &[])]),

@@ -3,6 +3,7 @@
 use anneal_definition::problem::Reported;
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{BASE64, PropertySchema, budget};
+use anneal_template_eval::function::{self, Function, stack_id};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
@@ -11,7 +12,6 @@ use super::{Folded, Folder, contains_call};
 use crate::compile::condition::{ConditionResolver, EvaluatedConditions, holds};
 use crate::compile::nested::references_in;
 use crate::field_path::Step;
-use crate::function::{self, Function, stack_id};
 use crate::misread::{ExpectedType, Misread};
 use crate::tree::{Entry, NodeKind, NodeRef};
 use crate::{files, parameter};

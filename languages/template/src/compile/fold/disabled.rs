@@ -6,9 +6,9 @@
 
 use anneal_definition::PropertySchema;
 use anneal_definition::value::Value;
+use anneal_template_eval::function::Function;
 
 use super::{Folder, included_files, is_verbatim};
-use crate::function::Function;
 use crate::tree::{Entry, NodeKind, NodeRef};
 
 impl<'t> Folder<'_, 't, '_> {

@@ -17,11 +17,11 @@ use anneal_definition::value::{Entries, Value};
 use anneal_definition::{
     FileContent, Files, Limits, Nested, PropertySchema, Reference, TypeSchema,
 };
+use anneal_template_eval::function::{self, Function};
 
 use crate::compile::condition::Conditions;
 use crate::compile::nested::{CompositeKind, NestingLevel};
 use crate::field_path::{FieldPath, Step};
-use crate::function::{self, Function};
 use crate::literal::Reporter;
 use crate::misread::{ExpectedType, Misread, wanted};
 use crate::parameter::Parameters;

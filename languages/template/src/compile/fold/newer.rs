@@ -3,9 +3,9 @@
 //! a plain map if the call is invalid.
 
 use anneal_definition::value::{Entries, Value};
+use anneal_template_eval::function::{self, Function};
 
 use super::Folder;
-use crate::function::{self, Function};
 use crate::legacy::FIRST_VERSION;
 use crate::tree::Entry;
 

@@ -4,10 +4,10 @@ use anneal_definition::body::GET_RESOURCE;
 use anneal_definition::problem::Reported;
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{Reference, TypeSchema};
+use anneal_template_eval::function::{self, Function};
 
 use super::{Folder, Neighbour};
 use crate::compile::nested::{CompositeKind, MEMBER_PREFIX};
-use crate::function::{self, Function};
 use crate::tree::Entry;
 use anneal_definition::ProblemCode;
 

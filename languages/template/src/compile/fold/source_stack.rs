@@ -4,9 +4,9 @@
 use anneal_definition::problem::Reported;
 use anneal_definition::source_stack::{OutputValue, SourceOutput, SourceStack};
 use anneal_definition::value::Value;
+use anneal_template_eval::function;
 
 use super::Folder;
-use crate::function;
 use crate::tree::Entry;
 
 const OUTPUTS: &str = "outputs";

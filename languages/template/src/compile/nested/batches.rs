@@ -232,7 +232,7 @@ pub(super) fn short_digest(data: &[u8], length: usize) -> String {
 /// Returns the total pause time of the slowest new rollout, in milliseconds. A rollout is new if it
 /// is recorded in `values` but not in `before`. Groups roll out concurrently, so their times are
 /// not summed.
-pub fn longest_pause_ms(values: &ParameterValues, before: &ParameterValues) -> u64 {
+pub(crate) fn longest_pause_ms(values: &ParameterValues, before: &ParameterValues) -> u64 {
     let groups = values
         .iter()
         .filter(|(name, _)| name.starts_with(GROUP_STATE_PREFIX));

@@ -9,12 +9,11 @@ use anneal_definition::value::{Entries, Value};
 use anneal_definition::{
     CompiledOutput, CompiledResource, KnownValue, Lookup, ParameterValue, body, budget,
 };
+use anneal_template_eval::{evaluate_value, function};
 
 use super::group::Member;
 use super::join::{self, ExpandedComposite, references_in};
 use super::template::LoadedTemplate;
-use crate::evaluate::evaluate_value;
-use crate::function;
 use crate::parameter::Parameters;
 
 /// Maximum depth to which the outputs of nested templates are evaluated recursively. Each level
@@ -158,11 +157,11 @@ fn encode_as_output(name: &str, value: &Value) -> CompiledOutput {
 /// Wraps another [`Lookup`] to also provide the attributes of nested templates and groups. Those
 /// attributes are computed on demand, so they are available even before the template or group has
 /// been created.
-pub struct NestedLookup<'a> {
+pub(crate) struct NestedLookup<'a> {
     /// Supplies the encoded definitions of the nested templates and groups.
-    pub view: &'a NestedView,
+    pub(crate) view: &'a NestedView,
     /// The values reported by deployed resources.
-    pub values: &'a dyn Lookup,
+    pub(crate) values: &'a dyn Lookup,
 }
 
 impl NestedLookup<'_> {

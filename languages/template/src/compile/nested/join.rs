@@ -10,13 +10,13 @@ use anneal_definition::nested::{RESOLVED_ATTRIBUTE, RESOLVER_SUFFIX, with_marks}
 use anneal_definition::order::dependency_names;
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{CompiledOutput, CompiledResource, Definition, Meta, Reference, budget};
+use anneal_template_eval::function::{self, Function};
 use serde_json::Value as Json;
 
 use super::MEMBER_PREFIX;
 use super::cost::{NAME_BYTES, names_bytes, references_bytes};
 use super::group::{DEPLOYMENT_ATTRIBUTES, Group, INSTANCE_LIST, member_attribute};
 use crate::compile::blocks::{Blocks, Requests};
-use crate::function::{self, Function};
 
 /// The type of the resource that represents a nested template or group as a whole, so that other
 /// resources can reference it. Each entry of the `attributes` property becomes an attribute of the
@@ -539,7 +539,7 @@ fn definition(
 /// Used when expansion fails because a property computed from other resources, such as `count`, is
 /// invalid. The resource then fails with `reason` until the template or group has been expanded
 /// with the current property values.
-pub fn with_rejection(body: &[u8], reason: &str) -> Option<Vec<u8>> {
+pub(crate) fn with_rejection(body: &[u8], reason: &str) -> Option<Vec<u8>> {
     let (type_name, mut properties) = body::decode_resource(body, function::resolve).ok()?;
     if type_name != TYPE {
         return None;

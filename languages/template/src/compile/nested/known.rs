@@ -12,7 +12,7 @@ use super::group::{Group, keep_across_rollback};
 /// would process those signals again.
 ///
 /// Signals are copied only for the scaling policies that `has_policy` accepts.
-pub fn carry_scaling_state(
+pub(crate) fn carry_scaling_state(
     values: &mut ParameterValues,
     now: &ParameterValues,
     has_policy: impl Fn(&str) -> bool,

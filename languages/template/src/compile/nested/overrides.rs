@@ -4,6 +4,7 @@
 use anneal_definition::ParameterValue;
 use anneal_definition::nested::{OVERRIDE_BASE, OVERRIDE_PREFIX};
 use anneal_definition::value::{Entries, Value};
+use anneal_template_eval::function::Function;
 use serde_json::{Map, Value as Json};
 
 use super::CompositeKind;
@@ -12,7 +13,6 @@ use super::group::{Member, Members};
 use super::template::LoadedTemplate;
 use crate::compile::fold::{Scope, Uses};
 use crate::compile::resource::ResourceCompiler;
-use crate::function::Function;
 
 impl ResourceCompiler<'_, '_> {
     /// Applies the changes that a client has made directly to a nested stack, updating

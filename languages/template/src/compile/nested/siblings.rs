@@ -8,6 +8,7 @@ use anneal_definition::budget::{self, KEYS_PER_STEP};
 use anneal_definition::nested::GROUP_STATE_PREFIX;
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{CompiledResource, Definition, ParameterValues};
+use anneal_template_eval::function;
 
 use super::CompositeKind;
 use super::batches::short_digest;
@@ -16,7 +17,6 @@ use super::group::{Group, GroupContext, LAUNCH_CONFIG, Member, SERVERS};
 use super::join::references_in;
 use crate::compile::fold::{Neighbour, Scope};
 use crate::compile::resource::ResourceCompiler;
-use crate::function;
 
 const LAUNCH_CONFIG_TYPE: &str = "AWS::AutoScaling::LaunchConfiguration";
 /// Length of the digest that `inputs_digest` returns, in bytes before hex encoding.

@@ -14,17 +14,20 @@ use anneal_definition::{
     AttributeSchema, Files, Kind, Position, ProblemCode, ProblemMessage, PropertySchema,
     SourceText, TypeSchema, body,
 };
+use anneal_template_eval::{
+    ParameterKind,
+    function::{self, Function},
+};
 use serde_json::Value as Json;
 
 use super::cost::NAME_BYTES;
 use crate::compile::fold::Scope;
 use crate::environment::is_template_file;
 use crate::files::{self, folder_of};
-use crate::function::{self, Function};
 use crate::head::{self, Sections};
 use crate::legacy::translate_legacy;
 use crate::literal::Reporter;
-use crate::parameter::{self, Declaration, ParameterKind, Parameters, SuppliedValue};
+use crate::parameter::{self, Declaration, Parameters, SuppliedValue};
 use crate::source::read;
 use crate::tree::Tree;
 

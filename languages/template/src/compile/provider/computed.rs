@@ -13,13 +13,13 @@ use std::sync::Arc;
 use anneal_definition::provider::{DATA_SOURCE_PREFIX, is_location};
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{Catalog, CompiledOutput, CompiledResource, Reference, body, push_pointer};
+use anneal_template_eval::function::Function;
 
 use super::Providers;
 use super::split::{has_secret, is_secret_name};
 use crate::compile::fold::{Neighbour, Neighbours};
 use crate::compile::nested::references_in;
 use crate::environment::Environment;
-use crate::function::Function;
 use crate::tree::NodeRef;
 
 /// The provider settings that reference resources. They are stored as expressions, and evaluated

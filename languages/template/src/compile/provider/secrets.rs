@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use anneal_definition::provider::PREFIX;
 use anneal_definition::{Limits, ParameterValue, ParameterValues};
+use anneal_template_eval::function::Function;
 
-use crate::function::Function;
 use crate::tree::{NodeRef, Tree};
 
 /// Prepares a rollback by copying the current provider secrets (`now`) into the parameters of the
@@ -16,7 +16,7 @@ use crate::tree::{NodeRef, Tree};
 ///
 /// `texts` is the `[template, environment]` source of the old revision. The template's resources
 /// are omitted.
-pub fn carry_provider_secrets(
+pub(crate) fn carry_provider_secrets(
     values: &mut ParameterValues,
     now: &ParameterValues,
     texts: [&str; 2],

@@ -5,11 +5,10 @@ use std::collections::BTreeSet;
 use anneal_definition::problem::Reported;
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{Kind, Nested, PropertySchema, TypeSchema};
+use anneal_template_eval::{Coercer, PathStep, SchemaViolation, function::Function};
 
-use crate::coerce::{Coercer, PathStep, SchemaViolation};
 use crate::compile::fold::Folder;
 use crate::field_path::{FieldPath, Step};
-use crate::function::Function;
 use crate::tree::{Entry, NodeKind, NodeRef};
 use anneal_definition::ProblemCode;
 
@@ -244,7 +243,10 @@ impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
         }
         let mut path: FieldPath<'_> = self.folder.place.clone();
         for step in &violation.path {
-            path.enter(step.as_step());
+            path.enter(match step {
+                PathStep::Key(key) => Step::Key(key),
+                PathStep::Index(index) => Step::Index(*index),
+            });
         }
         let (collector, source) = (
             &mut *self.folder.reporter.collector,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_planner::{submit::SubmitError, submitter::ChangeContext};
+use anneal_planner::submitter::ChangeContext;
 use anneal_policy::{POOL_LABEL, Policy, Rule};
 use anneal_proto::v1::{self, PolicyWarning};
 use anneal_resource::compliance::{Compliance, ComplianceError};
@@ -14,6 +14,7 @@ use anneal_statemachine::{
     row::LeaseState,
     view,
 };
+use anneal_submission::SubmitError;
 use tonic::Status;
 
 use crate::{service::Api, status::to_status};

@@ -1,10 +1,10 @@
 //! Redacts resources, events, explanations and outputs.
 
 use anneal_definition::{KnownValue, Lookup};
-use anneal_planner::submit::values::is_secret_by_type;
 use anneal_proto::v1::{self, watch_reply::Reply};
 use anneal_provider_core::shown_id;
 use anneal_statemachine::id::{InstanceId, StackId};
+use anneal_submission::values::is_secret_by_type;
 use futures_util::{Stream, StreamExt as _};
 use serde_json::{Map, Value};
 use tonic::Status;

@@ -1,9 +1,9 @@
 //! Masks the physical ids that contain a secret.
 
-use anneal_planner::submit::values::{has_hidden_parameters, is_secret_by_type};
 use anneal_provider_core::Registry;
 use anneal_statemachine::{id::InstanceId, row::AttributeRow};
 use anneal_store::replica::{Replica, Rows};
+use anneal_submission::values::{has_hidden_parameters, is_secret_by_type};
 
 use super::{super::mask::MASK, ResourceSnapshot};
 

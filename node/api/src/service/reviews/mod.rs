@@ -10,13 +10,13 @@ mod plan;
 mod planner_role;
 mod store;
 
-use anneal_planner::submit::{SubmitError, namespace, request_id};
 use anneal_proto::v1::{
     self, ReviewState,
     reviews_client::ReviewsClient,
     reviews_server::{Reviews, ReviewsServer},
 };
 use anneal_statemachine::access::Role;
+use anneal_submission::{SubmitError, namespace, request_id};
 use tonic::{Code, Request, Response, Status};
 
 pub(super) use self::gate::Unplanned;

@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use anneal_planner::{
     configuration::PlanningHost,
-    submit::{ReceivedSubmission, StackReader as _},
     submitter::{SubmitOutcome, Submitter, preview},
 };
 use anneal_proto::v1::{self, stacks_client::StacksClient, submit_chunk::Chunk, text_part::Kind};
 use anneal_store::replica::Replica;
+use anneal_submission::{ReceivedSubmission, StackReader as _};
 use bytes::Bytes;
 use prost::Message as _;
 use tonic::{Code, Request, Status, metadata::MetadataValue, transport::Channel};

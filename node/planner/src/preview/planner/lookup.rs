@@ -7,11 +7,11 @@ use anneal_statemachine::command::{Definition, Policy};
 use anneal_statemachine::id::{InstanceId, Text};
 use anneal_statemachine::row::{InstanceRow, ObservedState};
 use anneal_statemachine::view::InstanceView;
+use anneal_submission::{StackReader as _, SubmitError, values::read_value};
 use bytes::Bytes;
 
 use super::Planner;
 use crate::preview::planned_change::ResourceInstances;
-use crate::submit::{StackReader as _, SubmitError, values::read_value};
 
 impl<'a> Planner<'a> {
     /// Returns the resource's old name if the change renames the resource, and `name` otherwise.

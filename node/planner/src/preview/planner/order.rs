@@ -3,9 +3,9 @@
 use std::collections::{HashMap, HashSet};
 
 use anneal_statemachine::id::Text;
+use anneal_submission::StackReader as _;
 
 use super::Planner;
-use crate::submit::StackReader as _;
 
 /// A resource that a change can affect.
 #[derive(Debug, PartialEq, Eq)]

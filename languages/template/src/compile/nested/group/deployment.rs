@@ -2,11 +2,11 @@
 
 use anneal_definition::nested::{RESOLVED_ATTRIBUTE, RESOLVER_SUFFIX};
 use anneal_definition::value::{Entries, Value};
+use anneal_template_eval::function::Function;
 use serde_json::{Value as Json, json};
 
 use super::{Group, GroupResult, Member, Members, PreviousGroup, StoredGroupState, check_count};
 use crate::compile::nested::batches::Batches;
-use crate::function::Function;
 
 /// The property that maps member names to server ids.
 pub(in crate::compile::nested) const SERVERS: &str = "servers";

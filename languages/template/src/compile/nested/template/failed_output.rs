@@ -9,10 +9,10 @@
 
 use anneal_definition::value::Value;
 use anneal_definition::{CompiledOutput, Reference, body};
+use anneal_template_eval::function::{failure, failure_message};
 
 use crate::compile::nested::expand::ExpandedResources;
 use crate::compile::nested::join::CompositeContents;
-use crate::function::{failure, failure_message};
 
 fn error_in(output: &Value) -> Option<&str> {
     match output {

@@ -1,0 +1,87 @@
+//! Terraform's machine-readable formats: the plan of `show -json`, and the report of
+//! `validate -json`.
+//!
+//! As in Terraform, the plan contains sensitive values in clear text, next to masks that mark them.
+//! The fields `deferred_resources` and `deposed_objects` are specific to Anneal.
+
+mod changes;
+mod checks;
+mod configuration;
+mod diagnostics;
+mod expressions;
+mod provider_configs;
+mod state;
+mod values;
+mod writer;
+
+use std::io::{self, Write};
+
+use anneal_hcl_config::{InputValues, LANGUAGE_VERSION, Module};
+use anneal_hcl_functions::format_unix_time;
+use anneal_hcl_plan::{Context, Plan};
+
+pub use self::diagnostics::write_validation;
+use self::writer::Json;
+
+const PLAN_FORMAT_VERSION: &str = "1.2";
+
+/// Writes a plan as a single line. `inputs` are the variables that the plan was created with.
+///
+/// The output is written in chunks, so `out` needs no buffer and the document is never in memory.
+pub fn write_plan(
+    out: &mut dyn Write,
+    plan: &Plan,
+    context: Context<'_>,
+    inputs: &InputValues,
+) -> io::Result<()> {
+    let mut json = Json::new(out);
+    json.object(|json| {
+        json.key("format_version").string(PLAN_FORMAT_VERSION);
+        json.key("terraform_version").display(LANGUAGE_VERSION);
+        let root = &context.config.root().module;
+        json.unless_empty("variables", |json| variables(json, root, inputs));
+        state::planned_values(json.key("planned_values"), plan);
+        json.unless_empty("resource_drift", |json| {
+            json.array(&plan.drift, changes::resource_change);
+        });
+        json.unless_empty("resource_changes", |json| {
+            json.array(&plan.resources, changes::resource_change);
+        });
+        json.unless_empty("output_changes", |json| {
+            json.map(&plan.outputs, changes::output_change);
+        });
+        json.unless_empty("deferred_resources", |json| {
+            json.array(&plan.deferred, changes::deferred_block);
+        });
+        json.unless_empty("deposed_objects", |json| {
+            json.array(&plan.deposed, |json, object| {
+                changes::deposed_object(json, object, crate::deposed::action(plan, object));
+            });
+        });
+        json.unless_empty("prior_state", |json| state::prior_state(json, plan));
+        configuration::write(json.key("configuration"), context);
+        json.unless_empty("checks", |json| checks::write(json, &plan.checks));
+        if let Some(seconds) = context.host.plan_time() {
+            json.key("timestamp").string(&format_unix_time(seconds));
+        }
+        json.key("errored").literal(false);
+    });
+    json.finish()
+}
+
+/// Writes the `variables` section of a JSON plan. Each value appears as the user supplied it,
+/// before conversion to the declared type. Omits values that were supplied for ephemeral variables
+/// or came from secrets.
+fn variables(json: &mut Json<'_>, root: &Module, inputs: &InputValues) {
+    let values = root.variables.iter().filter_map(|(name, variable)| {
+        let value = match inputs.get(name) {
+            Some(input) if variable.ephemeral || input.is_from_secret => return None,
+            Some(input) => &input.value,
+            None => variable.default.as_ref()?,
+        };
+        Some((name, value))
+    });
+    json.map(values, |json, value| {
+        json.object(|json| values::known(json.key("value"), value));
+    });
+}
