@@ -1,21 +1,23 @@
 #!/usr/bin/env bash
 # Prints the path of the released binary that upgrade tests start from. Set RELEASED=PATH to use an
-# existing binary. Otherwise the latest release, or the commit in RELEASE, is built from the Git
-# history and cached under CARGO_TARGET_DIR.
+# existing binary. Otherwise the latest release, or the version or commit in RELEASE, is built from
+# the Git history and cached under CARGO_TARGET_DIR.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-commit=${RELEASE:-9944062c}
+versions=tests/released/versions.txt
+release=${RELEASE:-$(awk 'END { print $1 }' $versions)}
+commit=$(awk -v release="$release" '$1 == release { release = $2 } END { print release }' $versions)
 [ -z "${RELEASED:-}" ] || { realpath "$RELEASED"; exit; }
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 home=$target/released/$commit
 [ ! -x "$home/anneal" ] || { echo "$home/anneal"; exit; }
 
 if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
-  echo "Cannot build the release: commit $commit is not in this clone." >&2
+  echo "Cannot build release $release: commit $commit is not in this clone." >&2
   echo "Fetch it (git fetch --unshallow in a shallow clone), or set RELEASED=PATH to an existing binary." >&2
   exit 1
 fi
-echo "Building release $commit. This takes up to half an hour; the result is cached." >&2
+echo "Building release $release. This takes up to half an hour; the result is cached." >&2
 rm -rf "$home"
 mkdir -p "$home/target/release/deps"
 # Build outside the checkout, so that its Cargo configuration does not apply.

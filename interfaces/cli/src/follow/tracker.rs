@@ -139,8 +139,8 @@ impl ChangeTracker {
 /// text.
 fn is_rollback(event: &v1::Event) -> bool {
     match event.revision {
-        // FROZEN: do not change this string. The first release (commit `ece02ab`) sends no revision
-        // number, so its rollback events can be recognized only by their text.
+        // FROZEN: do not change this string. Release 0.1.0 sends no revision number, so its
+        // rollback events can be recognized only by their text.
         0 => event.text.contains("back to revision"),
         // `back_to` is also 0 for a rollback to revision 0, the empty stack.
         _ => event.back_to > 0 || event.code == ROLLED_BACK_CODE,

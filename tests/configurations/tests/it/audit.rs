@@ -26,7 +26,7 @@ fn each_rule_rejects_a_faulty_journal() {
 
 /// Seed 9 uses a template with local state, and has a rollback and an update of a missing object.
 /// Seed 14 uses `.tf` files on three members, and has background drift repair, an approval and a
-/// failover. Release `9944062c` fails both seeds. Seed 6 fails to delete a removed, tainted object.
+/// failover. Release 0.2.0 fails both seeds. Seed 6 fails to delete a removed, tainted object.
 /// After changing the auditor's random choices, pick seeds that cover the same steps.
 ///
 /// Mutation tests set `ANNEAL_SIM_SEEDS`, which selects that many histories of full length instead.

@@ -1,0 +1,8 @@
+//! The programs that use the client library of each release, named by version.
+
+#[path = "ece02ab/client.rs"]
+pub(crate) mod v0_1_0;
+#[path = "4b966fbe/client.rs"]
+pub(crate) mod v0_1_1;
+#[path = "9944062c/client.rs"]
+pub(crate) mod v0_2_0;

@@ -1,0 +1,8 @@
+//! The programs that embed a member of each release, named by version.
+
+#[path = "4b966fbe/embedding.rs"]
+pub(crate) mod embedding_0_1_1;
+#[path = "4b966fbe/provider.rs"]
+pub(crate) mod provider_0_1_1;
+#[path = "9944062c/provider.rs"]
+pub(crate) mod provider_0_2_0;
