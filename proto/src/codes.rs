@@ -129,6 +129,8 @@ pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
     ("too_many_tokens", "The cluster has reached its limit on tokens."),
     ("too_many_webhooks", "The namespace has reached its limit on webhooks."),
     ("type_not_found", "The resource type is unknown."),
+    ("unsupported_operation", "The stack's language, template or Terraform, does not support the \
+        operation."),
     ("webhook_exists", "A webhook with that name already exists."),
     ("webhook_not_found", "The webhook does not exist."),
     ("wrong_member", "The request was addressed to a different member or cluster."),

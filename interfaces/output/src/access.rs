@@ -59,6 +59,10 @@ fn format_expiry(expires_ms: u64) -> String {
 /// Formats the caller's identity and roles.
 pub fn whoami(reply: &v1::WhoAmIReply) -> String {
     let identity = match reply.known_by.as_str() {
+        "user" if !reply.display_name.is_empty() => format!(
+            "{} (local user {} on the member's machine)",
+            reply.display_name, reply.name
+        ),
         "user" => format!("local user {} on the member's machine", reply.name),
         "nothing" => "anonymous (this member does not authenticate callers)".to_owned(),
         by => format!("{by} {}", reply.name),

@@ -1,10 +1,10 @@
 //! Converts rejections and operational errors to gRPC statuses with error details. The mapping to
 //! status codes is defined here.
 
-use anneal_planner::submit::{STACK_CHANGED, SubmitError, Unavailable, from_read_error};
 use anneal_proto::v1;
 use anneal_statemachine::outcome::Rejection;
 use anneal_store::replica::{MembershipError, ReadError};
+use anneal_submission::{STACK_CHANGED, SubmitError, Unavailable, from_read_error};
 use prost::Message as _;
 use tonic::{Code, Status};
 
@@ -41,6 +41,9 @@ pub(crate) fn to_status(error: SubmitError) -> Status {
     let message = error.to_string();
     match error {
         SubmitError::Argument(_) => status(Code::InvalidArgument, "invalid_argument", &message),
+        SubmitError::Unsupported(_) => {
+            status(Code::InvalidArgument, "unsupported_operation", &message)
+        }
         SubmitError::Invalid(invalid) => {
             let detail = v1::ErrorDetail {
                 reason: "invalid_template".to_owned(),
@@ -192,8 +195,8 @@ pub(crate) fn storage_error_status(error: impl std::fmt::Display) -> Status {
 
 #[cfg(test)]
 mod tests {
-    use anneal_planner::submit::InvalidTemplate;
     use anneal_statemachine::id::Revision;
+    use anneal_submission::InvalidTemplate;
 
     use super::*;
 

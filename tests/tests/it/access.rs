@@ -99,7 +99,7 @@ fn other_local_users_need_a_token_and_get_its_role() {
     let denied = other.run(viewer, &["stack", "delete", "web"]);
     assert_contains_all(
         &denied,
-        &["permission denied for the token auditor", "operator"],
+        &["permission denied for token auditor", "operator"],
     );
     let denied = other.run(viewer, &["stack", "show", "web", "--show-secrets"]);
     assert_contains_all(&denied, &["is not allowed to read secrets"]);

@@ -7,7 +7,6 @@ use std::{
 };
 
 use anneal_oidc::{Identity as OidcUser, Session, Verifier, is_oidc_token};
-use anneal_planner::submit::AUTHOR_LIMIT;
 use anneal_statemachine::{
     StateMachine,
     access::{Grant, Role},
@@ -17,6 +16,7 @@ use anneal_store::{
     network::{PeerCertificate, Tls, roles::CertificateRoles},
     replica::Replica,
 };
+use anneal_submission::AUTHOR_LIMIT;
 use anneal_telemetry::clock::{now_ms, unix_millis};
 use rustix::process::geteuid;
 use tonic::{
@@ -444,15 +444,15 @@ impl Caller {
         self.grants.iter().any(|grant| grant.role >= role)
     }
 
-    /// Returns a human-readable description of the caller.
+    /// Returns the caller's name for messages, reviews, the audit log and the web UI.
     pub fn name(&self) -> String {
         match &self.auth_method {
-            AuthMethod::LocalUser(user) => format!("the user with id {user}"),
-            AuthMethod::Certificate { name, .. } => format!("the certificate {name}"),
-            AuthMethod::Token { name, .. } => format!("the token {name}"),
+            AuthMethod::LocalUser(user) => super::local_user::user_name(*user),
+            AuthMethod::Certificate { name, .. } => format!("certificate {name}"),
+            AuthMethod::Token { name, .. } => format!("token {name}"),
             AuthMethod::ExternalUser(external_user) => external_user.identity.name.clone(),
             AuthMethod::Oidc(user) => format!("oidc {user}"),
-            AuthMethod::Anonymous => "anybody".to_owned(),
+            AuthMethod::Anonymous => "anonymous".to_owned(),
         }
     }
 
@@ -489,13 +489,13 @@ impl Caller {
             // caller's identity to `claimed`.
             return claimed.to_owned();
         }
-        let identity = match &self.auth_method {
-            AuthMethod::Certificate { name, .. } => format!("certificate {name}"),
-            AuthMethod::Token { name, .. } => format!("token {name}"),
-            AuthMethod::ExternalUser(external_user) => external_user.identity.name.clone(),
-            AuthMethod::Oidc(_) => self.name(),
-            AuthMethod::LocalUser(_) | AuthMethod::Anonymous => return claimed.to_owned(),
-        };
+        if matches!(
+            self.auth_method,
+            AuthMethod::LocalUser(_) | AuthMethod::Anonymous
+        ) {
+            return claimed.to_owned();
+        }
+        let identity = self.name();
         match claimed {
             "" => identity,
             claimed => {

@@ -74,10 +74,9 @@ impl Identity {
             }
             AuthMethod::ExternalUser(user) => format!("keystone:{}", user.identity.name),
         };
-        let name = caller.name();
         Ok(Self {
             key,
-            name: name.strip_prefix("the ").unwrap_or(&name).to_owned(),
+            name: caller.name(),
             token_created_ms,
             is_cluster_admin: caller.has_role(Role::Admin, None),
         })

@@ -2,9 +2,10 @@
 //! peer cannot forge it.
 
 use std::{
+    collections::BTreeMap,
     fs, io,
     net::{IpAddr, SocketAddr, TcpListener, TcpStream},
-    sync::LazyLock,
+    sync::{LazyLock, Mutex, PoisonError},
 };
 
 use netlink_packet_core::{NLM_F_REQUEST, NetlinkHeader, NetlinkMessage, NetlinkPayload};
@@ -39,6 +40,25 @@ pub(super) fn peer_user_id(remote: SocketAddr, local: SocketAddr) -> Option<u32>
             None
         }
     }
+}
+
+/// Returns `USER@HOST` for a user id, which is also the author that the CLI sends for that user.
+pub(super) fn user_name(uid: u32) -> String {
+    // Cached, because every request needs the name. The host's number of users bounds the cache.
+    static NAMES: Mutex<BTreeMap<u32, String>> = Mutex::new(BTreeMap::new());
+    let look_up = || {
+        let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
+        let name = users.lines().find_map(|line| {
+            let mut fields = line.split(':');
+            let name = fields.next()?;
+            (fields.nth(1)?.parse() == Ok(uid)).then(|| name.to_owned())
+        });
+        let name = name.unwrap_or_else(|| format!("uid {uid}"));
+        let system = rustix::system::uname();
+        format!("{name}@{}", system.nodename().to_string_lossy())
+    };
+    let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
+    names.entry(uid).or_insert_with(look_up).clone()
 }
 
 /// Whether the kernel supports `sock_diag` queries.

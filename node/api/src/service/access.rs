@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use anneal_planner::submit::{SubmitError, author, namespace, request_id};
 use anneal_proto::v1::{self, access_client::AccessClient, access_server::Access};
 use anneal_statemachine::{
     access::{Grant, Revocation, Role, Token},
@@ -10,6 +9,7 @@ use anneal_statemachine::{
     digest::Digest,
     level::Feature,
 };
+use anneal_submission::{SubmitError, author, namespace, request_id};
 use anneal_telemetry::clock::now_ms;
 use tonic::{Request, Response, Status};
 
@@ -66,6 +66,7 @@ impl Access for Api {
             id,
             grants: caller.grants.iter().map(grant_to_proto).collect(),
             member: caller.is_member,
+            display_name: caller.name(),
             expires_ms: caller.expires_ms.unwrap_or_default(),
         }))
     }

@@ -1,10 +1,7 @@
 //! Heat-compatible operations other than stack updates: snapshots, health marks, recorded checks,
 //! tag filters and deleted stacks.
 
-use anneal_planner::{
-    submit::{StackReader as _, SubmitError, namespace, request_id},
-    submitter::{ChangeContext, NO_SNAPSHOT},
-};
+use anneal_planner::submitter::{ChangeContext, NO_SNAPSHOT};
 use anneal_proto::v1;
 use anneal_runtime::observe::DriftReport;
 use anneal_statemachine::{
@@ -12,6 +9,9 @@ use anneal_statemachine::{
     id::{StackId, Text},
     level::Feature,
     view::Phase,
+};
+use anneal_submission::{
+    Operation, StackReader as _, SubmitError, namespace, request_id, require_operation,
 };
 use tonic::{Response, Status};
 use uuid::Uuid;
@@ -109,6 +109,8 @@ pub(super) async fn take_snapshot(api: &Api, message: &v1::SnapshotRequest) -> C
     let target = snapshot_target(message)?;
     let name = validate_label("the snapshot name", &message.snapshot)?;
     api.submitter.linearize().await.map_err(to_status)?;
+    let stack = (&*target.namespace, &*target.name);
+    require_operation(&api.replica, stack, Operation::Snapshot).map_err(to_status)?;
     let count = api.replica.read(|state| {
         let stack = state.stack_named(&target.namespace, &target.name)?;
         let snapshots = &state.stack(stack)?.row.snapshots;

@@ -1,9 +1,6 @@
 //! The `Resources` service.
 
-use anneal_planner::{
-    preview::preview_import,
-    submit::{SubmitError, imports_from_proto, require_template},
-};
+use anneal_planner::preview::preview_import;
 use anneal_proto::v1::{
     self, resolve_request::Verdict, resources_client::ResourcesClient, resources_server::Resources,
 };
@@ -12,6 +9,7 @@ use anneal_statemachine::{
     command::CommandKind,
     id::{InstanceId, StackId, Text},
 };
+use anneal_submission::{SubmitError, imports_from_proto};
 use tonic::{Request, Response, Status};
 
 use super::{
@@ -175,7 +173,6 @@ impl Resources for Api {
             None,
         )?;
         let stack = (&*target.namespace, &*target.name);
-        require_template(&self.replica, stack, "import an object into").map_err(to_status)?;
         let import = Unplanned::Import(&message.name);
         self.check_unplanned(&target, import).await?;
         let imports = imports_from_proto(&[v1::Import {

@@ -3,7 +3,6 @@
 
 pub(super) mod reason;
 
-use anneal_planner::submit::{StackReader as _, SubmitError, read_parameters, stored_head};
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
@@ -13,6 +12,7 @@ use anneal_statemachine::{
     row::{DeletedStackRow, StackActionResult, StackRow, StopReason},
     view::Status,
 };
+use anneal_submission::{Language, StackReader as _, SubmitError, read_parameters, stored_head};
 
 use self::reason::status_reason;
 use super::{coded::stack_reason, mask::MASK, outputs::OutputRenderer};
@@ -58,6 +58,7 @@ pub(crate) fn snapshot_stack(
         suspended: view.row.options.suspended,
         cloudformation: false,
         language: String::new(),
+        operations: Vec::new(),
         parameters: Vec::new(),
         members: Vec::new(),
         action_ms: view.row.last_action.map_or(0, |last| last.wall_ms),
@@ -81,10 +82,11 @@ pub(crate) fn complete(
     renderer: &OutputRenderer<'_>,
 ) -> Result<v1::Stack, SubmitError> {
     let mut stack = snapshot.stack;
-    let Some(digest) = snapshot.head else {
-        return Ok(stack);
-    };
-    let head = stored_head(renderer.replica, digest)?;
+    let head = snapshot
+        .head
+        .map(|head| stored_head(renderer.replica, head));
+    let head = head.transpose()?.unwrap_or_default();
+    stack.operations = Language::of(&head).operations();
     stack.outputs = renderer.outputs(&head.outputs);
     stack.cloudformation = !head.written.is_empty();
     stack.language = anneal_definition::head_language(&head.template).unwrap_or_default();

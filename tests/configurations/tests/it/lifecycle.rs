@@ -271,44 +271,38 @@ fn removed_block_never_deletes_the_object() {
 }
 
 #[test]
-fn stack_never_changes_its_language() {
-    let project = applied(&[thing("a", "")]);
-    let template = "heat_template_version: 2021-04-16\nresources:\n  n: {type: OS::Heat::None}\n";
-    project.write("../hot.yaml", template);
-    for args in [
-        &["stack", "update", ROOT, "-f", "../hot.yaml"][..],
-        &["stack", "suspend", ROOT],
-        &["stack", "import", ROOT, "rehearsal_thing.a", "o0009"],
-    ] {
-        let error = project.fails(args);
-        assert!(
-            error.contains("declared by a Terraform configuration"),
-            "{args:?}: {error}"
-        );
-    }
-    project.assert_no_changes();
-    project.ok(&["stack", "create", "hot", "-f", "../hot.yaml"]);
-    let error = project.fails(&["apply", ".", "--yes", "--stack", "hot"]);
-    assert!(error.contains("declared by a template"), "{error}");
-    assert!(project.cloud.take_changes().is_empty());
-}
-
-#[test]
-fn rollbacks_and_down_are_refused() {
+fn stack_refuses_the_operations_that_its_language_lacks() {
     let project = applied(&[thing("a", "value = 1")]);
     project.write("main.tf", &(thing("a", "value = 2") + &thing("b", "")));
     project.apply();
     project.cloud.take_changes();
-    for args in [
-        &["stack", "rollback", ROOT, "--to", "1", "--wait"][..],
-        &["apply", "--yes", "--on-failure", "rollback"],
-        &["down", "--yes"],
+    let template = "heat_template_version: 2021-04-16\nresources:\n  n: {type: OS::Heat::None}\n";
+    project.write("../hot.yaml", template);
+    project.ok(&["stack", "create", "hot", "-f", "../hot.yaml"]);
+
+    let (edit, check_out) = ("edit the configuration", "check out its files");
+    for (command, verb, advice) in [
+        ("stack update ROOT -f ../hot.yaml", "apply a template", edit),
+        ("stack suspend ROOT", "suspend", edit),
+        ("stack rollback ROOT --to 1", "roll back", check_out),
+        ("stack cancel ROOT --rollback", "roll back", check_out),
+        ("review rollback ROOT --to 1", "roll back", check_out),
+        ("stack snapshot take ROOT", "take or restore", check_out),
+        ("stack import ROOT x.a o0009", "import", "`import` block"),
+        ("stack export ROOT", "export", "--tfstate"),
+        ("apply . --yes --stack hot", "apply a Terraform", "--stack"),
     ] {
-        let error = project.fails(args);
-        assert!(error.contains("Terraform configuration"), "{error}");
+        let command = command.replace("ROOT", ROOT);
+        let error = project.fails(&Vec::from_iter(command.split(' ')));
+        let is_explained = error.contains(&format!("cannot {verb} ")) && error.contains(advice);
+        assert!(is_explained, "{command}: {error}");
     }
+    let error = project.fails(&["apply", "--yes", "--on-failure", "rollback"]);
+    assert!(error.contains("Terraform configuration"), "{error}");
+    project.assert_no_changes();
     assert!(project.cloud.take_changes().is_empty());
-    project.ok(&["stack", "delete", ROOT, "--wait"]);
+
+    project.ok(&["down", ROOT]);
     assert!(project.cloud.names().is_empty());
 }
 

@@ -34,6 +34,7 @@ impl Access for Canned {
             id: "a1b2c3d4".into(),
             grants: grants(),
             member: false,
+            display_name: "token deploy".into(),
             expires_ms: TIMESTAMP_MS,
         }))
     }

@@ -4,7 +4,6 @@
 //! The source fragments of resources and the compiled expressions of outputs are exported as
 //! stored, because this crate cannot interpret the Terraform language.
 
-use anneal_planner::submit::{StackReader as _, SubmitError, read_fragment};
 use anneal_proto::stored::v1 as stored;
 use anneal_statemachine::{
     StateMachine,
@@ -13,6 +12,7 @@ use anneal_statemachine::{
     row::{ObservedState, Role},
     view::InstanceView,
 };
+use anneal_submission::{Language, Operation, StackReader as _, SubmitError, read_fragment};
 use serde_json::{Value, json};
 
 use super::{CHUNK_BYTES, ExportWriter};
@@ -39,11 +39,7 @@ impl ExportWriter {
         head: &stored::Head,
     ) -> Result<(), SubmitError> {
         if !self.show_secrets || self.requested_revision.is_some() {
-            return Err(SubmitError::Argument(format!(
-                "stack {name} was applied from a Terraform configuration and has no template; \
-                 export its current state with `anneal stack export {name} --tfstate \
-                 --show-secrets`"
-            )));
+            Language::of(head).require(Operation::ExportTemplate, name)?;
         }
         let (language, id) = (Value::from(language), Value::from(self.stack.to_string()));
         self.buffer = format!("{{\"language\":{language},\"id\":{id},\"objects\":[");

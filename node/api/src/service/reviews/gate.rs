@@ -3,14 +3,14 @@
 //!
 //! Heat's API and the web UI call the same services, so these checks cover them too.
 
-use anneal_planner::{
-    submit::{ReceivedSubmission, StackReader as _, SubmitError},
-    submitter::{ChangeContext, SubmitOutcome},
-};
+use anneal_planner::submitter::{ChangeContext, SubmitOutcome};
 use anneal_policy::{Approval, Policy};
 use anneal_proto::v1;
 use anneal_statemachine::access::Role;
 use anneal_store::replica::LeadershipView;
+use anneal_submission::{
+    Operation, ReceivedSubmission, StackReader as _, SubmitError, require_operation,
+};
 use tonic::{Request, Status};
 
 use super::plan::{collect, is_destructive, is_stale, weakens_stack};
@@ -39,6 +39,21 @@ pub(in crate::service) enum Unplanned<'a> {
 }
 
 impl Unplanned<'_> {
+    /// Returns the operation that the stack's language must support, if any.
+    fn operation(self) -> Option<Operation> {
+        match self {
+            Self::Delete => Some(Operation::Delete),
+            Self::Rollback(_) => Some(Operation::Rollback),
+            Self::Restore => Some(Operation::Snapshot),
+            Self::Suspend => Some(Operation::Suspend),
+            Self::Import(_) => Some(Operation::Import),
+            Self::Abandon
+            | Self::DeleteSnapshot(_)
+            | Self::MarkUnhealthy(_)
+            | Self::ApproveHeld(_) => None,
+        }
+    }
+
     fn may_destroy(self) -> bool {
         match self {
             Self::Suspend => false,
@@ -143,7 +158,8 @@ impl Api {
             .read(|state| Policy::of(state, namespace).approval))
     }
 
-    /// Rejects `request` if the namespace's policy requires a review for such a change.
+    /// Rejects `request` if the stack's language does not support it, or if the namespace's policy
+    /// requires a review for such a change.
     pub(in crate::service) async fn check_unplanned(
         &self,
         target: &ChangeContext,
@@ -151,6 +167,9 @@ impl Api {
     ) -> Result<(), Status> {
         let (namespace, stack) = (&target.namespace, &target.name);
         let approval = self.required_approval(namespace).await?;
+        if let Some(operation) = request.operation() {
+            require_operation(&self.replica, (namespace, stack), operation).map_err(to_status)?;
+        }
         let is_allowed = match (approval, request) {
             (Approval::None, _) => true,
             (_, Unplanned::DeleteSnapshot(id)) => {
@@ -182,7 +201,7 @@ impl Api {
         request: &Request<v1::ResolveRequest>,
     ) -> Result<(), Status> {
         let (permit, message) = (Permit::from_request(request)?, request.get_ref());
-        let namespace = anneal_planner::submit::namespace(&message.namespace).map_err(to_status)?;
+        let namespace = anneal_submission::namespace(&message.namespace).map_err(to_status)?;
         let imports = matches!(&message.verdict, Some(v1::resolve_request::Verdict::Present(id)) if !id.is_empty());
         // Return `Ok` for a caller without access to the namespace. The request's ordinary
         // permission check rejects that caller separately.
