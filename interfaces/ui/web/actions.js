@@ -6,7 +6,7 @@ import { el } from "./dom.js";
 import { notice, perform } from "./notice.js";
 import { planDeletion, planRollback, planStoredTemplate } from "./plan_dialog.js";
 import { toStack } from "./route.js";
-import { author, hasRole } from "./session.js";
+import { author, hasRole, mayRequest } from "./session.js";
 
 /** Maximum number of failed resources to retry individually. */
 const MAX_INDIVIDUAL_RETRIES = 20;
@@ -29,8 +29,9 @@ export function actions(stack, check) {
     el("button", { type: "button", "data-key": text, click }, text);
 
   const isInProgress = status === "converging" || (status === "deleting" && !stack.stuck);
-  const hasFailures = counts.failed > 0 || (status === "failed" && counts.on_hold + stack.held === 0);
-  const isEditable = status !== "deleting" && !stack.language;
+  const isEditable = status !== "deleting" && mayRequest(stack, "apply_template");
+  // Without a failed resource, only applying the stored template again retries the stack.
+  const hasFailures = counts.failed > 0 || (isEditable && status === "failed" && counts.on_hold + stack.held === 0);
   const toggle = () =>
     isPaused(stack)
       ? perform(() => send("Resume"), "Stack resumed.")
@@ -44,7 +45,7 @@ export function actions(stack, check) {
       isPaused(stack) ? "Resume" : "Pause",
     ),
     status === "converging" ? button("Cancel…", () => confirmCancel(stack, send)) : null,
-    status === "failed" && !stack.language && stack.settled_revision !== stack.revision
+    status === "failed" && mayRequest(stack, "rollback") && stack.settled_revision !== stack.revision
       ? button("Roll back…", () => planRollback(stack, stack.settled_revision))
       : null,
     !isInProgress && status !== "deleting" ? button("Check drift", check) : null,
@@ -52,21 +53,23 @@ export function actions(stack, check) {
     isEditable
       ? el("a", { "data-key": "edit", class: "button", href: toStack(stack, "change") }, "Edit…")
       : null,
-    status !== "deleting" ? button("Delete…", () => planDeletion(stack)) : null,
+    status !== "deleting" && mayRequest(stack, "delete") ? button("Delete…", () => planDeletion(stack)) : null,
   ];
 }
 
 /**
- * Retries all failed resources. A few failures are retried individually. Otherwise the stored template must be
- * resubmitted, which can have other effects and therefore needs a plan.
+ * Retries all failed resources. A few failures are retried individually. Otherwise the stored template is
+ * resubmitted, which can have other effects and therefore needs a plan. A stack without a template retries the
+ * failures that its overview names.
  * @param {Stack} stack
  */
-async function retryFailed({ namespace, name, counts }) {
+async function retryFailed(stack) {
+  const { namespace, name, counts } = stack;
   /** @type {import("./types.js").Overview} */
   const { notable } = await call("Stacks/Overview", { namespace, name });
   const failed = notable.filter((it) => it.phase === "failed");
-  if (failed.length === 0 || failed.length !== counts.failed || failed.length > MAX_INDIVIDUAL_RETRIES)
-    return planStoredTemplate({ namespace, name });
+  const isFew = failed.length > 0 && failed.length === counts.failed && failed.length <= MAX_INDIVIDUAL_RETRIES;
+  if (!isFew && mayRequest(stack, "apply_template")) return planStoredTemplate(stack);
   await perform(async () => {
     for (const it of failed)
       await mutate("Resources/Retry", (request_id) => ({
@@ -75,7 +78,7 @@ async function retryFailed({ namespace, name, counts }) {
         stack: name,
         name: it.name,
       }));
-  }, "Retrying all failed resources.");
+  }, `Retrying ${failed.length === counts.failed ? "all" : failed.length} failed resources.`);
 }
 
 /**
@@ -91,7 +94,7 @@ function confirmCancel(stack, send) {
       ? `revision ${settled_revision}, the last settled revision`
       : "an empty stack, deleting all resources";
   // A stack that is repairing drift has no change to roll back.
-  const canRollBack = settled_revision !== revision && !stack.language;
+  const canRollBack = settled_revision !== revision && mayRequest(stack, "rollback");
   const rollbackOption = el("input", {
     type: "radio",
     name: "then",

@@ -39,8 +39,8 @@ export function moduleOf(name) {
 }
 
 /**
- * Shortens a Terraform address to two lines: the resource's own name, and its innermost module or its kind
- * of condition. `detail` is empty for any other resource.
+ * Shortens a Terraform address to the resource's own name, and its innermost module or its kind of
+ * condition. `detail` is empty for any other resource.
  * @param {string} name
  * @param {string} type
  */

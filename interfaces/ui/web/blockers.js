@@ -3,7 +3,7 @@
 import { withAddresses } from "./address.js";
 import { call, CallError, Code } from "./api.js";
 import { el } from "./dom.js";
-import { count, number, displayLabel, resourceName } from "./format.js";
+import { count, number, displayLabel, prose, resourceName } from "./format.js";
 import { PHASE_DESCRIPTIONS, PHASES, icon, mostUrgentPhase } from "./phases.js";
 import { toResource, toStack } from "./route.js";
 
@@ -120,7 +120,7 @@ export function renderStackBlockers(stack, explanation, overview) {
     return { phase, named, left: remaining };
   });
   return [
-    ...stackReasons.map((reason) => el("p", { class: "callout" }, withAddresses(reason))),
+    ...stackReasons.map((reason) => el("p", { class: "callout" }, prose(withAddresses(reason)))),
     el(
       "ul",
       { class: "reasons" },
@@ -168,7 +168,7 @@ function reasonItem(stack, resources, phase, reason, blockedCount = 0) {
       ...links(stack, resources),
       " ",
       el("span", { class: "visually-hidden" }, displayLabel(phase)),
-      el("p", {}, withAddresses(reason)),
+      el("p", {}, prose(withAddresses(reason))),
       blockedCount > 0
         ? el("p", { class: "hint" }, `Blocks ${count(blockedCount, "other resource")}.`)
         : null,
@@ -264,7 +264,7 @@ export function renderResourceBlockers(stack, steps) {
       : null;
   return [
     el("h3", {}, below.length > 0 ? "Blocked by" : own.phase === "in_flight" ? "In progress" : "Status"),
-    el("p", { class: `blocker is-${own.phase}` }, own.reason),
+    el("p", { class: `blocker is-${own.phase}` }, prose(own.reason)),
     below.length > 0
       ? el(
           "ol",

@@ -3,6 +3,7 @@
 import { CallError, call, errorMessage } from "./api.js";
 import { documents } from "./documents.js";
 import { el, render } from "./dom.js";
+import { prose } from "./format.js";
 import { retry } from "./live.js";
 import { notice } from "./notice.js";
 import { declaredParameters, parameterFields } from "./parameters.js";
@@ -49,7 +50,12 @@ remove: []
  * @param {import("./stack.js").Context} context
  * @returns {import("./stack.js").StackView}
  */
-export function changeView({ ref, signal }) {
+export function changeView({ ref, stack, signal }) {
+  const operations = stack()?.operations ?? [];
+  if (operations.length > 0 && !operations.includes("apply_template")) {
+    const advice = "This stack has no template. To change the stack, run `anneal apply` in its directory.";
+    return { element: el("p", { class: "empty" }, prose(advice)) };
+  }
   if (!hasRole("operator", ref.namespace))
     return { element: el("p", { class: "empty" }, "Editing this stack requires the operator role.") };
   return { element: form(ref, signal) };
@@ -171,7 +177,7 @@ function form(existing, signal) {
       // Replace the diagnostics of the previous version, which no longer apply.
       if (generation !== edits) return;
       texts.mark([]);
-      render(problems, el("p", { class: "problem" }, errorMessage(error)));
+      render(problems, el("p", { class: "problem" }, prose(errorMessage(error))));
     }
   }
 
@@ -230,7 +236,7 @@ function form(existing, signal) {
   function showError(error) {
     if (signal.aborted) return;
     if (error instanceof CallError && error.problems.length > 0) showProblems(error.problems);
-    else render(problems, el("p", { class: "problem", role: "alert" }, errorMessage(error)));
+    else render(problems, el("p", { class: "problem", role: "alert" }, prose(errorMessage(error))));
     problems.scrollIntoView({ block: "nearest" });
   }
 

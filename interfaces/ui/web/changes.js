@@ -1,7 +1,7 @@
 // Renders planned changes per resource, with the old and new value of each property.
 
 import { el, svg } from "./dom.js";
-import { name, number, displayLabel, parse, value, resourceName } from "./format.js";
+import { name, number, displayLabel, parse, prose, value, resourceName } from "./format.js";
 import { renderDiff } from "./lines.js";
 
 /** @typedef {import("./types.js").PropertyChange} PropertyChange */
@@ -9,12 +9,13 @@ import { renderDiff } from "./lines.js";
 /** @typedef {Pick<PreviewResource, "name" | "type" | "action" | "changes"> & Partial<PreviewResource>} Item */
 
 /** Display order: most destructive action first. */
-const ACTIONS = ["delete", "replace", "update", "create", "import", "take_back", "unchanged"];
+const ACTIONS = ["delete", "replace", "forget", "update", "create", "import", "take_back", "unchanged"];
 const UNKNOWN = "(known after apply)";
 const ICON_PATHS = /** @type {Record<string, string>} */ ({
   create: "M8 3.5v9M3.5 8h9",
   recreate: "M8 3.5v9M3.5 8h9",
   delete: "M3.5 8h9",
+  forget: "M3 8h7M7.5 5l3 3-3 3M13 3.5v9",
   unchanged: "M3.5 6h9M3.5 10h9",
   update: "M3.5 6c2-2 3-2 4.5 0s2.5 2 4.5 0M3.5 10.5c2-2 3-2 4.5 0s2.5 2 4.5 0",
   replace: "M4 5.5h8l-2-2M12 10.5H4l2 2",
@@ -82,7 +83,9 @@ function heading(change) {
     " ",
     resourceName(change.name),
     " ",
-    el("span", { class: "kind" }, change.type),
+    // A Terraform address already contains the type.
+    !change.name.includes(`${change.type}.`) && el("span", { class: "kind" }, change.type),
+    ...(action === "forget" ? tag("kept, but no longer managed", "unwanted") : []),
     ...(may_be_replaced ? tag("may be replaced", "on_hold") : []),
     ...(may_be_deleted ? tag("may be deleted", "on_hold") : []),
     ...(delete_replaced ? tag(`${number(delete_replaced)} replaced to delete`, "on_hold") : []),
@@ -97,7 +100,7 @@ function heading(change) {
  */
 function item(change, creations) {
   const head = heading(change);
-  const reason = change.because ? el("p", { class: "detail hint" }, change.because) : null;
+  const reason = change.because ? el("p", { class: "detail hint" }, prose(change.because)) : null;
   if (change.changes.length === 0) return el("li", {}, el("div", { class: "line" }, ...head), reason);
   const isNew = change.action === "create";
   const isLong = (isNew ? creations : change.changes.length) > MAX_EXPANDED;

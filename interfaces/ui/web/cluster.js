@@ -4,7 +4,7 @@ import { call, mutate } from "./api.js";
 import { audit } from "./audit.js";
 import { confirmDialog } from "./dialog.js";
 import { el, render } from "./dom.js";
-import { count, number, displayLabel, time } from "./format.js";
+import { count, number, displayLabel, prose, time } from "./format.js";
 import { poll } from "./live.js";
 import { perform, errorView } from "./notice.js";
 import { icon } from "./phases.js";
@@ -165,7 +165,7 @@ function alarms(all) {
           el("strong", {}, displayLabel(it.name)),
           ` on member ${it.member}, since `,
           time(it.since_ms),
-          el("p", {}, it.text),
+          el("p", {}, prose(it.text)),
         ),
         hasRole("admin") ? clear(it) : null,
       ),

@@ -2,6 +2,7 @@
 
 import { errorMessage } from "./api.js";
 import { el, nearestHeading, render } from "./dom.js";
+import { prose } from "./format.js";
 import { notice } from "./notice.js";
 
 /** Closes the open dialog, if any. A dialog must not outlive the page that opened it. */
@@ -92,7 +93,7 @@ export function confirmDialog({ title, body, verb, isDestructive, type, isWide, 
     } catch (error) {
       // The user may have closed the dialog while the request was in flight.
       if (!dialog.open) return notice(errorMessage(error), true);
-      render(problem, errorMessage(error));
+      render(problem, prose(errorMessage(error)));
       isRunning = false;
       updateButton();
       // Disabling the button removed its focus.

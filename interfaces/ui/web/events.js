@@ -3,7 +3,7 @@
 import { withAddresses } from "./address.js";
 import { call } from "./api.js";
 import { el, render } from "./dom.js";
-import { clock, displayLabel, resourceName } from "./format.js";
+import { clock, displayLabel, prose, resourceName } from "./format.js";
 import { retry } from "./live.js";
 import { errorView } from "./notice.js";
 import { toResource } from "./route.js";
@@ -135,7 +135,7 @@ function row(stack, event, isSingleResource) {
       subject,
       " ",
       el("span", { class: "kind" }, displayLabel(event.kind)),
-      text ? el("p", {}, text) : null,
+      text ? el("p", {}, prose(text)) : null,
     ),
   );
 }

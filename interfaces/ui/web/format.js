@@ -98,6 +98,21 @@ export const name = (text, kind = "name") =>
 export const resourceName = (text) => name(withAddresses(text));
 
 /**
+ * Renders a message from the member, with the parts between backticks as code.
+ * @param {string} [text]
+ */
+export const prose = (text = "") =>
+  text === ""
+    ? null
+    : el("span", { class: "prose" }, ...text.split(/`([^`\n]+)`/).map((it, at) => (at % 2 ? el("code", {}, it) : it)));
+
+/**
+ * Renders " by NAME" for an entry of the audit log, without the caller's network address.
+ * @param {{by: string} | undefined} entry
+ */
+export const byAuthor = (entry) => (entry?.by ? [" by ", name(entry.by.replace(/, from [\d.:a-f]+$/, ""), "by")] : []);
+
+/**
  * Returns the display label for an API value, such as `in_flight`.
  * @param {string} apiValue
  */

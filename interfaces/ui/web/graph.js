@@ -13,6 +13,10 @@ import { toResource, toStack } from "./route.js";
 
 /** Maximum number of dependencies that a screen reader announces per node. */
 const MAX_ANNOUNCED = 5;
+/** Width of a node's icon, padding and border, in pixels. */
+const BOX_PADDING = 42;
+
+const ruler = /** @type {CanvasRenderingContext2D} */ (document.createElement("canvas").getContext("2d"));
 
 /**
  * @param {{namespace: string, name: string}} stack
@@ -26,7 +30,7 @@ export function graph(stack, signal) {
   let drawn = {
     shape: "",
     availableWidth: 0,
-    result: layout({ revision: 0, nodes: [], edges: [], notable: [] }, 1),
+    result: layout({ revision: 0, nodes: [], edges: [], notable: [] }, 1, 0),
     edges: new Set(),
   };
   /** Key of the only node in the tab order. */
@@ -40,12 +44,13 @@ export function graph(stack, signal) {
     const availableWidth = element.clientWidth;
     if (!overview || !availableWidth) return;
     const { nodes, edges } = overview;
-    const shape = JSON.stringify([nodes.map((node) => [node.x, node.y]), edges]);
+    const wanted = Math.max(0, ...nodes.map(boxWidth));
+    const shape = JSON.stringify([nodes.map((node) => [node.x, node.y]), edges, wanted]);
     if (shape !== drawn.shape || availableWidth !== drawn.availableWidth)
       drawn = {
         shape,
         availableWidth,
-        result: layout(overview, availableWidth),
+        result: layout(overview, availableWidth, wanted),
         edges: transitiveReduction(overview),
       };
     const { boxes: positions, width, height } = drawn.result;
@@ -208,14 +213,37 @@ const titleOf = (node) =>
  */
 const shortType = (type) => type.split("::").pop() || "multiple types";
 
+/**
+ * Returns the two lines of a resource's node: its name, and its type followed by its module.
+ * @param {OverviewNode} node
+ */
+function labels(node) {
+  const { title, detail } = addressLabels(node.name, node.type);
+  return { title, detail: `${shortType(node.type)} ${detail}`.trim() };
+}
+
+/**
+ * Returns the width in pixels at which no label of a node is cut. The fonts must match the style sheet.
+ * @param {OverviewNode} node
+ */
+function boxWidth(node) {
+  const measure = (/** @type {string} */ font, /** @type {string} */ text) => {
+    ruler.font = `${font} system-ui, sans-serif`;
+    return Math.ceil(ruler.measureText(text).width) + BOX_PADDING;
+  };
+  // Measure a fixed count, so that the layout stays the same while a group grows.
+  if (node.folded) return measure("600 13px", `000,000 × ${shortType(node.type)}`);
+  const { title, detail } = labels(node);
+  return Math.max(measure("600 13px", title), measure("11.5px", detail));
+}
+
 /** @param {OverviewNode} node */
 function content(node) {
   if (!node.folded) {
-    // A Terraform address is too long for a box, so the second line shows its module or its type.
-    const { title, detail } = addressLabels(node.name, node.type);
+    const { title, detail } = labels(node);
     return [
       el("span", { class: "title" }, name(title)),
-      el("span", { class: "kind" }, detail ? name(detail) : shortType(node.type)),
+      el("span", { class: "kind" }, name(detail)),
     ];
   }
   const groupLabel = node.name ? [" in ", resourceName(node.name)] : [];

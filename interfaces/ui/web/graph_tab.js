@@ -4,7 +4,7 @@ import { call } from "./api.js";
 import { explain, renderDrifted, renderStackBlockers } from "./blockers.js";
 import { el, render } from "./dom.js";
 import { findDrifted } from "./drift.js";
-import { name, output } from "./format.js";
+import { name, output, prose } from "./format.js";
 import { graph, withNames } from "./graph.js";
 import { poll } from "./live.js";
 import { errorView } from "./notice.js";
@@ -96,7 +96,7 @@ export function graphView({ ref, stack, checked, signal }, route) {
     const differences = () => checked()?.drifts.find((it) => it.resource === resource)?.differences ?? [];
     open = {
       name: resource,
-      panel: resourcePanel(ref, resource, differences, controller.signal),
+      panel: resourcePanel({ ref, stack, signal: controller.signal }, resource, differences),
       controller,
     };
     side.replaceChildren(open.panel.element);
@@ -113,7 +113,7 @@ export function graphView({ ref, stack, checked, signal }, route) {
         { class: "outputs" },
         ...shown.flatMap((it) => [
           el("dt", {}, name(it.name)),
-          el("dd", {}, it.error ? el("span", { class: "absent" }, it.error) : output(it.json, it.sensitive)),
+          el("dd", {}, it.error ? el("span", { class: "absent" }, prose(it.error)) : output(it.json, it.sensitive)),
         ]),
       ),
       more > 0 ? el("p", {}, el("a", { href: toStack(ref, "outputs") }, `${more} more`)) : null,

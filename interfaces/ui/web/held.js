@@ -4,7 +4,7 @@ import { call, CallError, Code, mutate } from "./api.js";
 import { actionIcon } from "./changes.js";
 import { confirmDialog } from "./dialog.js";
 import { el, render } from "./dom.js";
-import { count, number, resourceName } from "./format.js";
+import { count, number, prose, resourceName } from "./format.js";
 import { poll } from "./live.js";
 import { errorView, notice } from "./notice.js";
 import { badge } from "./phases.js";
@@ -133,7 +133,7 @@ function describe(held, subject) {
       el("span", { class: "kind" }, held.type),
     ),
     isDestructive(held) ? el("span", { class: "detail loss" }, "Destroys ", object) : null,
-    el("span", { class: "detail hint" }, held.reason?.text),
+    el("span", { class: "detail hint" }, prose(held.reason?.text)),
   ];
 }
 

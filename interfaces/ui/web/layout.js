@@ -4,8 +4,10 @@
 /** @typedef {import("./types.js").Overview} Overview */
 /** @typedef {{left: number, top: number}} Box */
 
-/** Minimum and maximum horizontal distance between node origins, in pixels. */
-const [MIN_PITCH, MAX_PITCH] = [132, 214];
+/** Minimum, usual and maximum horizontal distance between node origins, in pixels. */
+const [MIN_PITCH, USUAL_PITCH, MAX_PITCH] = [132, 214, 420];
+/** A graph with at most this many nodes wraps its layers instead of cutting labels. */
+const MAX_SMALL_GRAPH = 40;
 const GAP = 16;
 export const BOX_HEIGHT = 46;
 /** Vertical distance between layers, including space for edges. */
@@ -15,15 +17,18 @@ const ROW = BOX_HEIGHT + 24;
 /**
  * @param {Overview} overview
  * @param {number} availableWidth in pixels
+ * @param {number} wantedWidth the width of a node at which no label is cut
  * @returns {{boxes: Box[], width: number, height: number}} `width` is per node; `height` is the total
  */
-export function layout({ nodes, edges }, availableWidth) {
+export function layout({ nodes, edges }, availableWidth, wantedWidth) {
   const parts = connectedComponents(nodes.length, edges).map((part) => layers(part, nodes));
   const columns = parts.map((part) => part.columns);
-  const maxColumns = Math.max(1, Math.floor((availableWidth + GAP) / MIN_PITCH));
+  const wanted = Math.min(MAX_PITCH, wantedWidth + GAP);
+  const minPitch = Math.max(MIN_PITCH, nodes.length <= MAX_SMALL_GRAPH ? wanted : 0);
+  const maxColumns = Math.max(1, Math.floor((availableWidth + GAP) / minPitch));
   const widest = Math.max(1, ...columns.filter((it) => it <= maxColumns));
   const pitch = Math.min(
-    MAX_PITCH,
+    Math.max(USUAL_PITCH, wanted),
     (availableWidth + GAP) /
       Math.min(maxColumns, Math.max(widest, columns.some((it) => it > maxColumns) ? maxColumns : 1)),
   );

@@ -1,4 +1,4 @@
-// Line-based diff of two strings.
+// Renders line-based diffs.
 
 import { el } from "./dom.js";
 
@@ -6,6 +6,8 @@ import { el } from "./dom.js";
  * Maximum number of lines to diff. The algorithm is quadratic, so longer inputs are shown as fully replaced.
  */
 const MAX_LINES = 1500;
+/** Maximum number of lines of a plan to colour. Each coloured line is a DOM element. */
+const MAX_COLOURED_LINES = 10_000;
 /** Number of context lines around each change. */
 const CONTEXT_LINES = 2;
 
@@ -77,4 +79,19 @@ export function renderDiff(before, after) {
     return [el(sign === "-" ? "del" : "ins", {}, `${sign} ${text}\n`)];
   });
   return el("pre", { class: "difference" }, ...shown);
+}
+
+/**
+ * Colours the lines of a Terraform plan by their leading symbol.
+ * @param {string} text
+ */
+export function renderPlanText(text) {
+  const lines = text.split(/(?<=\n)/);
+  const line = (/** @type {string} */ it) => {
+    const symbol = /^ *([-+]|~|-\/\+|\+\/-) /.exec(it)?.[1];
+    if (symbol === "+" || symbol === "-") return el(symbol === "+" ? "ins" : "del", {}, it);
+    return symbol ? el("span", { class: symbol === "~" ? "action-update" : "action-replace" }, it) : it;
+  };
+  const [coloured, rest] = [lines.slice(0, MAX_COLOURED_LINES), lines.slice(MAX_COLOURED_LINES)];
+  return el("pre", { class: "plan-text", tabindex: "0" }, ...coloured.map(line), rest.join(""));
 }

@@ -7,9 +7,10 @@ import { closeDialog } from "./dialog.js";
 import { el, render } from "./dom.js";
 import { poll } from "./live.js";
 import { notice, errorView } from "./notice.js";
+import { fetchReviews, onReviews, openReviews } from "./open_reviews.js";
 import { reviewPage, reviewsPage } from "./reviews.js";
 import { startRouter, parseRoute } from "./route.js";
-import { authMethod, displayName, isSignedIn, loadIdentity, signIn, signOut } from "./session.js";
+import { authMethod, isSignedIn, loadIdentity, signIn, signOut, userName } from "./session.js";
 import { signInPage } from "./sign_in.js";
 import { finishSignOn } from "./sign_on.js";
 import { stackPage } from "./stack.js";
@@ -25,6 +26,7 @@ import { stacksPage } from "./stacks.js";
 const main = /** @type {HTMLElement} */ (document.getElementById("main"));
 
 const ALARM_POLL_INTERVAL_MS = 20_000;
+const REVIEW_POLL_INTERVAL_MS = 5000;
 let isWatching = false;
 
 /** @type {{page: Page, controller: AbortController} | null} */
@@ -75,6 +77,7 @@ function show() {
   current = { page, controller };
   document.title = `${page.title} · Anneal`;
   main.replaceChildren(page.element);
+  if (route.page === "stacks" || route.page === "stack") fetchReviews(controller.signal).catch(() => {});
   if (isFirst) return;
   scrollTo(0, 0);
   // Focus the heading, so that screen readers announce the new page and tabbing continues from it.
@@ -104,7 +107,7 @@ async function shouldRedeem(code) {
   return (
     !identity ||
     confirm(
-      `You are signed in as ${displayName(identity)}. Switch to the identity of the person who created this link?`,
+      `You are signed in as ${userName()}. Switch to the identity of the person who created this link?`,
     )
   );
 }
@@ -129,7 +132,7 @@ async function start() {
       : null;
     render(
       container,
-      el("bdi", { title: `Authentication: ${authMethod(identity)}` }, displayName(identity)),
+      el("bdi", { title: `Authentication: ${authMethod(identity)}` }, userName()),
       signOutButton,
     );
   } catch (error) {
@@ -140,27 +143,42 @@ async function start() {
   }
   if (signInError) notice(signInError, true);
   show();
-  watchAlarms();
+  watchCounts();
 }
 
-/** Polls the cluster's alarms and shows their count in the header of every page. */
-function watchAlarms() {
+/**
+ * Shows a count beside a link in the header.
+ * @param {string} page
+ * @param {number} total
+ * @param {string} noun what is counted, which is also the CSS class
+ */
+function showCount(page, total, noun) {
+  const link = /** @type {Element} */ (document.querySelector(`header [data-page="${page}"]`));
+  const label = el("span", { class: "visually-hidden" }, ` ${noun}${total === 1 ? "" : "s"}`);
+  render(link, link.firstChild, total > 0 && el("span", { class: noun.replace(" ", "-") }, total, label));
+}
+
+/** Polls the cluster's alarms and the open reviews, whose counts appear in the header of every page. */
+function watchCounts() {
   if (isWatching) return;
   isWatching = true;
-  const link = /** @type {Element} */ (document.querySelector('header [data-page="cluster"]'));
-  poll(new AbortController().signal, async () => {
+  const controller = new AbortController();
+  poll(controller.signal, async () => {
     const { alarms } = await call("Cluster/Status", { local: true });
-    const alarmCount = alarms.length;
-    const alarmBadge = el(
-      "span",
-      { class: "alarm" },
-      alarmCount,
-      el("span", { class: "visually-hidden" }, alarmCount === 1 ? " alarm" : " alarms"),
-    );
-    render(link, "Cluster", alarmCount > 0 ? alarmBadge : null);
+    showCount("cluster", alarms.length, "alarm");
     return ALARM_POLL_INTERVAL_MS;
-  }).catch(() => (isWatching = false));
+  }).catch(() => {
+    controller.abort();
+    isWatching = false;
+  });
+  poll(controller.signal, async () => {
+    // Listing reviews needs a leader. Pages that work without a leader must not appear disconnected.
+    await fetchReviews(controller.signal).catch(() => {});
+    return REVIEW_POLL_INTERVAL_MS;
+  });
 }
+
+onReviews(() => showCount("reviews", openReviews().length, "open review"));
 
 window.addEventListener("unhandledrejection", ({ reason }) => {
   if (reason instanceof DOMException && reason.name === "AbortError") return;

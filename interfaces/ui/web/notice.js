@@ -2,6 +2,7 @@
 
 import { CallError, Code, errorMessage } from "./api.js";
 import { el } from "./dom.js";
+import { prose } from "./format.js";
 
 const TOAST_DURATION_MS = 6000;
 
@@ -17,7 +18,7 @@ export function notice(text, isError = false) {
   const remove = () => note.remove();
   const close = el("button", { class: "quiet", "aria-label": "Close", click: remove }, "×");
   /** @type {HTMLElement} */
-  const note = el("div", { class: isError ? "notice is-problem" : "notice" }, el("p", {}, text), close);
+  const note = el("div", { class: isError ? "notice is-problem" : "notice" }, el("p", {}, prose(text)), close);
   // A new toast replaces earlier success messages.
   for (const old of container.querySelectorAll(".notice:not(.is-problem)")) old.remove();
   container.append(note);
@@ -62,7 +63,7 @@ export function errorView(error) {
   return el(
     "div",
     { class: "load-error", role: "alert" },
-    el("p", {}, errorMessage(error)),
+    el("p", {}, prose(errorMessage(error))),
     advice ? el("p", { class: "hint" }, advice) : null,
   );
 }

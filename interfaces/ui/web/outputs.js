@@ -2,7 +2,7 @@
 
 import { call } from "./api.js";
 import { el, render } from "./dom.js";
-import { duration, name, output as renderOutput, displayLabel, value } from "./format.js";
+import { duration, name, output as renderOutput, displayLabel, prose, value } from "./format.js";
 import { retry } from "./live.js";
 import { errorView } from "./notice.js";
 import { hasRole } from "./session.js";
@@ -69,7 +69,7 @@ export function outputsView({ ref, signal }) {
           "td",
           {},
           it.error
-            ? el("span", { class: "absent" }, it.error)
+            ? el("span", { class: "absent" }, prose(it.error))
             : renderOutput(it.json, it.sensitive && !show_secrets),
         ),
         el("td", {}, it.description),

@@ -2,12 +2,11 @@
 
 import { changes, destruction } from "./changes.js";
 import { el } from "./dom.js";
-import { count, name, number, displayLabel, time, resourceName } from "./format.js";
+import { count, name, number, time, resourceName } from "./format.js";
 
 /** @typedef {import("./planning.js").Plan} Plan */
 /** @typedef {import("./types.js").PreviewSummary} PreviewSummary */
 
-const ACTIONS = /** @type {const} */ (["create", "update", "replace", "delete", "take_back", "import"]);
 /** Maximum number of names in a warning. The list of changes has the rest. */
 const MAX_NAMED = 10;
 
@@ -19,7 +18,7 @@ export function renderPlan(plan, refresh) {
   const { request, summary, items, total } = plan;
   const hasObjects = !["VERB_CREATE", "VERB_DELETE"].includes(request.header.verb);
   return [
-    el("p", { class: "totals" }, totals(plan)),
+    el("p", { class: "totals" }, totals(summary)),
     statefulWarning(plan),
     unknownGroups(summary.unknown_groups),
     hasObjects ? observationAge(summary, refresh) : null,
@@ -28,35 +27,26 @@ export function renderPlan(plan, refresh) {
 }
 
 /**
- * Renders the plan of a review, which cannot be refreshed.
+ * Renders the plan of a review, which cannot be refreshed. The review itself has the totals.
  * @param {PreviewSummary} summary
  * @param {Plan["items"]} items
  */
 export function renderStoredPlan(summary, items) {
   const atRisk = items.filter((it) => destruction(it));
   return [
-    el("p", { class: "totals" }, totals({ summary, destructive: atRisk.length })),
     statefulWarning({ items, stateful: atRisk.filter((it) => it.stateful).length }),
     unknownGroups(summary.unknown_groups),
+    summary.deferred.length > 0 &&
+      el("p", { class: "callout" }, `These blocks need a second plan: ${summary.deferred.join(", ")}`),
     changes(items),
   ];
 }
 
-/** @param {Pick<Plan, "summary" | "destructive">} plan */
-function totals({ summary, destructive }) {
-  const phrase = (/** @type {number} */ value, /** @type {string} */ text) =>
-    value > 0 ? [`${number(value)} ${text}`] : [];
-  const actions = ACTIONS.flatMap((it) => phrase(summary[it], `to ${displayLabel(it)}`));
-  const counts = [...actions, ...phrase(summary.unchanged, "unchanged")].join(", ");
-  const caveats = [
-    ...phrase(summary.may_replace, "may be replaced"),
-    ...phrase(summary.may_delete, "may be deleted"),
-    ...phrase(summary.drifted, "drifted"),
-  ].join(", ");
-  const isIdle = actions.length + destructive + summary.unknown_groups.length === 0;
-  const verdict = !isIdle ? "" : summary.has_changes ? "No resource changes." : "No changes.";
-  return [verdict, counts && `${counts}.`, caveats && `Of these, ${caveats}.`].filter(Boolean).join(" ");
-}
+/**
+ * A leader on an older release sends no totals.
+ * @param {PreviewSummary} summary
+ */
+const totals = ({ changes, has_changes }) => (has_changes ? changes && `Plan: ${changes}.` : "No changes.");
 
 /** @param {Pick<Plan, "items" | "stateful">} plan */
 function statefulWarning({ items, stateful }) {

@@ -1,7 +1,7 @@
 // Lists template errors and warnings, each with a link to its source line.
 
 import { el } from "./dom.js";
-import { name } from "./format.js";
+import { name, prose } from "./format.js";
 
 /** @typedef {import("./types.js").Problem} Problem */
 
@@ -37,7 +37,9 @@ export function problemList(problems, texts) {
               position,
             )
           : name(position),
-        ` ${it.severity === "warning" ? "warning: " : ""}${messageOf(it)}${it.suggestion ? `: did you mean ${it.suggestion}?` : ""}`,
+        it.severity === "warning" ? " warning: " : " ",
+        prose(messageOf(it)),
+        it.suggestion && `: did you mean ${it.suggestion}?`,
         it.within ? el("span", { class: "hint" }, ` in ${it.within}`) : null,
         missing ? el("button", { type: "button", click: () => texts.choose(missing) }, "Choose file…") : null,
       );

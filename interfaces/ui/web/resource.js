@@ -6,13 +6,14 @@ import { blockerChain, renderResourceBlockers } from "./blockers.js";
 import { el, render } from "./dom.js";
 import { hasDrifted } from "./drift.js";
 import { history } from "./events.js";
-import { name, number, parse, displayLabel, secret, time, value, resourceName } from "./format.js";
+import { name, number, parse, displayLabel, prose, secret, time, value, resourceName } from "./format.js";
 import { poll } from "./live.js";
 import { log } from "./log.js";
 import { errorView } from "./notice.js";
 import { badge, PHASE_DESCRIPTIONS } from "./phases.js";
 import { resourceActions } from "./resource_actions.js";
 import { toResource, toStack } from "./route.js";
+import { mayRequest } from "./session.js";
 
 /** @typedef {import("./types.js").Resource} Resource */
 /** @typedef {import("./types.js").Difference} Difference */
@@ -29,12 +30,12 @@ const SETTLED_POLL_MS = 5000;
 const MAX_LISTED = 12;
 
 /**
- * @param {Ref} stack
+ * @param {Omit<import("./stack.js").Context, "checked">} context
  * @param {string} resource
  * @param {() => Difference[]} differences results of the latest drift check
- * @param {AbortSignal} signal
  */
-export function resourcePanel(stack, resource, differences, signal) {
+export function resourcePanel({ ref: stack, stack: latest, signal }, resource, differences) {
+  const canReplace = () => mayRequest(latest(), "apply_template");
   const top = el("div", {});
   const rest = el("div", {});
   const events = history(stack, resource, signal, 20);
@@ -59,7 +60,7 @@ export function resourcePanel(stack, resource, differences, signal) {
   let dueAt = 0;
   let hasNewEvent = false;
   let isKnown = false;
-  let previousDifferences = "";
+  let previousInputs = "";
 
   async function refresh() {
     const request = { stack, name: resource, properties: true, desired: true };
@@ -73,7 +74,7 @@ export function resourcePanel(stack, resource, differences, signal) {
       top,
       ...renderSummary(details, checked.length > 0),
       ...renderResourceBlockers(stack, steps),
-      resourceActions(stack, details),
+      resourceActions(stack, details, canReplace()),
     );
     render(rest, ...propertyTable(details, checked), ...dependencyLists(stack, details));
     return details.phase === "settled" ? SETTLED_POLL_MS : ACTIVE_POLL_MS;
@@ -92,9 +93,9 @@ export function resourcePanel(stack, resource, differences, signal) {
   }
 
   poll(signal, async () => {
-    const found = JSON.stringify(differences());
-    if (!hasNewEvent && found === previousDifferences && Date.now() < dueAt) return TICK_MS;
-    [hasNewEvent, previousDifferences, dueAt] = [false, found, 0];
+    const inputs = JSON.stringify([differences(), canReplace()]);
+    if (!hasNewEvent && inputs === previousInputs && Date.now() < dueAt) return TICK_MS;
+    [hasNewEvent, previousInputs, dueAt] = [false, inputs, 0];
     const delayMs = await refresh().catch(handleNotFound);
     dueAt = Date.now() + delayMs;
     return TICK_MS;
@@ -150,7 +151,7 @@ function renderSummary(details, isChecked) {
     ),
     details.description ? el("p", {}, details.description) : null,
     details.phase === "settled" && details.reason && !(isChecked && details.differences.length > 0)
-      ? el("p", { class: "blocker is-on_hold" }, details.reason)
+      ? el("p", { class: "blocker is-on_hold" }, prose(details.reason))
       : null,
     el(
       "dl",
@@ -161,7 +162,8 @@ function renderSummary(details, isChecked) {
       el(
         "p",
         { class: "callout", "data-key": `old ${old.instance}` },
-        `The replaced instance still exists (${old.physical_id || `instance ${old.instance}`}): ${old.reason}`,
+        `The replaced instance still exists (${old.physical_id || `instance ${old.instance}`}): `,
+        prose(old.reason),
       ),
     ),
   ];

@@ -13,8 +13,9 @@ import { hasRole } from "./session.js";
 /**
  * @param {{namespace: string, name: string}} stack
  * @param {Resource} resource
+ * @param {boolean} canReplace whether the stack has a template, with which a replacement is planned
  */
-export function resourceActions(stack, resource) {
+export function resourceActions(stack, resource, canReplace) {
   if (!hasRole("operator", stack.namespace)) return null;
   const { name, phase, type, hook, physical_id, held_action } = resource;
   const target = { namespace: stack.namespace, stack: stack.name, name };
@@ -49,7 +50,7 @@ export function resourceActions(stack, resource) {
     type === "Anneal::Process" && phase === "settled"
       ? actionButton("Restart", restart, `Restarted ${name}.`)
       : null,
-    !held_action && resource.instance > 0 && (phase === "settled" || phase === "failed")
+    canReplace && !held_action && resource.instance > 0 && (phase === "settled" || phase === "failed")
       ? dialogButton("Replace…", () => planReplacement(stack, name))
       : null,
   ].filter(Boolean);

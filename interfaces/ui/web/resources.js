@@ -4,7 +4,7 @@ import { moduleOf, withAddresses } from "./address.js";
 import { call } from "./api.js";
 import { el, render } from "./dom.js";
 import { hasDrifted } from "./drift.js";
-import { count, number, displayLabel, resourceName } from "./format.js";
+import { count, number, displayLabel, prose, resourceName } from "./format.js";
 import { poll } from "./live.js";
 import { errorView } from "./notice.js";
 import { badge, PHASES } from "./phases.js";
@@ -129,7 +129,7 @@ export function resourcesView({ ref, signal }) {
       ),
       el("span", { class: "row-title" }, el("a", { href: toResource(ref, resource.name) }, label)),
       el("span", { class: "kind" }, resource.type),
-      el("span", { class: "last", title: reason }, reason || el("bdi", {}, resource.physical_id)),
+      el("span", { class: "last", title: reason }, prose(reason) ?? el("bdi", {}, resource.physical_id)),
     ];
   }
 

@@ -3,17 +3,17 @@
 import { call, errorMessage, mutate } from "./api.js";
 import { confirmDialog } from "./dialog.js";
 import { el, render } from "./dom.js";
-import { clock, name, time } from "./format.js";
+import { clock, name, prose, time } from "./format.js";
+import { renderPlanText } from "./lines.js";
 import { poll, retry } from "./live.js";
 import { errorView, notice } from "./notice.js";
+import { fetchReviews, isOpen, reviewState } from "./open_reviews.js";
 import { renderStoredPlan } from "./plan.js";
 import { navigate, toReview, toStack } from "./route.js";
-import { hasRole } from "./session.js";
+import { hasRole, userName } from "./session.js";
 
 /**
- * @typedef {{id: string, namespace: string, stack: string, state: string, planned_by: string,
- *   approved_by: string, rejected_by: string, comment: string, created_ms: number, expires_ms: number,
- *   destructive: boolean, deletes_stack: boolean, changes: string}} Review
+ * @typedef {import("./types.js").Review} Review
  * @typedef {{summary: import("./types.js").PreviewSummary, resources: import("./types.js").PreviewResource[],
  *   text: string, settings: string[], ephemeral_variables: string[]}} ReviewedPlan
  * @typedef {{review: Review, plan?: ReviewedPlan, cannot_approve: string}} ReviewDetails
@@ -26,12 +26,10 @@ const POLL_INTERVAL_MS = 3000;
  */
 const PHASES = { pending: "on_hold", approved: "in_flight", applying: "in_flight", applied: "settled" };
 
-const state = (/** @type {Review} */ it) => it.state.replace("REVIEW_STATE_", "").toLowerCase();
-const isOpen = (/** @type {Review} */ it) => ["pending", "approved", "applying"].includes(state(it));
 const stackName = (/** @type {Review} */ it) =>
   it.namespace === "default" ? it.stack : `${it.namespace}/${it.stack}`;
 const stateTag = (/** @type {Review} */ it) =>
-  el("span", { class: `mark tag is-${PHASES[state(it)] ?? "waiting"}` }, state(it));
+  el("span", { class: `mark tag is-${PHASES[reviewState(it)] ?? "waiting"}` }, reviewState(it));
 
 /** @param {Review} review */
 function changeSummary({ changes, destructive, deletes_stack }) {
@@ -39,12 +37,24 @@ function changeSummary({ changes, destructive, deletes_stack }) {
   return el("span", {}, changes, " ", destructive && el("span", { class: "mark tag is-failed" }, risk));
 }
 
+/**
+ * Summarizes a review on the page of its stack.
+ * @param {Review} review
+ */
+export const reviewLine = (review) =>
+  el(
+    "li",
+    { class: "line", "data-key": review.id },
+    stateTag(review),
+    el("a", { href: toReview(review) }, changeSummary(review)),
+    el("span", { class: "hint" }, "planned ", time(review.created_ms), " by ", name(review.planned_by, "by")),
+  );
+
 /** @param {AbortSignal} signal */
 export function reviewsPage(signal) {
   const content = el("div", { class: "reviews" });
   poll(signal, async () => {
-    /** @type {{reviews: Review[]}} */
-    const { reviews } = await call("Reviews/List", { all_namespaces: true }, signal);
+    const reviews = await fetchReviews(signal);
     const [open, closed] = [reviews.filter(isOpen), reviews.filter((it) => !isOpen(it))];
     const command = el("code", {}, "anneal plan --request-review");
     render(
@@ -100,15 +110,14 @@ export function reviewPage({ namespace, id }, signal) {
     const { review, plan } = details;
     if (review.state === shownState) return;
     shownState = review.state;
-    content.replaceChildren(el("section", { class: "panel" }, facts(review), ...actions(details, reload)));
+    content.replaceChildren(el("section", { class: "panel" }, facts(details), ...actions(details, reload)));
     if (plan) content.append(planPanel(plan));
     if (plan && hasRole("operator", namespace)) content.append(sourcesPanel(review, signal));
   }
 
   // A plan can be large and never changes, so only the state is polled.
   poll(signal, async () => {
-    /** @type {{reviews: Review[]}} */
-    const { reviews } = await call("Reviews/List", { namespace }, signal);
+    const reviews = await fetchReviews(signal);
     if (reviews.find((it) => it.id === id)?.state !== shownState) await load();
     return POLL_INTERVAL_MS;
   }).catch(showError);
@@ -116,11 +125,14 @@ export function reviewPage({ namespace, id }, signal) {
   return { title: "Review", element: el("div", { class: "page" }, head, content) };
 }
 
-/** @param {Review} review */
-function facts(review) {
+/** @param {ReviewDetails} details */
+function facts({ review, plan }) {
+  const { namespace, stack } = review;
+  const label = name(stackName(review));
+  const exists = (plan?.summary.base_revision ?? 0) > 0;
   const text = (/** @type {string} */ value) => value !== "" && el("bdi", {}, value);
   const rows = Object.entries({
-    Stack: name(stackName(review)),
+    Stack: exists ? el("a", { href: toStack({ namespace, name: stack }) }, label) : label,
     State: stateTag(review),
     Changes: changeSummary(review),
     "Planned by": text(review.planned_by),
@@ -139,9 +151,17 @@ function planPanel({ summary, resources, text, settings }) {
     "section",
     { class: "panel plan" },
     el("h2", {}, "Plan"),
-    ...summary.warnings.map((it) => el("p", { class: "problem" }, `Warning: ${it.message}`)),
+    ...summary.warnings.map((it) => el("p", { class: "problem" }, "Warning: ", prose(it.message))),
     ...settings.map((it) => el("p", {}, "Setting ", el("code", {}, it))),
-    ...(text ? [el("pre", { tabindex: "0" }, text)] : renderStoredPlan(summary, resources)),
+    ...renderStoredPlan(summary, resources),
+    // Only the text shows new objects' values, outputs, moves and checks.
+    text !== "" &&
+      el(
+        "details",
+        { open: resources.length === 0 || summary.create > 0 },
+        el("summary", {}, "Full plan"),
+        renderPlanText(text),
+      ),
   );
 }
 
@@ -180,23 +200,24 @@ function sourcesPanel({ namespace, id }, signal) {
  */
 function actions({ review, plan, cannot_approve }, reload) {
   if (!isOpen(review) || !hasRole("planner", review.namespace)) return [];
-  const isPending = state(review) === "pending";
+  const isPending = reviewState(review) === "pending";
   const needsVariables = (plan?.ephemeral_variables.length ?? 0) > 0;
   const canApply = !isPending && !needsVariables && hasRole("operator", review.namespace);
+  const canReject = hasRole("operator", review.namespace) || review.planned_by === userName();
   const command = `anneal review apply ${review.id} --namespace ${review.namespace}`;
   const hint = isPending
     ? cannot_approve
-    : needsVariables && `The plan needs its ephemeral variables again. Run: ${command}`;
+    : needsVariables && `The plan needs its ephemeral variables again. Run \`${command}\`.`;
   /** @type {(label: string, style: string, click: () => void) => HTMLElement} */
   const button = (label, style, click) => el("button", { type: "button", class: style, click }, label);
   return [
-    hint ? el("p", { class: "hint" }, hint) : null,
+    hint ? el("p", { class: "hint" }, prose(hint)) : null,
     el(
       "div",
       { class: "buttons" },
       isPending && !cannot_approve && button("Approve…", "main", () => decide(review, "Approve", reload)),
       canApply && button("Apply…", "main", () => apply(review)),
-      state(review) !== "applying" && button("Reject…", "", () => decide(review, "Reject", reload)),
+      canReject && reviewState(review) !== "applying" && button("Reject…", "", () => decide(review, "Reject", reload)),
     ),
   ];
 }

@@ -7,7 +7,7 @@ import { pastTense, name, parse, time } from "./format.js";
 import { retry } from "./live.js";
 import { errorView } from "./notice.js";
 import { planRollback } from "./plan_dialog.js";
-import { hasRole } from "./session.js";
+import { mayRequest } from "./session.js";
 import { downloadText } from "./submission.js";
 
 /** @typedef {import("./types.js").Revision} Revision */
@@ -20,9 +20,8 @@ import { downloadText } from "./submission.js";
  * @param {import("./stack.js").Context} context
  * @returns {import("./stack.js").StackView}
  */
-export function revisionsView({ ref, signal }) {
-  let newest = -1;
-  let settled = -1;
+export function revisionsView({ ref, stack, signal }) {
+  let shown = "";
   const list = el("ol", { class: "revisions", "aria-label": "Revisions, newest first" });
   const hint = el("p", { class: "hint" }, "Loading");
 
@@ -77,8 +76,10 @@ export function revisionsView({ ref, signal }) {
         ),
         entry.current ? el("span", { class: "mark" }, "current") : null,
         entry.settled ? el("span", { class: "mark" }, "last settled") : null,
-        isOld ? el("button", { type: "button", click: compare }, "Show diff") : null,
-        isOld && hasRole("operator", ref.namespace)
+        isOld && stack()?.operations.includes("export_template")
+          ? el("button", { type: "button", click: compare }, "Show diff")
+          : null,
+        isOld && mayRequest(stack(), "rollback")
           ? el("button", { type: "button", click: () => planRollback(ref, entry.revision) }, "Roll back…")
           : null,
       ),
@@ -89,8 +90,9 @@ export function revisionsView({ ref, signal }) {
   return {
     element: el("div", { class: "wide" }, hint, list),
     changed(/** @type {Stack} */ current) {
-      if (current.revision === newest && current.settled_revision === settled) return;
-      [newest, settled] = [current.revision, current.settled_revision];
+      const key = [current.revision, current.settled_revision, ...current.operations].join();
+      if (key === shown) return;
+      shown = key;
       if (current.status !== "deleted")
         retry(signal, load).catch((error) => signal.aborted || render(hint, errorView(error)));
     },

@@ -41,18 +41,19 @@ export const isSignedIn = () => localStorage.getItem(SESSION_KEY) !== null;
 export const authMethod = ({ known_by }) =>
   known_by === "nothing" ? "none" : known_by === "visitor" ? "external service" : known_by;
 
-/** @param {WhoAmI} identity */
-export function displayName(identity) {
-  if (identity.known_by === "nothing") return "anonymous";
-  if (identity.known_by === "user") return identity.name ? `user ${identity.name}` : "local user";
-  return identity.name || identity.id || identity.known_by;
-}
+/** Returns the user's name, as reviews and the audit log record it. */
+export const userName = () => currentUser?.display_name ?? "";
 
 /**
- * Returns the author to record with a change. The member appends the caller's certificate or token identity.
+ * Returns whether the user may request `operation` for `stack`, given the user's role and the stack's language.
+ * @param {import("./types.js").Stack | null} stack
+ * @param {"apply_template"|"delete"|"rollback"} operation
  */
-export const author = () =>
-  currentUser?.known_by === "user" ? `user ${currentUser.name}, in a browser` : "in a browser";
+export const mayRequest = (stack, operation) =>
+  stack !== null && stack.operations.includes(operation) && hasRole("operator", stack.namespace);
+
+/** Returns the author to send with a change. The member itself names a caller that presents a credential. */
+export const author = () => (currentUser?.known_by === "user" || currentUser?.member ? userName() : "");
 
 /**
  * Exchanges a sign-in code, a token or an identity provider's response for a browser session.

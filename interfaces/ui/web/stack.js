@@ -6,17 +6,19 @@ import { call, CallError, mutate, Code, errorMessage } from "./api.js";
 import { changeView } from "./change.js";
 import { el, render } from "./dom.js";
 import { eventsView } from "./events_view.js";
-import { count, pastTense, name, number, displayLabel, time } from "./format.js";
+import { byAuthor, count, pastTense, name, number, displayLabel, time } from "./format.js";
 import { graphView } from "./graph_tab.js";
 import { heldBadge, heldPanel } from "./held.js";
 import { retry } from "./live.js";
 import { notice, errorView } from "./notice.js";
+import { onReviews, openReviews } from "./open_reviews.js";
 import { outputsView } from "./outputs.js";
 import { badge, bar, describeCounts } from "./phases.js";
 import { resourcesView } from "./resources.js";
+import { reviewLine } from "./reviews.js";
 import { revisionsView } from "./revisions.js";
 import { toStack } from "./route.js";
-import { hasRole } from "./session.js";
+import { mayRequest } from "./session.js";
 import { sourceView } from "./source.js";
 import { watch } from "./watch.js";
 
@@ -67,8 +69,8 @@ export function stackPage(first, signal) {
   let checked = null;
   /** @type {{content: StackView, controller: AbortController} | null} */
   let view = null;
-  /** The language of a Terraform configuration, which only the CLI can plan. Empty for a template. */
-  let language = "";
+  /** The fields that watch updates can omit. Until they are known, no language-specific action is offered. */
+  let shown = { language: "", operations: /** @type {string[]} */ ([]), description: "" };
   let announced = "";
   let hasWatchFailed = false;
   /** The revision whose author was last requested. */
@@ -79,7 +81,14 @@ export function stackPage(first, signal) {
   const tabs = el("nav", { class: "tabs", "aria-label": `Views of ${ref.name}` });
   const body = el("div", { class: "body" });
   const held = heldPanel(ref, () => stack, signal);
-  const element = el("div", { class: "page" }, head, liveRegion, held, tabs, body);
+  const reviews = el("section", { class: "panel waiting", "aria-label": "Open reviews" });
+  const element = el("div", { class: "page" }, head, liveRegion, held, reviews, tabs, body);
+
+  function drawReviews() {
+    const open = openReviews(ref);
+    reviews.hidden = open.length === 0;
+    render(reviews, el("h2", {}, count(open.length, "open review")), el("ul", {}, ...open.map(reviewLine)));
+  }
 
   function open() {
     view?.controller.abort();
@@ -106,10 +115,8 @@ export function stackPage(first, signal) {
       el("a", { href: toStack(ref, key), "aria-current": route.view === key ? "page" : null }, text);
     render(
       tabs,
-      ...VIEWS.filter(([key]) => key !== "source" || language).map(([key, text]) => link(key, text)),
-      hasRole("operator", ref.namespace) && stack?.status !== "deleted" && !language
-        ? link("change", "Edit")
-        : null,
+      ...VIEWS.filter(([key]) => key !== "source" || shown.language).map(([key, text]) => link(key, text)),
+      mayRequest(stack, "apply_template") && stack?.status !== "deleted" ? link("change", "Edit") : null,
     );
     const title = el(
       "h1",
@@ -133,7 +140,7 @@ export function stackPage(first, signal) {
         stack.unreadable > 0 ? badge("drifted", "drift checks failing") : null,
         stack.out_of_date.length > 0 ? badge("drifted", "out of date") : null,
         heldBadge(stack),
-        el("div", { class: "buttons", "data-key": "actions" }, ...actions({ ...stack, language }, check)),
+        el("div", { class: "buttons", "data-key": "actions" }, ...actions(stack, check)),
       ),
       stack.description.trim()
         ? el("p", { class: "description", title: stack.description }, stack.description)
@@ -141,7 +148,7 @@ export function stackPage(first, signal) {
       el("div", { class: "progress" }, bar(stack.counts), el("span", {}, describeCounts(stack.counts))),
       el("p", { class: "hint" }, ...lastChange(stack, newest)),
       stack.verified_ms > 0 ? el("p", { class: "hint" }, "Last verified ", time(stack.verified_ms)) : null,
-      stack.out_of_date.length > 0 ? el("p", { class: "hint" }, ...changedSources(stack, language)) : null,
+      stack.out_of_date.length > 0 ? el("p", { class: "hint" }, ...changedSources(stack)) : null,
     );
   }
 
@@ -217,7 +224,7 @@ export function stackPage(first, signal) {
       (it) => it.action === "delete",
     );
     if (!last) return;
-    const attribution = [time(last.time_ms), last.by && " by ", name(last.by)];
+    const attribution = [time(last.time_ms), ...byAuthor(last)];
     render(body, emptyState("This stack was deleted ", ...attribution, ", along with its resources."));
   }
 
@@ -237,18 +244,16 @@ export function stackPage(first, signal) {
 
   draw();
   open();
-  // Ignore errors here, because the stack's watch stream reports them.
-  call("Stacks/Show", ref, signal).then(
-    (shown) => (language = shown.language) && draw(),
-    () => {},
-  );
+  drawReviews();
+  onReviews(drawReviews, signal);
   watch(ref, signal, (update) => {
     const { event } = update;
     if (event && checked && event.index > checked.index)
       checked.drifts = checked.drifts.filter((it) => it.resource !== event.resource);
     if (event) view?.content.onEvent?.(event);
     if (!update.stack) return;
-    stack = { ...update.stack, description: update.stack.description || (stack?.description ?? "") };
+    shown.description = update.stack.description || shown.description;
+    stack = /** @type {Stack} */ ({ ...update.stack, ...shown });
     draw();
     view?.content.changed?.(stack);
     if (stack.revision !== requestedRevision && stack.status !== "deleted") {
@@ -256,14 +261,16 @@ export function stackPage(first, signal) {
       retry(signal, loadLatestRevision).catch(() => {});
     }
   }).catch(handleWatchError);
-  // Watch updates omit the description during a change, so fetch it separately.
-  call("Stacks/Show", ref, signal).then(
-    (/** @type {Stack} */ details) => {
-      stack = { ...(stack ?? details), description: details.description };
-      draw();
-    },
-    () => {},
-  );
+  // Ignore errors here, because the stack's watch stream reports them.
+  retry(signal, async () => {
+    /** @type {Stack} */
+    const details = await call("Stacks/Show", ref, signal);
+    shown = { language: details.language, operations: details.operations, description: details.description };
+    stack = { ...(stack ?? details), ...shown };
+    draw();
+    if (route.view === "change" && !shown.operations.includes("apply_template")) open();
+    else view?.content.changed?.(stack);
+  }).catch(() => {});
 
   return {
     title: ref.name,
@@ -320,9 +327,8 @@ function lastChange(stack, newest) {
  * Lists the upstream stacks that changed since this stack read their outputs, and explains how to update this
  * stack.
  * @param {Stack} stack
- * @param {string} language
  */
-function changedSources(stack, language) {
+function changedSources(stack) {
   const changes = stack.out_of_date.flatMap((source) => [
     "Stack ",
     el("a", { href: toStack(source) }, name(source.name)),
@@ -333,6 +339,6 @@ function changedSources(stack, language) {
         : " has new outputs. ",
   ]);
   const namespace = stack.namespace === "default" ? "" : ` --namespace ${stack.namespace}`;
-  const command = `anneal apply ${language ? "" : "FILE "}--stack ${stack.name}${namespace}`;
+  const command = `anneal apply ${stack.language ? "" : "FILE "}--stack ${stack.name}${namespace}`;
   return [...changes, "To read the outputs again, run ", el("code", {}, command), "."];
 }

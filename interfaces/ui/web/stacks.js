@@ -4,17 +4,17 @@
 import { call } from "./api.js";
 import { authors } from "./authors.js";
 import { el, render } from "./dom.js";
-import { count, pastTense, name, number, time } from "./format.js";
+import { byAuthor, count, pastTense, name, number, prose, time } from "./format.js";
 import { heldBadge } from "./held.js";
 import { poll } from "./live.js";
 import { errorView } from "./notice.js";
+import { onReviews, openReviews, reviewBadge } from "./open_reviews.js";
 import { badge, bar } from "./phases.js";
 import { setQuery, toStack } from "./route.js";
 import { rows } from "./rows.js";
 import { hasRole, ownNamespaces } from "./session.js";
 
 /** @typedef {import("./types.js").Stack} Stack */
-/** @typedef {import("./types.js").AuditEntry} AuditEntry */
 
 const PAGE_SIZE = 1000;
 /** The first page is small, so that rows appear quickly. */
@@ -122,6 +122,8 @@ export function stacksPage(signal) {
     const at = Math.max(stack.action_ms, stack.updated_ms || stack.created_ms);
     const { settled, total } = stack.counts;
     const isDone = stack.status === "converged";
+    // The identity of a configuration is a hash, which means nothing to a reader.
+    const tags = stack.tags.filter((tag) => !tag.startsWith("tf-identity="));
     return [
       el(
         "span",
@@ -130,6 +132,7 @@ export function stacksPage(signal) {
         stack.unreadable > 0 ? badge("drifted", "drift checks failing") : null,
         stack.out_of_date.length > 0 ? badge("drifted", "out of date") : null,
         heldBadge(stack),
+        reviewBadge(stack),
       ),
       el(
         "span",
@@ -140,9 +143,7 @@ export function stacksPage(signal) {
           stack.namespace === "default" ? null : name(`${stack.namespace}/`, "namespace"),
           name(stack.name),
         ),
-        stack.tags.length > 0
-          ? el("span", { class: "tags" }, ...stack.tags.map((tag) => el("bdi", {}, tag)))
-          : null,
+        tags.length > 0 ? el("span", { class: "tags" }, ...tags.map((tag) => el("bdi", {}, tag))) : null,
       ),
       el(
         "span",
@@ -156,8 +157,8 @@ export function stacksPage(signal) {
         stack.reason
           ? el(
               "span",
-              { class: needsAttention(stack) ? "reason is-failed" : "reason", title: stack.reason },
-              stack.reason,
+              { class: hasProblem(stack) ? "reason is-failed" : "reason", title: stack.reason },
+              prose(stack.reason),
             )
           : null,
         el(
@@ -166,7 +167,7 @@ export function stacksPage(signal) {
           pastTense(change?.action || stack.action || "update"),
           " ",
           time(at),
-          ...by(change),
+          ...byAuthor(change),
         ),
       ),
     ];
@@ -239,7 +240,7 @@ export function stacksPage(signal) {
       { class: "empty" },
       el("h2", {}, "No stacks yet"),
       el("p", {}, "Create a stack with ", el("strong", {}, "New stack"), ", or from the command line:"),
-      el("pre", {}, "anneal up stack.yaml"),
+      el("pre", {}, "anneal apply site.yaml"),
     );
   }
 
@@ -291,6 +292,7 @@ export function stacksPage(signal) {
   }
 
   draw();
+  onReviews(draw, signal);
   poll(signal, refresh).catch((error) => render(state, errorView(error)));
   return { title: "Stacks", element };
 }
@@ -299,13 +301,13 @@ export function stacksPage(signal) {
  * Returns whether any part of the stack needs an operator, even if the rest is still progressing.
  * @param {Stack} stack
  */
-const needsAttention = ({ status, stuck, counts, drifted, held, out_of_date, unreadable }) =>
+const hasProblem = ({ status, stuck, counts, drifted, held, out_of_date, unreadable }) =>
   status === "failed" ||
   stuck ||
   counts.failed + counts.on_hold + drifted + held + unreadable + out_of_date.length > 0;
 
-/** @param {AuditEntry | undefined} change */
-const by = (change) => (change?.by ? [" by ", name(change.by, "by")] : []);
+/** @param {Stack} stack */
+const needsAttention = (stack) => hasProblem(stack) || openReviews(stack).length > 0;
 
 /**
  * Returns a function that computes a stack's sort key. Keys are computed once and compared many times.

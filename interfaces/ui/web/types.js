@@ -37,6 +37,7 @@
  * @property {string[]} tags
  * @property {ParameterValue[]} parameters
  * @property {string} language set only by `Stacks/Show`, and empty for a template
+ * @property {string[]} operations set only by `Stacks/Show`: the operations that the language supports
  */
 
 /** @typedef {{name: string, type: string, folded: boolean, counts: Counts, drifted: number, x: number, y: number}} OverviewNode */
@@ -81,7 +82,8 @@
 /** @typedef {{revision: number, time_ms: number, by: string, change: string, rollback_to: number, current: boolean, settled: boolean}} Revision */
 /** @typedef {{property: string, before: string, after: string, unknown: boolean, hidden: boolean, unknown_paths?: string[], forces_replacement?: boolean}} PropertyChange */
 /** @typedef {{name: string, type: string, action: string, properties: string[], because: string, depends_on_unknown: boolean, changes: PropertyChange[], may_be_replaced: boolean, may_be_deleted: boolean, stateful: boolean, drifted: boolean, delete_replaced: number}} PreviewResource */
-/** @typedef {{plan_id: string, base_revision: number, create: number, update: number, replace: number, delete: number, take_back: number, import: number, unchanged: number, warnings: Problem[], may_replace: number, may_delete: number, drifted: number, refreshed: boolean, observed_ms: number, unknown_groups: string[], has_changes: boolean}} PreviewSummary */
+/** @typedef {{plan_id: string, base_revision: number, create: number, update: number, replace: number, delete: number, take_back: number, import: number, unchanged: number, warnings: Problem[], may_replace: number, may_delete: number, drifted: number, refreshed: boolean, observed_ms: number, unknown_groups: string[], has_changes: boolean, changes: string, deferred: string[]}} PreviewSummary */
+/** @typedef {{id: string, namespace: string, stack: string, state: string, planned_by: string, approved_by: string, rejected_by: string, comment: string, created_ms: number, expires_ms: number, destructive: boolean, deletes_stack: boolean, changes: string}} Review */
 /** @typedef {{resource: string, type: string, instance: number, physical_id: string, action: string, reason: CodedMessage | null}} HeldAction */
 /** @typedef {{path: string, desired: string, found: string}} Difference */
 /** @typedef {{read: number, index: number, drifts: {resource: string, vanished: boolean, differences: Difference[]}[], failures: {resource: string, message: string}[]}} Checked */
@@ -94,6 +96,6 @@
 /** @typedef {{index: number, time_ms: number, by: string, action: string, namespace: string, stack: string, about: string}} AuditEntry */
 
 /** @typedef {{role: string, namespace?: string | null}} Grant */
-/** @typedef {{known_by: string, name: string, id: string, grants: Grant[], member: boolean, expires_ms: number}} WhoAmI */
+/** @typedef {{known_by: string, name: string, id: string, grants: Grant[], member: boolean, expires_ms: number, display_name: string}} WhoAmI */
 
 export {};

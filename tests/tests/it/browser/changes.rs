@@ -31,7 +31,7 @@ async fn change_is_previewed_approved_and_followed() {
         .await;
     browser.fill("place", &path).await;
     browser.press("Show plan").await;
-    browser.wait_for_text("1 to create").await;
+    browser.wait_for_text("1 to add").await;
     browser.wait_for_text_in(".plan ins", &path).await;
     assert_eq!(
         fixture.read("page"),
@@ -63,9 +63,10 @@ async fn change_is_previewed_approved_and_followed() {
     assert_eq!(fixture.read("page").as_deref(), Some("theirs"));
     browser.press("Apply plan").await;
     fixture.wait_for_status(3, "converged").await;
-    browser
-        .wait_for_text_in(".stack-head", "in a browser")
-        .await;
+    // The header and the revision's author are the same name.
+    let names = "document.querySelectorAll('#who bdi, .stack-head .by')";
+    let is_one_name = format!("{names}[0].textContent === {names}[1]?.textContent");
+    browser.wait_for_value(&is_one_name, true).await;
     assert_eq!(fixture.read("page").as_deref(), Some("two"));
     fixture.finish().await;
 }
@@ -110,7 +111,7 @@ async fn failed_stack_can_be_compared_rolled_back_and_deleted() {
     assert_eq!(fixture.read("page").as_deref(), Some("one"));
 
     browser.press("Delete…").await;
-    browser.wait_for_text_in("dialog", "1 to delete").await;
+    browser.wait_for_text_in("dialog", "1 to destroy").await;
     browser
         .wait_for_texts("dialog :disabled", &["Delete stack"])
         .await;
@@ -143,7 +144,7 @@ resources:
     browser.fill("word", "x").await;
     browser.keys(&[BACKSPACE]).await;
     browser.press("Show plan").await;
-    browser.wait_for_text_in(".totals", "3 unchanged").await;
+    browser.wait_for_text_in(".totals", "No changes").await;
 
     // Scroll back to the top. Showing the plan scrolled the page, so the top bar now covers the
     // tabs.

@@ -69,9 +69,7 @@ async fn plan_for_stored_template_finds_drift_on_refresh() {
     fixture.anneal("stack check site");
     browser.press("site").await;
     browser.press("Plan…").await;
-    browser
-        .wait_for_texts(".totals", &["No changes. 2 unchanged."])
-        .await;
+    browser.wait_for_texts(".totals", &["No changes."]).await;
     browser
         .wait_for_texts("dialog :disabled", &["Apply plan"])
         .await;
@@ -104,7 +102,7 @@ async fn resource_is_replaced_through_a_plan() {
     fixture.visit("stacks/default/work/resource/job").await;
     browser.press("Replace…").await;
     browser
-        .wait_for_texts(".totals", &["1 to replace, 1 unchanged."])
+        .wait_for_text_in(".totals", "1 to destroy. 1 will be replaced.")
         .await;
     browser
         .wait_for_texts(".danger li", &["job will be replaced"])
@@ -122,7 +120,7 @@ async fn stale_deletion_plan_deletes_nothing_and_is_replaced() {
     fixture.declare("up site", &format!("resources:\n{PAGE}"));
     browser.press("site").await;
     browser.press("Delete…").await;
-    browser.wait_for_texts(".totals", &["1 to delete."]).await;
+    browser.wait_for_text_in(".totals", "1 to destroy.").await;
     fixture.declare("up site", &format!("{HOME}{PAGE}"));
 
     browser.fill("Type site to confirm", "site").await;

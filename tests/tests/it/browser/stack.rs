@@ -202,9 +202,28 @@ async fn configuration_is_searched_by_address_and_shows_its_source_by_module() {
     fixture.write("app/main.tf", root);
     fixture.write("app/net/vpc.tf", r#"resource "terraform_data" "vpc" {}"#);
     fixture.anneal("apply --yes ./app");
+    fixture.write(
+        "app/main.tf",
+        &format!("{root}output \"a\" {{ value = 1 }}"),
+    );
+    fixture.anneal("apply --yes ./app");
 
     fixture.visit("stacks/default/app").await;
-    browser.wait_for_text(r#"in net["eu/west"]"#).await;
+    browser
+        .wait_for_text(r#"terraform_data in net["eu/west"]"#)
+        .await;
+
+    // Only the operations that a configuration supports have a button.
+    let supported = ["Pause", "Check drift", "Delete…"];
+    browser.click("(//ol[@class='boxes']//a)[1]").await;
+    browser.wait_for_text_in(".resource", "Physical ID").await;
+    browser.wait_for_texts(".buttons > *", &supported).await;
+    browser.press("Revisions").await;
+    browser
+        .wait_for_texts(".revisions strong", &["2", "1"])
+        .await;
+    browser.wait_for_texts("main button", &supported).await;
+
     browser.press("Resources").await;
     browser.wait_for_text("2 resources found").await;
     let address = r#"["eu/west"].terraform_data"#;

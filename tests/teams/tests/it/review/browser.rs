@@ -23,7 +23,7 @@ async fn plans_are_requested_approved_rejected_and_applied_in_the_browser() {
         .await;
     let origin = format!("http://{}", team.cluster.members[0].address());
     browser.navigate(&format!("{origin}/ui/reviews")).await;
-    browser.wait_for_text("1 to update, 1 to replace").await;
+    browser.wait_for_text("1 will be replaced").await;
     browser.press("web").await;
     browser.wait_for_text("destroys 1 stateful object").await;
     browser.press("Show sources").await;
@@ -45,11 +45,45 @@ async fn plans_are_requested_approved_rejected_and_applied_in_the_browser() {
     browser.press("Show plan").await;
     browser.press("Create stack").await;
     browser.wait_for_text("cannot approve its own plan").await;
+    browser
+        .wait_for_text_in(".hint code", "anneal review approve")
+        .await;
     browser.press("Reject…").await;
     browser.fill("Comment", "wrong name").await;
     browser.press("Reject plan").await;
     browser.wait_for_text_in(".facts", "wrong name").await;
     browser.press("Reviews").await;
     browser.wait_for_text("Recently closed").await;
+
+    // A configuration's review has the same view. The stack list and the stack's page lead to it.
+    let configuration = |input: &str, more: &str| {
+        let resource = "resource \"terraform_data\" \"page\"";
+        team.write(
+            "net/main.tf",
+            &format!("{resource} {{\n{input}\n}}\n{more}"),
+        );
+    };
+    let old = "input = \"old\"\ntriggers_replace = sensitive(\"hunter2\")";
+    configuration(old, "resource \"terraform_data\" \"disk\" {}");
+    team.approve_and_apply(&team.ci.request("./net"));
+    configuration(&old.replace("old", "<b>new</b>").replace('2', "3"), "");
+    team.ci.request("./net");
+    browser.press("Stacks").await;
+    browser.wait_for_text_in("header", "1 open review").await;
+    browser.wait_for_text_in(".rows", "1 open review").await;
+    browser.press("net").await;
+    browser
+        .click("//section[@aria-label='Open reviews']//a")
+        .await;
+    let destroyed = [
+        "terraform_data.disk will be deleted",
+        "terraform_data.page will be replaced",
+    ];
+    for line in destroyed {
+        browser.wait_for_text_in(".danger li", line).await;
+    }
+    browser.wait_for_text_in(".changes ins", "<b>new</b>").await;
+    let has_secret = "document.body.textContent.includes('hunter')";
+    browser.wait_for_value(has_secret, false).await;
     assert_eq!(browser.console_errors().await, [""; 0]);
 }
