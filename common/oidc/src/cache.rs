@@ -3,11 +3,12 @@
 use std::{
     collections::BTreeSet,
     fs::{self, DirBuilder, File, Permissions},
-    io::{self, Write as _},
+    io,
     os::unix::fs::{DirBuilderExt as _, PermissionsExt as _},
     path::PathBuf,
 };
 
+use anneal_atomic_file::Durability;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -151,12 +152,9 @@ impl LoginCache {
             .join(format!("login-{}.json", sha256(endpoints.join(","))))
     }
 
-    /// Replaces the file atomically. Temporary files have mode 0600.
     fn write(&self, login: &SavedLogin) -> io::Result<()> {
-        let mut file = tempfile::NamedTempFile::new_in(&self.directory)?;
-        file.write_all(&serde_json::to_vec(login)?)?;
-        file.persist(self.path(&login.cluster))?;
-        Ok(())
+        let bytes = serde_json::to_vec(login)?;
+        anneal_atomic_file::write(&self.path(&login.cluster), &bytes, Durability::Unsynced)
     }
 
     /// Creates the directory, and locks the directory until the returned file is dropped.

@@ -1,12 +1,8 @@
 //! Reads and writes the key file, which stores the data keys encrypted with the master key.
 
-use std::{
-    fs::{self, File, OpenOptions},
-    io::{self, Write as _},
-    os::unix::fs::OpenOptionsExt as _,
-    path::Path,
-};
+use std::{fs, io, path::Path};
 
+use anneal_atomic_file::{Durability, Options};
 use prost::Message;
 
 use crate::KeyError;
@@ -62,22 +58,10 @@ impl KeyFile {
 
     /// Atomically replaces the file and syncs it to disk.
     pub(crate) fn write(&self, path: &Path) -> Result<(), KeyError> {
-        self.write_atomically(path)
+        Options::new(Durability::Full)
+            .temporary(path.with_extension("unfinished"))
+            .write(path, &self.encode_to_vec())
             .map_err(|source| io_error(path, source))
-    }
-
-    fn write_atomically(&self, path: &Path) -> io::Result<()> {
-        let temp_path = path.with_extension("unfinished");
-        let mut options = OpenOptions::new();
-        options.write(true).create(true).truncate(true).mode(0o600);
-        let mut file = options.open(&temp_path)?;
-        file.write_all(&self.encode_to_vec())?;
-        file.sync_all()?;
-        fs::rename(&temp_path, path)?;
-        match path.parent() {
-            Some(parent) => File::open(parent)?.sync_all(),
-            None => Ok(()),
-        }
     }
 }
 

@@ -7,10 +7,11 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, TryLockError};
-use std::io::{self, Write as _};
+use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
+use anneal_atomic_file::Durability;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -172,11 +173,7 @@ impl Backups {
         let write = || {
             let mut document = backup.export.clone();
             document[STATE_FIELD] = serde_json::to_value(&backup.state)?;
-            let mut file = tempfile::NamedTempFile::new_in(&self.path)?;
-            file.write_all(document.to_string().as_bytes())?;
-            file.as_file().sync_all()?;
-            file.persist(&path)?;
-            self.directory.sync_all()
+            anneal_atomic_file::write(&path, document.to_string().as_bytes(), Durability::Full)
         };
         write().map_err(|error| unusable(&path, &error))
     }

@@ -4,9 +4,7 @@ use std::borrow::Cow;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anneal_client::{StackName, v1};
-
-/// Placeholder for a masked value.
-pub const MASK: &str = "******";
+pub use anneal_mask::MASK;
 
 /// Maximum number of characters in a table cell. JSON output has the full value.
 const CELL_CHARACTERS: usize = 120;
@@ -55,6 +53,7 @@ pub fn display_name(name: &str) -> String {
     match name {
         "take_back" => "reuse".to_owned(),
         "taken_back" => "reused".to_owned(),
+        "instance_deleted" => "deleted".to_owned(),
         "looked" => "refreshed".to_owned(),
         other => other.replace('_', " "),
     }

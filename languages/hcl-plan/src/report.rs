@@ -1,22 +1,16 @@
 //! Collects the diagnostics of a run.
 
 use std::cell::{Cell, RefCell};
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Severity};
 use anneal_hcl_value::{Error, Value};
+use anneal_mask::SecretSet;
 
 /// Maximum number of errors, and of warnings, in a run.
 const MAX_DIAGNOSTICS: usize = 100;
 /// Maximum number of instances for which the same error is reported.
 const MAX_REPEATS: usize = 5;
-/// Minimum length of a secret to mask in provider messages. Masking a shorter string would also
-/// hide parts of ordinary words.
-const MIN_MASKED_BYTES: usize = 3;
-/// Temporary placeholder for a secret while a message is being redacted. Secrets are replaced one
-/// after another, and a longer placeholder could itself match a later secret.
-const MASK: &str = "\0";
 
 /// The severity, the source location and the summary of a diagnostic.
 type Identity = (Severity, Option<(String, usize)>, String);
@@ -103,27 +97,16 @@ pub(crate) fn explain(reason: &Error, value: &Value) -> String {
     }
 }
 
-/// Redacts secrets from a provider's `message`. The secrets are the sensitive or ephemeral strings
-/// in `value`, in both plain and escaped form.
-pub(crate) fn mask(mut message: String, value: &Value) -> String {
-    let mut secrets = Vec::new();
+/// Returns the sensitive or ephemeral strings in `value`, which a provider's message may quote.
+pub(crate) fn secrets_in(value: &Value) -> SecretSet {
+    let mut secrets: Vec<&str> = Vec::new();
     let mut pending = vec![(value, false)];
     while let Some((part, is_inherited)) = pending.pop() {
         let is_marked = is_inherited || !part.marks().is_empty();
-        secrets.extend(
-            part.as_str()
-                .filter(|text| is_marked && text.len() >= MIN_MASKED_BYTES),
-        );
+        secrets.extend(part.as_str().filter(|_| is_marked));
         if is_marked || part.contains_marks() {
             pending.extend(part.children().map(|child| (child, is_marked)));
         }
     }
-    // Mask the longest secrets first, because a secret may contain a shorter secret.
-    secrets.sort_by_key(|secret| (Reverse(secret.len()), *secret));
-    secrets.dedup();
-    for secret in secrets {
-        let quoted = format!("{secret:?}");
-        message = (message.replace(secret, MASK)).replace(&quoted[1..quoted.len() - 1], MASK);
-    }
-    message.replace(MASK, "(sensitive value)")
+    secrets.into_iter().collect()
 }

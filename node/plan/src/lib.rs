@@ -5,12 +5,11 @@
 
 mod record;
 
+pub use anneal_mask::MASK;
+use anneal_message::Totals;
 use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
 
 pub use self::record::{Base, Record, RecordedChange, Reviewed, Stale, id_of};
-
-/// Placeholder shown instead of a secret.
-pub const MASK: &str = "******";
 
 /// Maximum total size of the values in one plan, in bytes. A large stack would not fit in a
 /// response, so properties beyond this limit are listed without their values.
@@ -31,7 +30,11 @@ pub struct Plan {
 
 impl Plan {
     /// Converts the plan to the items of a preview stream.
-    pub fn into_items(self) -> Vec<v1::PreviewItem> {
+    pub fn into_items(mut self) -> Vec<v1::PreviewItem> {
+        // The plan of a Terraform configuration is already counted, because its text has the totals.
+        if self.summary.changes.is_empty() {
+            self.summary.changes = totals(&self.resources).to_string();
+        }
         let documents = self.documents.iter();
         std::iter::once(Item::Summary(self.summary))
             .chain(self.resources.into_iter().map(Item::Resource))
@@ -39,6 +42,40 @@ impl Plan {
             .map(|item| v1::PreviewItem { item: Some(item) })
             .collect()
     }
+}
+
+/// Counts the actions of a plan.
+pub fn totals(resources: &[v1::PreviewResource]) -> Totals {
+    let mut totals = Totals::default();
+    // The resources inside a nested stack are listed too, and have the real actions.
+    for resource in resources.iter().filter(|resource| !resource.nests) {
+        totals.delete += resource.delete_replaced;
+        let action = resource.action.as_str();
+        let count = match action {
+            "create" => &mut totals.create,
+            "delete" => &mut totals.delete,
+            _ if resource.may_be_replaced => {
+                totals.may_replace += 1;
+                &mut totals.update
+            }
+            "replace" => &mut totals.replace,
+            _ if resource.may_be_deleted => {
+                totals.update += u64::from(action == "update");
+                &mut totals.may_delete
+            }
+            "take_back" => {
+                totals.reuse += 1;
+                &mut totals.update
+            }
+            "update" => &mut totals.update,
+            "import" => &mut totals.import,
+            "forget" => &mut totals.forget,
+            "refuse" => &mut totals.not_importable,
+            _ => continue,
+        };
+        *count += 1;
+    }
+    totals
 }
 
 /// Splits `document` into the items of a preview stream.

@@ -3,12 +3,13 @@
 //! A value is secret if the type's schema marks it as secret, or if it was computed from a hidden
 //! parameter or a secret attribute. If that cannot be determined, all values are masked.
 
+use std::cell::LazyCell;
+
+use anneal_mask::MASK;
 use anneal_provider_core::{PropertyDifference, PropertyPath, Step, TypeSchema};
 
 use crate::secrets::{Secrets, contains_secret};
 
-/// JSON text shown in place of a secret value.
-pub(crate) const MASK: &str = "\"***\"";
 /// Values are truncated to this length, because differences are stored in log entries.
 const MAX_VALUE_BYTES: usize = 512;
 
@@ -26,7 +27,7 @@ pub struct MaskedDifference {
 impl MaskedDifference {
     /// Returns whether both values are masked.
     pub fn is_hidden(&self) -> bool {
-        self.desired == MASK && self.found == MASK
+        self.desired == masked_json() && self.found == self.desired
     }
 }
 
@@ -36,6 +37,7 @@ pub fn masked(
     secrets: Option<&Secrets>,
     schema: Option<&TypeSchema>,
 ) -> Vec<MaskedDifference> {
+    let texts = LazyCell::new(|| secrets.map(Secrets::set).unwrap_or_default());
     let one = |difference: &PropertyDifference| {
         let path = pointer(&difference.path);
         let by_schema = difference
@@ -52,12 +54,12 @@ pub fn masked(
                 .at
                 .iter()
                 .any(|secret| pointers_overlap(&path, secret))
-                || sides.any(|side| contains_secret(side, &secrets.texts))
+                || sides.any(|side| contains_secret(side, &texts))
         });
         let secret = by_schema || by_value;
         let show = |value: &serde_json::Value| {
             if secret {
-                MASK.to_owned()
+                masked_json()
             } else {
                 truncate_value(value.to_string())
             }
@@ -69,6 +71,10 @@ pub fn masked(
         }
     };
     differences.iter().map(one).collect()
+}
+
+fn masked_json() -> String {
+    format!("\"{MASK}\"")
 }
 
 /// Converts a property path to a JSON pointer.
@@ -138,9 +144,15 @@ mod tests {
     fn masks_difference_that_overlaps_secret_path() {
         let content = PropertyPath::property("content");
         assert_eq!(shown(content.clone(), &[]).desired, "\"hunter2\"");
-        assert_eq!(shown(content.clone(), &["/content"]).desired, MASK);
-        assert_eq!(shown(content.name("key"), &["/content"]).found, MASK);
-        assert_eq!(shown(content.clone(), &["/content/key/0"]).found, MASK);
+        assert_eq!(shown(content.clone(), &["/content"]).desired, masked_json());
+        assert_eq!(
+            shown(content.name("key"), &["/content"]).found,
+            masked_json()
+        );
+        assert_eq!(
+            shown(content.clone(), &["/content/key/0"]).found,
+            masked_json()
+        );
         assert_eq!(shown(content, &["/content2"]).desired, "\"hunter2\"");
     }
 
@@ -156,13 +168,13 @@ mod tests {
             ("\"hunter2\"", "\"other\"")
         );
         let hidden = masked(&edited, Some(&at(&["/content"])), schema).remove(0);
-        assert_eq!((&*hidden.desired, &*hidden.found), (MASK, MASK));
+        assert!(hidden.is_hidden());
     }
 
     #[test]
     fn masks_all_values_if_secrets_are_unknown() {
         let found = masked(&[difference(PropertyPath::property("mode"))], None, None);
-        assert_eq!(found[0].desired, MASK);
+        assert_eq!(found[0].desired, masked_json());
         assert_eq!(found[0].path, "/mode");
     }
 
@@ -176,7 +188,7 @@ mod tests {
             Some(&at(&[])),
             Some(&schema),
         );
-        assert_eq!(found[0].desired, MASK);
+        assert_eq!(found[0].desired, masked_json());
         assert_eq!(found[0].path, "/a~1b");
     }
 }

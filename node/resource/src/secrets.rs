@@ -3,14 +3,9 @@
 //! Detection is based on string matching, so it works regardless of how a secret passed through the
 //! provider.
 
-use anneal_provider_core::{Values, redact};
+pub use anneal_mask::SecretSet;
+use anneal_provider_core::Values;
 use serde_json::Value as Json;
-
-/// Minimum length for substring matching. A shorter secret would match by chance, so it must equal
-/// the whole value.
-const MIN_SUBSTRING_CHARS: usize = 4;
-/// Replacement text for a redacted secret.
-const MASK: &str = "***";
 
 /// Known schemes of the `Authorization` header. For `Bearer abc`, the token `abc` is also masked by
 /// itself, because servers may echo a token without its scheme.
@@ -38,6 +33,11 @@ impl Secrets {
             texts,
             at: pointers.to_vec(),
         }
+    }
+
+    /// Returns the secrets in a form that can search values.
+    pub fn set(&self) -> SecretSet {
+        self.texts.iter().collect()
     }
 
     /// Returns whether `property` is secret or contains a secret.
@@ -78,31 +78,18 @@ fn credentials_in(header: &str) -> Option<&str> {
 }
 
 /// Returns whether `value` contains any of `secrets`.
-pub fn contains_secret(value: &Json, secrets: &[String]) -> bool {
+pub fn contains_secret(value: &Json, secrets: &SecretSet) -> bool {
     let mut found = false;
-    visit_scalars(value, &mut |text| {
-        found |= secrets.iter().any(|secret| {
-            text == secret || (is_distinctive(secret) && text.contains(secret.as_str()))
-        });
-    });
+    visit_scalars(value, &mut |text| found = found || secrets.occurs_in(text));
     found
 }
 
-/// Replaces all secrets in a message with `***`.
+/// Masks `secrets` in a message.
 pub fn masked(text: String, secrets: &[String]) -> String {
-    if secrets.contains(&text) {
-        return MASK.to_owned();
+    if secrets.is_empty() {
+        return text;
     }
-    redact(
-        &text,
-        secrets.iter().filter(|secret| is_distinctive(secret)),
-        MASK,
-    )
-}
-
-/// Returns whether `text` is long enough that a substring match is unlikely to be a coincidence.
-fn is_distinctive(text: &str) -> bool {
-    text.chars().nth(MIN_SUBSTRING_CHARS - 1).is_some()
+    SecretSet::from_iter(secrets).mask(&text)
 }
 
 /// Calls `visit` for every string and number in `value`. Nulls, booleans and empty strings cannot
@@ -120,7 +107,6 @@ fn visit_scalars(value: &Json, visit: &mut impl FnMut(&str)) {
 
 #[cfg(test)]
 mod tests {
-    use anneal_provider_core::truncate;
     use serde_json::json;
 
     use super::*;
@@ -128,7 +114,7 @@ mod tests {
     #[test]
     fn detects_secret_in_nested_value() {
         let properties = json!({"user": "admin", "login": {"password": "swordfish", "pin": 12}});
-        let secrets = texts_at(&properties, &["/login".to_owned()]);
+        let secrets = SecretSet::from_iter(texts_at(&properties, &["/login".to_owned()]));
         assert!(contains_secret(
             &json!({"url": ["http://admin:swordfish@x"]}),
             &secrets
@@ -136,44 +122,6 @@ mod tests {
         assert!(contains_secret(&json!("12"), &secrets));
         assert!(!contains_secret(&json!("admin, 1234, swordfis"), &secrets));
         assert!(!contains_secret(&json!(null), &secrets));
-    }
-
-    #[test]
-    fn redacts_secrets_in_error_messages() {
-        let secrets = ["sword\nfish".to_owned(), "12".to_owned()];
-        let masked = |text: &str| masked(text.to_owned(), &secrets);
-        assert_eq!(masked("bad password sword\nfish!"), "bad password ***!");
-        assert_eq!(masked(r#"got "sword\nfish""#), r#"got "***""#);
-        assert_eq!(
-            masked("exit code 12"),
-            "exit code 12",
-            "short secrets are not matched as substrings"
-        );
-        assert_eq!(masked("12"), "***");
-    }
-
-    #[test]
-    fn redacts_overlapping_and_trimmed_secrets() {
-        let secrets = ["sword", "swordfish", "fishcake", "private key\n"].map(str::to_owned);
-        let masked = |text: &str| masked(text.to_owned(), &secrets);
-        assert_eq!(masked("a swordfish, a swordfishcake"), "a ***, a ***");
-        assert_eq!(masked("invalid: private key"), "invalid: ***");
-    }
-
-    #[test]
-    fn redacts_secret_wherever_it_is_truncated() {
-        let secrets = ["ÄBCDEFGH\nIJKLMNÖP".to_owned()];
-        let output = format!("before {} after", secrets[0]);
-        for max in 0..=output.len() {
-            for cut in [truncate::head(&output, max), truncate::tail(&output, max)] {
-                let message = masked(format!("failed: {cut}"), &secrets);
-                let visible = message.matches(char::is_uppercase).count();
-                assert!(visible < MIN_SUBSTRING_CHARS, "{message}");
-            }
-        }
-        let masked = |text: &str| masked(text.to_owned(), &secrets);
-        assert_eq!(masked("a ÄBCDE\n[…]\nLMNÖP b"), "a ***\n[…]\n*** b");
-        assert_eq!(masked("LMNÖP … ÄBCDE"), "LMNÖP … ÄBCDE");
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use anneal_mask::StreamMask;
 use anneal_seal::WriteKey;
 
 use crate::call::CallContext;
@@ -11,8 +12,7 @@ use crate::failure::Failure;
 use crate::guard::{CommandExit, LOG_MAX_BYTES, LogTarget, Termination};
 use crate::log_file::{LogCursor, LogFile, LogWriter, Logs, LogsRequest, log_read_failure};
 use crate::read_values::digest;
-use crate::redact::SECRET_MIN_BYTES;
-use crate::sandbox::{Sandbox, SecretMask};
+use crate::sandbox::Sandbox;
 
 /// The subdirectory of the host directory that contains the logs.
 const DIR: &str = "output";
@@ -26,7 +26,7 @@ pub struct CommandLog {
     path: PathBuf,
     key: Option<WriteKey>,
     writer: LogWriter,
-    mask: SecretMask,
+    mask: StreamMask,
 }
 
 impl CommandLog {
@@ -41,24 +41,26 @@ impl CommandLog {
             path,
             key,
             writer,
-            mask: SecretMask::new(Sandbox::current().secrets()),
+            mask: StreamMask::new(Sandbox::current().secret_set()),
         }
     }
 
     /// Masks `secrets` in all further output, before the output reaches the disk. The secrets of the
     /// namespace are always masked.
     pub fn add_secrets(&mut self, secrets: &[String]) {
-        self.mask.add(secrets);
+        for secret in secrets {
+            self.mask.secrets.add(secret);
+        }
     }
 
     /// Returns whether `secret` is long enough to be told apart from other output.
     pub fn can_mask(secret: &str) -> bool {
-        secret.trim().len() >= SECRET_MIN_BYTES
+        anneal_mask::can_mask(secret)
     }
 
     /// Returns `text` with the log's secrets masked.
     pub fn mask(&self, text: &str) -> String {
-        self.mask.text(text)
+        self.mask.secrets.mask(text)
     }
 
     /// Appends a chunk of output. A secret may span several chunks.
@@ -79,7 +81,7 @@ impl CommandLog {
         LogTarget {
             path: self.path.clone(),
             key: self.key.clone(),
-            secrets: self.mask.secrets().to_vec(),
+            secrets: self.mask.secrets.iter().cloned().collect(),
         }
     }
 

@@ -157,7 +157,7 @@ fn truncate_message(message: String) -> String {
     let half = MESSAGE_MAX_BYTES / 2 - 8;
     let head = &message[..message.floor_char_boundary(half)];
     let tail = &message[message.ceil_char_boundary(message.len() - half)..];
-    format!("{head}{}{tail}", crate::truncate::OMITTED_MIDDLE)
+    format!("{head}{}{tail}", anneal_mask::OMITTED_MIDDLE)
 }
 
 #[cfg(test)]

@@ -36,7 +36,6 @@ pub mod path;
 pub mod process_id;
 pub mod provider;
 pub mod read_values;
-pub mod redact;
 mod registry;
 pub mod request;
 pub mod sandbox;
@@ -74,7 +73,6 @@ pub use log_file::{Logs, LogsRequest};
 pub use name::{is_physical_name_of, physical_name};
 pub use path::{PropertyPath, Step};
 pub use provider::Provider;
-pub use redact::redact;
 pub use registry::{DuplicateTypeError, Registry};
 pub use request::{
     ActionKind, Aim, Applied, ApplyRequest, ConstraintCheck, ContinueDeleteRequest, Diagnostic,

@@ -12,11 +12,12 @@ use std::io;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
+use anneal_mask::ELLIPSIS;
 use anneal_seal::{Seals, WriteKey};
 use rustix::fs::FlockOperation;
 
 use crate::failure::{Failure, FailureClass};
-use crate::truncate::{self, ELLIPSIS};
+use crate::truncate;
 use segments::parse_segments;
 use writer::DiscardedBytes;
 pub use writer::{LogWriter, for_each_chunk};

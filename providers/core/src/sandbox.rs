@@ -9,7 +9,6 @@
 
 mod cgroup;
 mod limits;
-mod mask;
 mod path;
 mod process;
 mod user;
@@ -20,6 +19,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::{fmt, fs};
 
+use anneal_mask::SecretSet;
 use reqwest::header::{CONNECTION, CONTENT_LENGTH, HeaderMap, HeaderValue, TRANSFER_ENCODING};
 use serde::{Deserialize, Serialize};
 
@@ -28,7 +28,6 @@ use crate::failure::Failure;
 pub use cgroup::CgroupVisit;
 pub(crate) use limits::regain_cpus;
 pub use limits::{ProcessLimits, ProgramLimits};
-pub use mask::SecretMask;
 pub use path::PinnedPath;
 pub use process::{ProcessSandbox, ProgramSandbox};
 pub use user::UnixUser;
@@ -318,7 +317,13 @@ impl Sandbox {
 
     /// Returns `text` with the namespace's secrets masked.
     pub fn mask(&self, text: &str) -> String {
-        SecretMask::new(self.secrets()).text(text)
+        self.secret_set().mask(text)
+    }
+
+    /// Returns the namespace's secrets, for searching several texts.
+    #[doc(hidden)]
+    pub fn secret_set(&self) -> SecretSet {
+        self.secrets().values().collect()
     }
 }
 

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anneal_mask::SecretSet;
 use async_trait::async_trait;
 use serde_json::Value;
 
@@ -40,18 +41,19 @@ struct SandboxedProvider {
     inner: Arc<dyn Provider>,
 }
 
+fn mask_value(secrets: &SecretSet, value: &mut Value) {
+    let mask = |item| mask_value(secrets, item);
+    match value {
+        Value::String(text) => *text = secrets.mask(text),
+        Value::Array(items) => items.iter_mut().for_each(mask),
+        Value::Object(entries) => entries.values_mut().for_each(mask),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}
+
 impl SandboxedProvider {
     fn mask(&self, message: &mut String) {
         *message = self.sandbox.mask(message);
-    }
-
-    fn mask_value(&self, value: &mut Value) {
-        match value {
-            Value::String(text) => self.mask(text),
-            Value::Array(items) => items.iter_mut().for_each(|item| self.mask_value(item)),
-            Value::Object(entries) => entries.values_mut().for_each(|item| self.mask_value(item)),
-            Value::Null | Value::Bool(_) | Value::Number(_) => {}
-        }
     }
 
     async fn call<T>(&self, call: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
@@ -68,10 +70,12 @@ impl SandboxedProvider {
         let mut observed = self.call(read).await?;
         match &mut observed {
             Observed::Absent { because } => because.iter_mut().for_each(|text| self.mask(text)),
+            Observed::Present(found) if found.differences.is_empty() => {}
             Observed::Present(found) => {
+                let secrets = self.sandbox.secret_set();
                 for difference in &mut found.differences {
-                    self.mask_value(&mut difference.desired);
-                    self.mask_value(&mut difference.found);
+                    mask_value(&secrets, &mut difference.desired);
+                    mask_value(&secrets, &mut difference.found);
                 }
             }
         }

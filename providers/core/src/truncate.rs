@@ -1,15 +1,10 @@
 //! Shortens output that is quoted in an error message.
 //!
 //! The member masks secrets after the provider returns, when truncation may already have removed
-//! part of a secret. [`redact`](crate::redact()) finds the remaining part only next to an ellipsis,
-//! so every cut must be marked.
+//! part of a secret. The remaining part is found only next to an ellipsis, so every cut must be
+//! marked.
 
-/// Replaces the omitted start or end of a string.
-pub(crate) const ELLIPSIS: &str = "…";
-/// Replaces the omitted middle of a long message.
-pub(crate) const OMITTED_MIDDLE: &str = "\n[…]\n";
-/// The strings that mark omitted text.
-pub(crate) const MARKERS: [&str; 2] = [ELLIPSIS, OMITTED_MIDDLE];
+use anneal_mask::ELLIPSIS;
 
 /// Returns the start of `text`, followed by an ellipsis if the rest was omitted. The ellipsis
 /// counts towards `max_bytes`.

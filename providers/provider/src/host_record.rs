@@ -2,14 +2,14 @@
 //! and encrypted if the host has a key.
 
 use std::fs::{self, DirBuilder};
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
+use anneal_atomic_file::{AtomicFile, Durability, Options};
 use anneal_seal::{Seals, is_sealed};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
-use tempfile::NamedTempFile;
 
 use anneal_provider_core::blocking::blocking;
 use anneal_provider_core::sandbox::as_member;
@@ -67,21 +67,12 @@ impl HostRecord {
 
     /// Replaces the record atomically, syncing the content to disk.
     pub(crate) fn write(&self, seals: &Seals, plain: &[u8]) -> io::Result<()> {
-        blocking(|| as_member(|| self.put(seals, plain, true)))
+        blocking(|| as_member(|| self.stage(seals, plain, Durability::Content)?.commit()))
     }
 
     /// Replaces the record without syncing, for data that is only relevant until the next reboot.
     pub(crate) fn write_until_reboot(&self, seals: &Seals, plain: &[u8]) -> io::Result<()> {
-        as_member(|| self.put(seals, plain, false))
-    }
-
-    fn put(&self, seals: &Seals, plain: &[u8], durably: bool) -> io::Result<()> {
-        let file = self.write_temp(&seals.seal(self.relative_path(), plain))?;
-        if durably {
-            file.as_file().sync_data()?;
-        }
-        file.persist(&self.path).map_err(|error| error.error)?;
-        Ok(())
+        as_member(|| self.stage(seals, plain, Durability::Unsynced)?.commit())
     }
 
     /// Encrypts a plaintext record in place. A concurrent write or removal takes precedence.
@@ -90,17 +81,23 @@ impl HostRecord {
         let (Some(plain), true) = (written, seals.is_on()) else {
             return Ok(());
         };
-        let file = self.write_temp(&seals.seal(self.relative_path(), &plain))?;
+        let file = self.stage(seals, &plain, Durability::Unsynced)?;
         blocking(|| file.as_file().sync_data())?;
-        let mut installed = fs::read(file.path())?;
+        let mut installed = fs::read(file.temporary_path())?;
         let mut expected = plain;
         loop {
-            match renameat_with(CWD, file.path(), CWD, &self.path, RenameFlags::EXCHANGE) {
+            match renameat_with(
+                CWD,
+                file.temporary_path(),
+                CWD,
+                &self.path,
+                RenameFlags::EXCHANGE,
+            ) {
                 Ok(()) => {}
                 Err(Errno::NOENT) => return Ok(()),
                 Err(error) => return Err(error.into()),
             }
-            let displaced = fs::read(file.path())?;
+            let displaced = fs::read(file.temporary_path())?;
             if displaced == expected {
                 return Ok(());
             }
@@ -116,17 +113,14 @@ impl HostRecord {
         let _ = as_member(|| fs::remove_file(&self.path));
     }
 
-    /// Writes `bytes` to a temporary file in the record's directory. The file is deleted on drop
-    /// unless persisted.
-    fn write_temp(&self, bytes: &[u8]) -> io::Result<NamedTempFile> {
+    /// Encrypts `plain` into a temporary file in the record's directory.
+    fn stage(&self, seals: &Seals, plain: &[u8], durability: Durability) -> io::Result<AtomicFile> {
         let dir = self
             .path
             .parent()
             .expect("a record path has a parent directory");
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-        let mut file = NamedTempFile::new_in(dir)?;
-        file.write_all(bytes)?;
-        Ok(file)
+        Options::new(durability).stage(&self.path, &seals.seal(self.relative_path(), plain))
     }
 
     fn relative_path(&self) -> &[u8] {

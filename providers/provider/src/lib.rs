@@ -38,8 +38,8 @@ pub use anneal_provider_core::{
     Scope, Seals, ShellCommand, ShellExit, Signal, SimpleProvider, Step, TERRAFORM_PROPERTY,
     TIMED_OUT, TlsSettings, TypeSchema, UnixUser, Values, When, WriteKey, agent, choose_tls,
     client_for, default_host_dir, flow_wait, hosted_id, is_hosted, is_physical_name_of, mime,
-    nearest, own_id, physical_name, redact, shown_id, signal_token, signalled_instance,
-    token_digest, truncate, value, without_credentials,
+    nearest, own_id, physical_name, shown_id, signal_token, signalled_instance, token_digest,
+    truncate, value, without_credentials,
 };
 #[doc(hidden)]
 pub use anneal_provider_core::{
@@ -56,3 +56,8 @@ pub use hidden_modes::companion_main;
 pub use http::HttpProvider;
 pub use process::ProcessProvider;
 pub use registry::Registry;
+
+/// Replaces each of `secrets` in `text` with `mask`, by the rule that applies to every output.
+pub fn redact<'a>(text: &str, secrets: impl IntoIterator<Item = &'a String>, mask: &str) -> String {
+    anneal_mask::SecretSet::from_iter(secrets).replace(text, mask)
+}

@@ -11,10 +11,6 @@ use serde_json::Value;
 
 use crate::transcript::Transcript;
 
-/// Minimum length at which a line of a multi-line secret is masked by itself. Shorter lines would
-/// match by chance.
-const SECRET_LINE_MIN_BYTES: usize = 6;
-
 #[derive(Deserialize)]
 pub(crate) struct Provisioner {
     #[serde(rename = "type")]
@@ -117,12 +113,6 @@ impl Block {
         }
         is_complete |= sensitive.is_empty();
         texts.extend(sensitive);
-        // A terminal changes the line endings of a multi-line secret, such as a private key.
-        let lines = texts.iter().flat_map(|secret| secret.lines());
-        let lines = lines.filter(|line| line.trim().len() >= SECRET_LINE_MIN_BYTES);
-        texts.extend(Vec::from_iter(lines.map(str::to_owned)));
-        texts.sort_unstable();
-        texts.dedup();
         Secrets { texts, is_complete }
     }
 }

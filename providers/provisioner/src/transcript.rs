@@ -98,7 +98,7 @@ mod tests {
         let mut tail = Tail::default();
         tail.push(b"swordfish");
         tail.push(&[b'0'; OUTPUT_MAX_BYTES - 5]);
-        let masked = anneal_provider_core::redact(&tail.text(), &["swordfish".to_owned()], "***");
-        assert!(masked.starts_with("…***000"), "{masked}");
+        let masked = anneal_mask::SecretSet::from_iter(["swordfish"]).mask(&tail.text());
+        assert!(masked.starts_with("…******000"), "{masked}");
     }
 }

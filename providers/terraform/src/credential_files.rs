@@ -12,9 +12,9 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
+use anneal_atomic_file::Durability;
 use anneal_provider_core::{ProcessSandbox, Values};
 use serde_json::Value as Json;
-use tempfile::NamedTempFile;
 
 use crate::digest::digest;
 use crate::reserved::Scope;
@@ -62,9 +62,7 @@ pub(crate) fn version_for_revision(
     let mut builder = DirBuilder::new();
     builder.recursive(true).mode(0o700).create(&directory)?;
     // The file is not synced, because no plugin outlives a crash of the host.
-    let file = NamedTempFile::new_in(&directory)?;
-    fs::write(&file, prefix + &version)?;
-    file.persist(path)?;
+    anneal_atomic_file::write(&path, (prefix + &version).as_bytes(), Durability::Unsynced)?;
     Ok(version)
 }
 

@@ -2,10 +2,11 @@
 //! its own schema cache entries.
 
 use std::fs::{self, DirBuilder};
-use std::io::{self, ErrorKind, Write as _};
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
+use anneal_atomic_file::{Durability, Options};
 use anneal_provider_core::blocking::blocking;
 use anneal_provider_core::{Failure, ProgramSandbox, Sandbox};
 use ring::rand::{SystemRandom, generate};
@@ -74,13 +75,11 @@ pub(crate) fn salt(host_dir: &Path) -> io::Result<Vec<u8>> {
             .create(&directory)?;
         let random = generate::<[u8; 32]>(&SystemRandom::new());
         let random = random.map_err(|_| io::Error::other("cannot generate random bytes"))?;
-        let mut file = tempfile::NamedTempFile::new_in(&directory)?;
-        file.write_all(&random.expose())?;
-        blocking(|| file.as_file().sync_data())?;
-        if let Err(failed) = file.persist_noclobber(&path)
-            && failed.error.kind() != ErrorKind::AlreadyExists
+        let file = Options::new(Durability::Content).stage(&path, &random.expose())?;
+        if let Err(error) = blocking(|| file.commit_new())
+            && error.kind() != ErrorKind::AlreadyExists
         {
-            return Err(failed.error);
+            return Err(error);
         }
     }
     fs::read(path)

@@ -69,7 +69,7 @@ fn logs_are_read_from_owning_host_with_secrets_redacted() {
     };
     let text = logs(&["server"]);
     let lines: Vec<&str> = text.lines().collect();
-    assert_eq!(lines[..2], ["with *** and ***", "ready"], "{text}");
+    assert_eq!(lines[..2], ["with ****** and ******", "ready"], "{text}");
     assert!(lines[2].contains(" running since "), "{text}");
     let unredacted = logs(&["server", "--show-secrets"]);
     let shown = anneal.ok(&["stack", "outputs", "web", "token", "--show-secrets"]);

@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
-use tempfile::NamedTempFile;
+use anneal_atomic_file::{AtomicFile, Durability, Options};
 
 use super::authority::IssuedCertificate;
 use crate::exit::{Failure, Outcome};
@@ -45,11 +45,11 @@ impl CertificateFiles {
     /// behind.
     pub(crate) fn create(&self, issued: &IssuedCertificate) -> Outcome {
         let (key, certificate) = self.prepare(issued)?;
-        key.persist_noclobber(&self.key)
-            .map_err(|error| write_error(&self.key, &error.error))?;
-        if let Err(error) = certificate.persist_noclobber(&self.certificate) {
+        key.commit_new()
+            .map_err(|error| write_error(&self.key, &error))?;
+        if let Err(error) = certificate.commit_new() {
             let _ = fs::remove_file(&self.key);
-            return Err(write_error(&self.certificate, &error.error));
+            return Err(write_error(&self.certificate, &error));
         }
         self.sync()
     }
@@ -62,11 +62,11 @@ impl CertificateFiles {
     pub(crate) fn replace(&self, issued: &IssuedCertificate) -> Outcome {
         let (key, certificate) = self.prepare(issued)?;
         let previous_key = fs::read(&self.key).ok();
-        key.persist(&self.key)
-            .map_err(|error| write_error(&self.key, &error.error))?;
-        if let Err(error) = certificate.persist(&self.certificate) {
+        key.commit()
+            .map_err(|error| write_error(&self.key, &error))?;
+        if let Err(error) = certificate.commit() {
             self.restore_key(previous_key.as_deref());
-            return Err(write_error(&self.certificate, &error.error));
+            return Err(write_error(&self.certificate, &error));
         }
         self.sync()
     }
@@ -78,14 +78,14 @@ impl CertificateFiles {
             let _ = fs::remove_file(&self.key);
             return;
         };
-        if let Ok(file) = write_temp_file(&self.key, previous_key, KEY_MODE) {
-            let _ = file.persist(&self.key);
+        if let Ok(file) = stage(&self.key, previous_key, KEY_MODE) {
+            let _ = file.commit();
         }
     }
 
     /// Writes and syncs both files under temporary names, so that only the renames remain to be
     /// done.
-    fn prepare(&self, issued: &IssuedCertificate) -> Outcome<(NamedTempFile, NamedTempFile)> {
+    fn prepare(&self, issued: &IssuedCertificate) -> Outcome<(AtomicFile, AtomicFile)> {
         let directory = self.directory();
         if directory.exists() && !directory.is_dir() {
             let display_path = directory.display();
@@ -97,7 +97,7 @@ impl CertificateFiles {
             .create(directory)
             .map_err(|error| write_error(directory, &error))?;
         let write = |path: &Path, text: &str, mode| {
-            let written = write_temp_file(path, text.as_bytes(), mode);
+            let written = stage(path, text.as_bytes(), mode);
             written.map_err(|error| write_error(path, &error))
         };
         Ok((
@@ -118,12 +118,11 @@ impl CertificateFiles {
 }
 
 /// Writes and syncs a temporary file in the directory of `path`, ready to be renamed to `path`.
-fn write_temp_file(path: &Path, bytes: &[u8], mode: u32) -> io::Result<NamedTempFile> {
-    let directory = path.parent().unwrap_or(Path::new("."));
-    let mut file = NamedTempFile::new_in(directory)?;
-    file.write_all(bytes)?;
+fn stage(path: &Path, bytes: &[u8], mode: u32) -> io::Result<AtomicFile> {
+    let mut file = Options::new(Durability::Unsynced).open(path)?;
     file.as_file()
         .set_permissions(Permissions::from_mode(mode))?;
+    file.write_all(bytes)?;
     file.as_file().sync_all()?;
     Ok(file)
 }

@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
+use anneal_mask::MASK;
 use clap::{Args, Parser, Subcommand};
 use serde::Serialize;
 
@@ -18,8 +19,6 @@ use crate::output::{self, Out, columns};
 
 /// Path at which the distribution packages install the configuration file.
 const DEFAULT_CONFIG_PATH: &str = "/etc/anneal/anneal.toml";
-/// Placeholder printed instead of secret values.
-const MASK: &str = "***";
 
 /// Subcommands of `anneal config`.
 #[derive(Debug, Subcommand)]

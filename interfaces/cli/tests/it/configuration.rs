@@ -86,7 +86,7 @@ fn config_check_reports_effective_values_and_sources() {
     // in the environment therefore unsets the second, which comes from the file.
     assert_setting(
         "encryption-key-command",
-        "\"***\"",
+        "\"******\"",
         "ANNEAL_ENCRYPTION_KEY_COMMAND",
     );
     assert_setting("encryption-key-file", "null", "default");
@@ -201,9 +201,9 @@ fn every_command_has_a_man_page() {
     let generated = anneal_in(directory.path(), &["manual", "man"]);
     assert_eq!(generated.code, 0, "{}", generated.stderr);
     for (page, expected) in [
-        ("anneal.1", "keep it in the declared state"),
+        ("anneal.1", "keep the infrastructure as declared"),
         ("anneal-serve.1", "data\\-dir"),
-        ("anneal-stack-create.1", "on\\-failure"),
+        ("anneal-apply.1", "on\\-failure"),
     ] {
         let text = fs::read_to_string(directory.path().join("man").join(page)).expect(page);
         assert!(text.contains(expected), "{page}");

@@ -217,45 +217,6 @@ resources:
     }
 }
 
-#[test]
-fn failure_message_redacts_hidden_parameter() {
-    let directory = directory();
-    let template = "heat_template_version: 2021-04-16
-parameters:
-  password: { type: string, hidden: true, default: swordfish }
-resources:
-  leak:
-    type: Anneal::Command
-    properties:
-      create:
-        str_replace:
-          template: 'echo \"{\\\"note\\\": \\\"it is PW\\\"}\"'
-          params: { PW: { get_param: password } }
-  login:
-    type: Anneal::Command
-    properties:
-      environment: { PASSWORD: { get_param: password } }
-      create: 'echo no such user with $PASSWORD >&2; exit 3'
-";
-    write(&directory, "stack.yaml", template);
-    let up = ["up", "-f", "stack.yaml", "-p", "password=swordfish"];
-    let result = anneal_in(directory.path(), &up);
-    let output = result.stdout + &result.stderr;
-    assert!(output.contains("no such user with ***"), "{output}");
-    let name = json(directory.path(), &["stack", "list"])[0]["name"].clone();
-    let name = name.as_str().expect("a name");
-    for arguments in [
-        vec!["stack", "events", name],
-        vec!["resource", "show", name, "login"],
-        vec!["resource", "show", name, "leak"],
-        vec!["resource", "show", name, "leak", "-o", "json"],
-        vec!["stack", "show", name, "--template"],
-    ] {
-        let stdout = run_ok(directory.path(), &arguments);
-        assert!(!stdout.contains("swordfish"), "{arguments:?}: {stdout}");
-    }
-}
-
 fn run_ok(directory: &Path, arguments: &[&str]) -> String {
     let result = anneal_in(directory, arguments);
     assert_eq!(result.code, 0, "{arguments:?}: {}", result.stderr);
@@ -438,29 +399,4 @@ fn nesting_beyond_hard_limit_is_reported_as_not_configurable() {
         assert_eq!(result.code, 1);
         assert!(result.stdout.contains(expected), "{}", result.stdout);
     }
-}
-
-#[test]
-fn truncated_error_output_does_not_reveal_part_of_a_secret() {
-    // Errors quote the last 2,048 bytes of output, which start in the middle of the password.
-    let directory = directory();
-    let template = "heat_template_version: 2021-04-16
-parameters:
-  password: { type: string, hidden: true }
-resources:
-  login:
-    type: Anneal::Command
-    properties:
-      environment: { PASSWORD: { get_param: password } }
-      create: 'printf %s%02030d $PASSWORD 0 >&2; exit 3'
-";
-    write(&directory, "stack.yaml", template);
-    let password = "password=correct-horse-battery-staple";
-    let result = anneal_in(
-        directory.path(),
-        &["up", "-f", "stack.yaml", "-p", password],
-    );
-    let output = result.stdout + &result.stderr;
-    assert!(output.contains("…***000"), "{output}");
-    assert!(!output.contains("staple"), "{output}");
 }

@@ -5,6 +5,7 @@
 //! update of the root stack.
 
 use anneal_client::Text;
+use anneal_mask::MASK;
 use anneal_proto::v1;
 use anneal_template::{Limits, document, override_file};
 use axum::http::StatusCode;
@@ -22,9 +23,6 @@ use crate::{
     failure::ApiError,
     nested::HeatStack,
 };
-
-/// The placeholder for a secret in a response.
-const MASK: &str = "******";
 
 /// Handles `PUT` and `PATCH /stacks/{stack}/{id}` for a nested stack.
 pub(super) async fn update(call: &Call, stack: HeatStack, mode: SubmitMode) -> ApiResult {

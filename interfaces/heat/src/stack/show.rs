@@ -208,7 +208,7 @@ pub(crate) fn render_details(call: &Call, stack: &HeatStack, reason: &str) -> Js
 fn parameters(call: &Call, stack: &HeatStack) -> JsonObject {
     let declared = stack.parameters.iter().map(|parameter| {
         let value = if parameter.hidden {
-            "******".to_owned()
+            anneal_mask::MASK.to_owned()
         } else {
             formatting::format_parameter(&parameter.json)
         };

@@ -3,10 +3,11 @@
 //! Only identifying settings are stored, so the record contains no credentials.
 
 use std::fs;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use anneal_atomic_file::Durability;
 use anneal_hcl_config::Module;
 use anneal_hcl_config::backend::Backend;
 use anneal_hcl_eval::evaluate_constant;
@@ -81,11 +82,7 @@ pub(crate) fn remember(
     let path = data_dir.join(RECORD_FILE);
     let write = || -> io::Result<()> {
         fs::create_dir_all(data_dir)?;
-        let mut file = tempfile::NamedTempFile::new_in(data_dir)?;
-        file.write_all(&serde_json::to_vec(&record)?)?;
-        file.as_file().sync_all()?;
-        file.persist(&path)?;
-        Ok(())
+        anneal_atomic_file::write(&path, &serde_json::to_vec(&record)?, Durability::Content)
     };
     write().map_err(|error| Diagnostic::error(format!("cannot write {}: {error}", path.display())))
 }

@@ -2,11 +2,11 @@
 
 use std::{
     collections::BTreeMap,
-    fs::{self, File},
-    io::{self, Write},
+    fs, io,
     path::{Path, PathBuf},
 };
 
+use anneal_atomic_file::{Durability, Options};
 use serde::{Deserialize, Serialize};
 
 pub(super) const FILE_NAME: &str = "modules.json";
@@ -52,12 +52,7 @@ pub(super) fn write(directory: &Path, manifest: &Manifest) -> io::Result<()> {
     };
     let children = manifest.values().filter(|record| !record.key.is_empty());
     let modules = [root].into_iter().chain(children.cloned()).collect();
-    let temporary = directory.join(format!(".{FILE_NAME}"));
-    // Remove any existing temporary file first. If that file is a symbolic link, writing to it
-    // would overwrite the link's target.
-    let _ = fs::remove_file(&temporary);
-    let mut file = File::create_new(&temporary)?;
-    file.write_all(&serde_json::to_vec(&Document { modules })?)?;
-    file.sync_all()?;
-    fs::rename(temporary, directory.join(FILE_NAME))
+    let bytes = serde_json::to_vec(&Document { modules })?;
+    let options = Options::new(Durability::Content).mode(0o666);
+    options.write(&directory.join(FILE_NAME), &bytes)
 }

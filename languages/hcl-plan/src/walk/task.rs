@@ -17,7 +17,7 @@ use crate::object::ResourceType;
 use crate::providers::{
     PlanRequest, ProviderDiagnostic, ProviderInstance, ProviderObject, Response,
 };
-use crate::report::mask;
+use crate::report::secrets_in;
 use crate::scope::Site;
 use crate::state::StateObject;
 
@@ -226,9 +226,9 @@ pub(super) fn translate(
     secrets: impl Fn() -> Value,
 ) -> Diagnostics {
     let convert = |diagnostic: ProviderDiagnostic| {
-        let secrets = secrets();
+        let secrets = secrets_in(&secrets());
         let [summary, detail] =
-            [diagnostic.summary, diagnostic.detail].map(|it| mask(it, &secrets));
+            [diagnostic.summary, diagnostic.detail].map(|text| secrets.mask(&text));
         Diagnostic {
             severity: diagnostic.severity,
             span: template.map(|template| template.locate(&diagnostic.path).clone()),

@@ -251,10 +251,7 @@ fn provider_errors_do_not_quote_secrets() {
         }
         "#,
     );
-    let masked = [
-        r#"name="(sensitive value)""#,
-        r#"password="(sensitive value)""#,
-    ];
+    let masked = [r#"name="******""#, r#"password="******""#];
     assert_contains(&setup.errors(), &masked);
 }
 

@@ -3,6 +3,7 @@
 //! Clients generate tokens, and the cluster stores only their digests. The fixed prefix lets secret
 //! scanners recognize leaked tokens.
 
+use anneal_mask::MASK;
 use anneal_statemachine::digest::Digest;
 use sha2::{Digest as _, Sha256};
 
@@ -69,7 +70,7 @@ pub(crate) fn check_id(id: &str) -> Result<(), String> {
 pub fn redact_tokens(path: &str) -> String {
     let parts = path
         .split('/')
-        .map(|part| if is_signal_token(part) { "*" } else { part });
+        .map(|part| if is_signal_token(part) { MASK } else { part });
     parts.collect::<Vec<_>>().join("/")
 }
 
@@ -100,7 +101,7 @@ mod tests {
     #[test]
     fn signal_token_is_redacted_from_path() {
         let path = "/v1/default/stacks/shop/1/resources/web/signal/signal_abc";
-        let redacted = "/v1/default/stacks/shop/1/resources/web/signal/*";
+        let redacted = "/v1/default/stacks/shop/1/resources/web/signal/******";
         assert_eq!(redact_tokens(path), redacted);
     }
 }

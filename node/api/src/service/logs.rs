@@ -10,10 +10,6 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use anneal_planner::submit::{
-    Unavailable, read_parameters,
-    values::{SecretScope, StackValues},
-};
 use anneal_proto::v1::{self, resources_client::ResourcesClient};
 use anneal_provider_core::{Logs, LogsRequest, Values as Properties};
 use anneal_resource::config::hidden_texts;
@@ -24,6 +20,10 @@ use anneal_statemachine::{
     id::{InstanceId, ResourceId, StackId},
 };
 use anneal_store::replica::{Replica, Rows};
+use anneal_submission::{
+    Unavailable, read_parameters,
+    values::{SecretScope, StackValues},
+};
 use tonic::{Code, Request, Response, Status};
 
 use super::{
@@ -44,10 +44,6 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of transitive dependencies to collect secrets from. Any dependency may have
 /// passed a secret to the resource, so its secrets must be masked too.
 const MAX_DEPENDENCIES: usize = 1_000;
-
-/// Minimum length at which an individual line of a multi-line secret is masked. Shorter lines would
-/// match by chance.
-const MIN_SECRET_LINE_CHARS: usize = 6;
 
 /// A resource whose log is requested, with the data needed to mask secrets in the log.
 struct LogSource {
@@ -291,13 +287,6 @@ fn secrets(api: &Api, rows: &Rows<'_>, log_source: &LogSource) -> io::Result<Vec
             ));
         }
     }
-    // Multi-line secrets such as private keys may be printed line by line.
-    let lines = secrets
-        .iter()
-        .flat_map(|secret| secret.lines().map(str::trim));
-    let lines = lines.filter(|line| line.chars().count() >= MIN_SECRET_LINE_CHARS);
-    let lines: BTreeSet<String> = lines.map(str::to_owned).collect();
-    secrets.extend(lines);
     let properties = rows
         .properties(log_source.object.instance)?
         .unwrap_or_default();
@@ -309,9 +298,6 @@ fn secrets(api: &Api, rows: &Rows<'_>, log_source: &LogSource) -> io::Result<Vec
             secrets.extend(texts_at(&inputs.into(), &evaluated.sensitive));
         }
     }
-    secrets.retain(|secret| !secret.is_empty());
-    secrets.sort_unstable();
-    secrets.dedup();
     Ok(secrets)
 }
 

@@ -1,9 +1,7 @@
 //! Masks the parts of a JSON value that a list of JSON pointers selects. Performs no I/O.
 
+pub(crate) use anneal_mask::MASK;
 use serde_json::Value;
-
-/// The placeholder for a hidden value.
-pub(crate) const MASK: &str = "******";
 
 /// Replaces the value at each JSON pointer with [`MASK`]. The empty pointer selects the whole
 /// value.

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, Write as _};
+use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use anneal_atomic_file::{Durability, Options};
 use anneal_provider_core::Sandbox;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -15,6 +16,7 @@ use super::{owner, tree};
 pub(super) const PLAN: &str = "plan";
 pub(super) const APPLY: &str = "apply";
 pub(super) const STAGED: &str = "staged";
+pub(super) const RETAINED: &str = "retained";
 pub(super) const MANIFEST: &str = "manifest.json";
 pub(super) const DESTROYED: &str = "destroyed.json";
 pub(super) const LOCK: &str = "lock";
@@ -113,6 +115,7 @@ impl Storage {
         let lock = self.lock_files()?;
         owner::assign(&self.path(PLAN), sandbox)?;
         owner::assign(&self.path(APPLY), sandbox)?;
+        owner::assign(&self.path(RETAINED), sandbox)?;
         owner::allow_passage(&self.0, STORAGE_LEVELS, sandbox)?;
         Ok(lock)
     }
@@ -146,6 +149,9 @@ impl Storage {
         };
         let previous = self.manifest()?.unwrap_or_default();
         if previous.id != id {
+            if ![0, stack].contains(&previous.stack.id) {
+                self.retain(previous.stack.id, sandbox)?;
+            }
             let (apply, files) = (self.path(APPLY), staged.join("files"));
             owner::create(&apply, sandbox)?;
             owner::assign(&files, sandbox)?;
@@ -160,6 +166,27 @@ impl Storage {
             write_json(&self.path(MANIFEST), &manifest)?;
         }
         self.discard(&staged)
+    }
+
+    /// Saves the files that the deleted stack `id` left in `apply/`, before a new stack of the same
+    /// name replaces them. They may belong to objects that were retained or abandoned.
+    ///
+    /// The files are copied, because running plugins have their working directory in `apply/`.
+    fn retain(&self, id: u64, sandbox: &Sandbox) -> io::Result<()> {
+        let (apply, retained) = (self.path(APPLY), self.path(RETAINED));
+        if apply.is_dir() {
+            owner::create(&retained, sandbox)?;
+            owner::run_as(sandbox, || {
+                tree::create_directory(&retained, Path::new(&id.to_string()))?;
+                copy_all(&apply, &self.retained(id), &tree::scan(&apply)?, sandbox)
+            })?;
+        }
+        // An install that is repeated after a crash must not save the new stack's files.
+        write_json(&self.path(MANIFEST), &Manifest::default())
+    }
+
+    pub(super) fn retained(&self, id: u64) -> PathBuf {
+        self.path(RETAINED).join(id.to_string())
     }
 
     /// Removes the files in `apply/` that the `next` upload no longer contains. Files that running
@@ -235,9 +262,7 @@ pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T
 }
 
 fn write_json(path: &Path, value: &impl Serialize) -> io::Result<()> {
-    let temporary = path.with_extension("new");
-    let mut file = create_private(&temporary)?;
-    file.write_all(&serde_json::to_vec(value)?)?;
-    file.sync_all()?;
-    fs::rename(temporary, path)
+    Options::new(Durability::Content)
+        .temporary(path.with_extension("new"))
+        .write(path, &serde_json::to_vec(value)?)
 }

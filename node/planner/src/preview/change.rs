@@ -125,13 +125,14 @@ pub(super) fn secret_attributes(
     attributes: &Values,
 ) -> BTreeSet<String> {
     let secrets = Secrets::at(&after.properties, &after.sensitive);
+    let texts = secrets.set();
     let is_secret = |name: &str, value: &Json| {
         let declared = schema.and_then(|schema| schema.attribute(name));
         let computed_from = declared.and_then(|it| it.computed_from.as_deref());
         declared.is_some_and(|it| it.secret)
             || computed_from.is_some_and(|property| secrets.covers_property(property))
             || secrets.covers_property(name)
-            || contains_secret(value, &secrets.texts)
+            || contains_secret(value, &texts)
     };
     let secret = attributes.iter().filter(|(name, it)| is_secret(name, it));
     secret.map(|(name, _)| name.clone()).collect()

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use anneal_definition::Evaluator;
+use anneal_plan::MASK;
 use anneal_proto::v1;
 use anneal_provider_core::{PropertySchema, TypeSchema, Values};
 use anneal_statemachine::{
@@ -12,18 +13,15 @@ use anneal_statemachine::{
     id::{StackId, Text},
 };
 use anneal_store::replica::Replica;
-use bytes::Bytes;
-use serde_json::Value as Json;
-
-use super::NESTED_TYPE;
-use crate::submit::{
+use anneal_submission::{
     Compiler, PreparedChange, StackReader as _, SubmitError, each_desired, read_fragment,
     read_head, read_parameters,
     values::{SecretScope, StackValues},
 };
+use bytes::Bytes;
+use serde_json::Value as Json;
 
-/// Placeholder shown instead of a secret.
-const MASK: &str = "******";
+use super::NESTED_TYPE;
 
 /// Adds the template's description and parameter values to `summary`.
 ///

@@ -14,13 +14,13 @@ use anneal_statemachine::{
     id::{InstanceId, Text},
     row::InstanceRow,
 };
+use anneal_submission::SubmitError;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use serde_json::Value as Json;
 use tokio::runtime::Handle;
 
 use super::{planner::Planner, read_call::MAX_CONCURRENT_READS};
-use crate::submit::SubmitError;
 
 /// The result of reading an object from its provider. `Ok(None)` means that the object no longer
 /// exists. A skipped read yields an `ObjectState` in which only `private` is set.
@@ -120,7 +120,7 @@ impl Planner<'_> {
         let Ok(after) = Handle::current().block_on(self.desired_config(definition)) else {
             return Ok(Vec::new());
         };
-        let secrets = [before.secrets, after.secrets].concat();
+        let secrets = before.secrets.iter().chain(&after.secrets).collect();
         let values = self.values();
         let drifted = found.iter().filter_map(|(name, found)| {
             let planned = planned.get(name).filter(|it| *it != found)?;

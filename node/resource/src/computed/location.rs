@@ -16,7 +16,7 @@ use anneal_store::replica::{Replica, Rows};
 use serde_json::{Value as Json, json};
 
 use super::ConfigError;
-use crate::secrets::contains_secret;
+use crate::secrets::{SecretSet, contains_secret};
 use crate::values::reported_value;
 
 /// The provider settings that determine where an object lives, such as an endpoint address, as of
@@ -73,7 +73,8 @@ impl AppliedLocation {
     /// provider configuration. A value that contains one of `secrets` is stored as a digest.
     pub(super) fn of_public(computed: &Json, secrets: &[String]) -> Self {
         let mut location = Self::default();
-        location.record(computed, |value| contains_secret(value, secrets));
+        let secrets = SecretSet::from_iter(secrets);
+        location.record(computed, |value| contains_secret(value, &secrets));
         location
     }
 

@@ -9,6 +9,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
+use anneal_atomic_file::{Durability, Options};
 use anneal_store::cluster_id::descends_from;
 use serde::{Deserialize, Serialize};
 
@@ -65,9 +66,10 @@ fn write(host_dir: &Path, cluster_id: &str, data_dir: &Path) -> io::Result<()> {
         .create(&directory)?;
     let name = blake3::hash(record.data_dir.as_os_str().as_encoded_bytes());
     let path = directory.join(name.to_hex().as_str());
-    let unfinished = path.with_extension("unfinished");
-    fs::write(&unfinished, serde_json::to_vec(&record)?)?;
-    fs::rename(unfinished, path)
+    Options::new(Durability::Unsynced)
+        .mode(0o666)
+        .temporary(path.with_extension("unfinished"))
+        .write(&path, &serde_json::to_vec(&record)?)
 }
 
 fn records(host_dir: &Path) -> impl Iterator<Item = (PathBuf, Record)> {

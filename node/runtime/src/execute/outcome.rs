@@ -349,10 +349,11 @@ fn reported_values(schema: &TypeSchema, object: &ObjectState, secrets: &Secrets)
         secret.contains(name.as_str()) && found.as_str() == Some(reference.as_str())
     });
     let reference = serde_json::Value::from(reference.as_str());
-    let reference_secret = reference_secret || contains_secret(&reference, &secrets.texts);
+    let texts = secrets.set();
+    let reference_secret = reference_secret || contains_secret(&reference, &texts);
     let mut values = vec![reported_value(None, &reference, reference_secret)];
     for (name, found) in &object.attributes {
-        let sensitive = secret.contains(name.as_str()) || contains_secret(found, &secrets.texts);
+        let sensitive = secret.contains(name.as_str()) || contains_secret(found, &texts);
         values.push(reported_value(Some(name), found, sensitive));
     }
     values
@@ -440,7 +441,7 @@ mod tests {
         let ActionResult::Indeterminate { message, .. } = failed else {
             panic!("expected an unknown outcome");
         };
-        assert_eq!(&*message, "no *** here");
+        assert_eq!(&*message, "no ****** here");
         let object = ObjectState {
             physical_id: "i-1".to_owned(),
             attributes: [("url".to_owned(), json!("x:swordfish@y"))]

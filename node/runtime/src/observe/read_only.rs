@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use anneal_mask::MASK;
 use anneal_provider_core::{IgnoredPaths, ObjectState, PropertyDifference, PropertyPath};
 use anneal_resource::values::canonical;
 use anneal_statemachine::{digest::value_digest, id::Text, row::AttributeRow};
@@ -49,8 +50,8 @@ pub(super) fn changed_results(
             differences.truncate(start);
             differences.push(PropertyDifference {
                 path,
-                desired: "***".into(),
-                found: "***".into(),
+                desired: MASK.into(),
+                found: MASK.into(),
             });
         }
     }
@@ -127,7 +128,7 @@ mod tests {
         let shown = differences.map(|it| format!("{} {} {}", it.path, it.desired, it.found));
         assert_eq!(
             shown.collect::<Vec<_>>(),
-            [r#"body.address "one" "two""#, r#"token "***" "***""#]
+            [r#"body.address "one" "two""#, r#"token "******" "******""#]
         );
     }
 }

@@ -1,16 +1,16 @@
 //! Scheduled backups. A member writes backups periodically and retains only the newest.
 
 use std::{
-    fs::{self, File, OpenOptions},
+    fs,
     io::{self, BufWriter},
-    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
     time::{Duration, SystemTime},
 };
 
+use anneal_atomic_file::{Durability, Options};
 use tokio_util::sync::CancellationToken;
 
-use crate::{replica::Replica, storage::files};
+use crate::replica::Replica;
 
 /// File name prefix and suffix of scheduled backups. Files with other names are never removed.
 const NAME_AFFIXES: [&str; 2] = ["anneal-", ".backup"];
@@ -104,36 +104,17 @@ fn create_backup(
         NAME_AFFIXES[1]
     );
     let path = directory.join(format!("{}{now}{suffix}", NAME_AFFIXES[0]));
-    write_private_file(&path, |out| super::write(replica, data_dir, out).map(drop))?;
+    let options = Options::new(Durability::Full).temporary(path.with_extension("unfinished"));
+    let mut out = BufWriter::new(options.open(&path)?);
+    super::write(replica, data_dir, &mut out)?;
+    out.into_inner()
+        .map_err(io::IntoInnerError::into_error)?
+        .commit()?;
     let mut existing = own_backups(directory, &suffix)?;
     existing.sort();
     let surplus = existing.len().saturating_sub(backups.keep.max(1));
     existing.drain(..surplus).try_for_each(fs::remove_file)?;
     Ok(path)
-}
-
-/// Atomically writes a file that only its owner can read.
-fn write_private_file(
-    path: &Path,
-    write: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,
-) -> io::Result<()> {
-    let unfinished = path.with_extension("unfinished");
-    let file = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&unfinished)?;
-    let mut out = BufWriter::new(file);
-    let written = write(&mut out)
-        .and_then(|()| out.into_inner().map_err(io::IntoInnerError::into_error))
-        .and_then(|file| file.sync_all());
-    if let Err(error) = written {
-        // Remove the partial file, since the disk may be full.
-        let _ = fs::remove_file(&unfinished);
-        return Err(error);
-    }
-    files::rename_directory(&unfinished, path)
 }
 
 /// Abbreviates a cluster ID for use in file names.

@@ -12,10 +12,9 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use anneal_atomic_file::{Durability, Options};
 use anneal_statemachine::level::NEWEST;
 use rustix::fs::FlockOperation;
-
-use super::files;
 
 /// Highest directory format that this release can read.
 const NEWEST_FORMAT: u32 = format_of(NEWEST);
@@ -282,17 +281,9 @@ fn write_format(directory: &Path, format: u32) -> io::Result<()> {
 
 /// Atomically and durably writes `line` to the file `name`.
 fn write_file(directory: &Path, name: &str, line: &str) -> io::Result<()> {
-    let new = directory.join(format!("{name}.new"));
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(FILE_MODE)
-        .open(&new)?;
-    writeln!(file, "{line}")?;
-    file.sync_all()?;
-    fs::rename(&new, directory.join(name))?;
-    files::flush_directory(directory)
+    Options::new(Durability::Full)
+        .temporary(directory.join(format!("{name}.new")))
+        .write(&directory.join(name), format!("{line}\n").as_bytes())
 }
 
 #[cfg(test)]

@@ -4,8 +4,9 @@ use std::collections::VecDeque;
 use std::io::Read;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use anneal_mask::{SecretSet, StreamMask};
+
 use crate::log_file::{LogWriter, for_each_chunk};
-use crate::sandbox::SecretMask;
 use crate::truncate;
 
 /// A shared buffer with the last bytes of a stream.
@@ -28,7 +29,7 @@ impl Tail {
         stream: impl Read,
         max: usize,
         log: &LogWriter,
-        mut mask: SecretMask,
+        mut mask: StreamMask,
     ) {
         for_each_chunk(stream, |bytes| {
             self.push(bytes, max);
@@ -62,12 +63,12 @@ impl Tail {
     }
 
     /// Like [`Self::text`], but with secrets masked. An ellipsis marks omitted output.
-    pub(super) fn masked_text(&self, max: usize, mask: &SecretMask) -> String {
+    pub(super) fn masked_text(&self, max: usize, secrets: &SecretSet) -> String {
         let mut text = self.text(usize::MAX);
         if self.lock().truncated {
             text = truncate::decode_tail(text.as_bytes());
         }
-        truncate::tail(&mask.text(&text), max)
+        truncate::tail(&secrets.mask(&text), max)
     }
 
     /// Returns the last non-blank line. Returns `None` if the output is blank or the start of that
@@ -103,7 +104,7 @@ mod tests {
         ) {
             let tail = Tail::default();
             for piece in printed.chunks(piece) {
-                tail.follow(piece, max, &LogWriter::default(), SecretMask::default());
+                tail.follow(piece, max, &LogWriter::default(), StreamMask::default());
             }
             let end = &printed[printed.len().saturating_sub(max)..];
             prop_assert_eq!(tail.text(usize::MAX), String::from_utf8_lossy(end).into_owned());
@@ -122,7 +123,7 @@ mod tests {
             &b"first\nsecond\n\n"[..],
             12,
             &LogWriter::default(),
-            SecretMask::default(),
+            StreamMask::default(),
         );
         assert_eq!(tail.last_line().as_deref(), Some("second"));
         assert_eq!(tail.text(3), "d\n\n");
@@ -131,7 +132,7 @@ mod tests {
             &b"{\"a\": 1, \"b\": 2}"[..],
             10,
             &LogWriter::default(),
-            SecretMask::default(),
+            StreamMask::default(),
         );
         assert_eq!(tail.last_line(), None);
         assert!(tail.has_ended());

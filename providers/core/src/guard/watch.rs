@@ -10,6 +10,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use anneal_mask::{SecretSet, StreamMask};
 use rustix::process::{
     Pid, Signal, WaitId, WaitIdOptions, WaitOptions, getpid, kill_process, kill_process_group,
     set_child_subreaper, waitid, waitpid,
@@ -24,7 +25,7 @@ use super::{
 use crate::call::BootTime;
 use crate::host_lock::HostLock;
 use crate::log_file::LogWriter;
-use crate::sandbox::{ProcessSandbox, SecretMask};
+use crate::sandbox::ProcessSandbox;
 use crate::script::hide_script;
 
 /// Interval between lease checks. A command must not outlive its lease by more than a second.
@@ -171,8 +172,8 @@ fn run_guarded(
     }
     let group = Pid::from_child(&command);
     let (output, errors) = (Tail::default(), Tail::default());
-    let mut mask = SecretMask::new(&request.sandbox.secrets);
-    mask.add(&request.secrets);
+    let secrets = request.sandbox.secrets.values().chain(&request.secrets);
+    let mask = StreamMask::new(SecretSet::from_iter(secrets));
     let log_writer = request
         .log
         .as_deref()
@@ -235,7 +236,7 @@ fn run_guarded(
     Some(GuardReport::Ended {
         how,
         last_line: output.last_line(),
-        error_tail: errors.masked_text(ERROR_TAIL_BYTES, &mask),
+        error_tail: errors.masked_text(ERROR_TAIL_BYTES, &mask.secrets),
         left: background,
     })
 }
@@ -374,7 +375,7 @@ fn check_runnable(request: &GuardRequest) -> Result<(), String> {
     }
 }
 
-fn spawn_output_reader(tail: &Tail, stream: PipeReader, log_writer: &LogWriter, mask: SecretMask) {
+fn spawn_output_reader(tail: &Tail, stream: PipeReader, log_writer: &LogWriter, mask: StreamMask) {
     let (tail, log_writer) = (tail.clone(), log_writer.clone());
     thread::spawn(move || tail.follow(stream, OUTPUT_MAX_BYTES, &log_writer, mask));
 }

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::PermissionsExt as _;
+use std::io::{self, Read as _};
 use std::path::Path;
 
+use anneal_atomic_file::{Durability, Options};
 use anneal_hcl_syntax::{
     Block, Diagnostic, Diagnostics, Expr, MAX_SOURCE_BYTES, Source, has_errors, parse_native, quote,
 };
@@ -73,15 +73,11 @@ impl LockFile {
             .take_while(|line| line.starts_with('#'));
         let comment: String = comment.filter(|line| line.ends_with('\n')).collect();
         let header = if comment.is_empty() { HEADER } else { &comment };
-        let write = || {
-            let mut file = tempfile::Builder::new()
-                .permissions(std::fs::Permissions::from_mode(0o666))
-                .tempfile_in(directory)?;
-            file.write_all(format!("{header}{self}").as_bytes())?;
-            file.persist(directory.join(LOCK_FILE))?;
-            Ok(())
-        };
-        write().map_err(|error| file_error("write", &error))
+        let text = format!("{header}{self}");
+        Options::new(Durability::Unsynced)
+            .mode(0o666)
+            .write(&directory.join(LOCK_FILE), text.as_bytes())
+            .map_err(|error| file_error("write", &error))
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use anneal_mask::SecretSet;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -145,9 +146,9 @@ impl CommandSpec {
     }
 
     pub(super) fn to_object(&self, physical_id: String, attributes: Values) -> ObjectState {
-        let (sandbox, mut spec) = (Sandbox::current(), self.clone());
-        if !sandbox.secrets().is_empty() {
-            let secret = attributes.iter().filter(|it| has_secret(&sandbox, it.1));
+        let (secrets, mut spec) = (Sandbox::current().secret_set(), self.clone());
+        if !secrets.is_empty() {
+            let secret = attributes.iter().filter(|it| has_secret(&secrets, it.1));
             spec.secret_attributes
                 .extend(secret.map(|(name, _)| name.clone()));
         }
@@ -161,11 +162,11 @@ impl CommandSpec {
     }
 }
 
-fn has_secret(sandbox: &Sandbox, value: &Value) -> bool {
+fn has_secret(secrets: &SecretSet, value: &Value) -> bool {
     match value {
-        Value::String(text) => sandbox.mask(text) != *text,
-        Value::Array(items) => items.iter().any(|item| has_secret(sandbox, item)),
-        Value::Object(entries) => entries.values().any(|item| has_secret(sandbox, item)),
+        Value::String(text) => secrets.occurs_in(text),
+        Value::Array(items) => items.iter().any(|item| has_secret(secrets, item)),
+        Value::Object(entries) => entries.values().any(|item| has_secret(secrets, item)),
         Value::Null | Value::Bool(_) | Value::Number(_) => false,
     }
 }

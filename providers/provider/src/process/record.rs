@@ -15,11 +15,12 @@
 //! unencrypted while such a supervisor is running.
 
 use std::fs::{self, DirBuilder};
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use anneal_atomic_file::Durability;
 use anneal_seal::{Seals, WriteKey, is_sealed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -301,10 +302,8 @@ fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
 }
 
 fn write<T: Serialize>(dir: &Path, name: &str, value: &T) -> io::Result<()> {
-    let mut file = tempfile::NamedTempFile::new_in(dir)?;
-    file.write_all(&serde_json::to_vec(value)?)?;
-    file.persist(dir.join(name)).map_err(|error| error.error)?;
-    Ok(())
+    let bytes = serde_json::to_vec(value)?;
+    anneal_atomic_file::write(&dir.join(name), &bytes, Durability::Unsynced)
 }
 
 #[cfg(test)]

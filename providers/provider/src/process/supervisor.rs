@@ -11,6 +11,7 @@ use std::process::{Command, ExitCode, ExitStatus, Stdio};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
+use anneal_mask::StreamMask;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, setsid, waitid};
 use tokio::process::Child;
@@ -27,7 +28,7 @@ use anneal_provider_core::log_file::{LogWriter, for_each_chunk};
 use anneal_provider_core::process_id::{
     INSTANCE_VARIABLE, ProcessId, RECORD_VARIABLE, record_name, runs_in_group,
 };
-use anneal_provider_core::sandbox::{ProgramSandbox, SecretMask};
+use anneal_provider_core::sandbox::ProgramSandbox;
 use anneal_provider_core::script::hide_script;
 
 /// The hidden subcommand that spawns a detached supervisor and exits.
@@ -342,7 +343,8 @@ impl RunningProcess {
             )
         })?;
         let (sender, output_drained) = oneshot::channel();
-        let (log, mut mask) = (log.clone(), SecretMask::new(&sandbox.secrets));
+        let log = log.clone();
+        let mut mask = StreamMask::new(sandbox.secrets.values().collect());
         thread::spawn(move || {
             for_each_chunk(output, |bytes| log.append(&mask.push(bytes)));
             log.append(&mask.finish());

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use anneal_atomic_file::Durability;
 use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize};
-use tempfile::NamedTempFile;
 
 use super::error::Error;
 
@@ -123,10 +123,7 @@ impl DigestCache {
     fn write(&self, all: &BTreeMap<String, CachedDigest>) -> io::Result<()> {
         let dir = self.file.parent().unwrap_or(Path::new("."));
         fs::create_dir_all(dir)?;
-        let mut file = NamedTempFile::new_in(dir)?;
-        file.write_all(&serde_json::to_vec(all)?)?;
-        file.persist(&self.file)?;
-        Ok(())
+        anneal_atomic_file::write(&self.file, &serde_json::to_vec(all)?, Durability::Unsynced)
     }
 }
 

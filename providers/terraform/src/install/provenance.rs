@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::{fs, io};
 
+use anneal_atomic_file::Durability;
 use serde::{Deserialize, Serialize};
-use tempfile::NamedTempFile;
 
 use super::digest::hex;
 use super::sources::ProviderSources;
@@ -49,12 +49,9 @@ impl Provenance {
         record.archives.insert(archive);
         record.listed.extend(listed.iter().cloned());
         let write = || -> io::Result<()> {
-            let dir = places.host_dir().join(RECORDS_DIR);
-            fs::create_dir_all(&dir)?;
-            let file = NamedTempFile::new_in(dir)?;
-            serde_json::to_writer(&file, &record)?;
-            file.persist(path(places, contents))?;
-            Ok(())
+            fs::create_dir_all(places.host_dir().join(RECORDS_DIR))?;
+            let bytes = serde_json::to_vec(&record)?;
+            anneal_atomic_file::write(&path(places, contents), &bytes, Durability::Unsynced)
         };
         if let Err(error) = write() {
             tracing::debug!(%error, "cannot record the origin of a provider package");

@@ -5,14 +5,14 @@
 //! where `KEY` is the create's idempotency key. A delete records only that its provisioners have
 //! started, so that they are not repeated.
 
-use std::fs::{self, DirBuilder, File};
-use std::io::{self, Write as _};
+use std::fs::{self, DirBuilder};
+use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
+use anneal_atomic_file::Durability;
 use anneal_provider_core::{CallContext, Failure, FailureClass};
 use serde::{Deserialize, Serialize};
-use tempfile::NamedTempFile;
 use tokio::task::spawn_blocking;
 
 const DIRECTORY: &str = "terraform/provisioners";
@@ -51,11 +51,7 @@ pub(super) async fn write(ctx: &CallContext, progress: Progress) -> Result<(), F
             .recursive(true)
             .mode(0o700)
             .create(&directory)?;
-        let mut file = NamedTempFile::new_in(&directory)?;
-        file.write_all(&sealed)?;
-        file.as_file().sync_data()?;
-        file.persist(path)?;
-        File::open(directory)?.sync_all()
+        anneal_atomic_file::write(&path, &sealed, Durability::Full)
     });
     let written = written.await.map_err(|error| failure(ctx, &error))?;
     written.map_err(|error| failure(ctx, &error))

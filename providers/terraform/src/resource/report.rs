@@ -1,5 +1,6 @@
 //! Reports an object's state and drift to the engine.
 
+use anneal_mask::MASK;
 use anneal_provider_core::{
     Failure, Found, ObjectState, Observed, PropertyDifference, Values, hosted_id,
 };
@@ -67,7 +68,7 @@ impl Resource<'_> {
         if self.is_moved {
             // Report the changed region, project or account as a difference. These settings may
             // come from secrets, so redact the old and the new value.
-            let secret = || Json::from("******");
+            let secret = || Json::from(MASK);
             found.push(PropertyDifference {
                 path: realm_path(),
                 desired: secret(),
@@ -84,7 +85,7 @@ impl Resource<'_> {
                 let is_secret = crate::schema::is_secret(block, &path);
                 let shown = |value: Value| {
                     if is_secret {
-                        Json::from("******")
+                        Json::from(MASK)
                     } else {
                         value.to_json()
                     }

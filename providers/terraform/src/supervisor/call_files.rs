@@ -7,17 +7,13 @@
 //! claims of a supervisor are identical, so the content is written once and hard-linked for each
 //! call. Concurrent calls also share a single flush of the directory.
 
-use std::ffi::OsStr;
 use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::os::unix::ffi::OsStrExt as _;
+use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use anneal_atomic_file::{Durability, Options};
 use tokio::sync::{Mutex, OnceCell};
-
-/// Name prefix of temporary files that are still being written.
-pub(super) const TEMP_PREFIX: &[u8] = b".unfinished-";
 
 /// Writes files that only the owner can read. A file is never modified, only replaced or removed.
 pub(super) struct CallFiles {
@@ -66,19 +62,13 @@ impl CallFiles {
     /// Atomically writes `bytes` to `path` and syncs the file's data. Does not sync the directory.
     /// An existing file is replaced, unless `is_new` is set, in which case the write fails.
     async fn write(&self, path: PathBuf, bytes: Vec<u8>, is_new: bool) -> io::Result<()> {
-        let dir = self.dir.clone();
         blocking(move || {
-            let mut file = tempfile::Builder::new()
-                .prefix(OsStr::from_bytes(TEMP_PREFIX))
-                .tempfile_in(dir)?;
-            file.write_all(&bytes)?;
-            file.as_file().sync_data()?;
-            let persisted = if is_new {
-                file.persist_noclobber(path)
+            let file = Options::new(Durability::Content).stage(&path, &bytes)?;
+            if is_new {
+                file.commit_new()
             } else {
-                file.persist(path)
-            };
-            persisted.map(drop).map_err(|error| error.error)
+                file.commit()
+            }
         })
         .await
     }

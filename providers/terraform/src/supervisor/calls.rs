@@ -14,13 +14,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use anneal_atomic_file::TEMPORARY_PREFIX;
 use anneal_provider_core::{HostLock, Seals, WriteKey};
 use bytes::Bytes;
 use prost::Message as _;
 use tokio::sync::watch;
 use tonic::{Request, Status};
 
-use super::call_files::{CallFiles, TEMP_PREFIX};
+use super::call_files::CallFiles;
 use super::layout::{SupervisorDir, connect_supervisor, create_private_dir};
 use super::message::{CallRecord, KeyRequest, OutcomeResponse, State};
 use super::serve::unavailable_status;
@@ -97,7 +98,7 @@ pub(crate) fn remove_unneeded(host_dir: &Path, is_needed: &dyn Fn(&str) -> bool)
         let Some(key) = name.to_str().filter(|name| name.contains('-')) else {
             continue;
         };
-        if key.as_bytes().starts_with(TEMP_PREFIX) || is_needed(key) {
+        if key.starts_with(TEMPORARY_PREFIX) || is_needed(key) {
             continue;
         }
         let stored = fs::read(entry.path()).unwrap_or_default();
@@ -326,7 +327,7 @@ fn remove_unfinished(dir: &Path) -> io::Result<()> {
         let is_unfinished = entry
             .file_name()
             .as_encoded_bytes()
-            .starts_with(TEMP_PREFIX);
+            .starts_with(TEMPORARY_PREFIX.as_bytes());
         let written = entry.metadata().and_then(|file| file.modified()).ok();
         let age = written.and_then(|written| written.elapsed().ok());
         if is_unfinished && age.is_some_and(|age| age > TEMP_FILE_MAX_AGE) {

@@ -31,7 +31,7 @@ _MIN_WATCH_SECONDS = 0.1
 _UNREACHABLE_AFTER_SECONDS = 60.0
 _RECONNECT_DELAY_SECONDS = 0.5
 UNDO_POLL_SECONDS = 0.1
-_MASK = "***"
+_MASK = "******"
 
 Outputs = dict[str, Any]
 

@@ -319,12 +319,12 @@ fn warnings_of_an_apply_are_shown_without_secrets() {
     );
     let project = project.with_provider();
     let printed = project.apply().out;
-    assert!(printed.contains("weak password: ***"), "{printed}");
+    assert!(printed.contains("weak password: ******"), "{printed}");
     let printed = project.destroy().out;
     assert!(printed.contains("weak password: none"), "{printed}");
     project.edit("\"warn\"", "\"warn\"\nfault = \"fail_after\"");
     let error = project.fails(&["apply", "--yes"]);
-    assert!(error.contains("weak password: ***"), "{error}");
+    assert!(error.contains("weak password: ******"), "{error}");
 }
 
 #[test]
@@ -379,7 +379,7 @@ fn destroy_needs_only_the_data_sources_of_providers() {
     );
     project.edit(old, new);
     let error = project.fails(&["destroy", "--yes"]);
-    assert!(error.contains("anneal stack delete"), "{error}");
+    assert!(error.contains("anneal destroy STACK"), "{error}");
     project.edit(new, old);
     project.destroy();
     assert_eq!(project.cloud.names(), [""; 0]);

@@ -196,7 +196,7 @@ variable "password" {
   sensitive = true
 }
 variable "account" {
-  default   = { key = "abracadabra", pin = "q7z", replicas = 1 }
+  default   = { key = "abracadabra", pin = "q~", replicas = 1 }
   sensitive = true
 }
 locals { command = "printf 'folded %s\\n' ${var.password}" }
@@ -220,7 +220,7 @@ locals { json = sensitive("{\"key\": \"trustno1\"}") }"#,
     );
     project.write("script", "printf 'rendered %s\\n' ${upper(key)}");
     let error = project.fails(&["apply", "--yes"]);
-    assert!(error.contains("folded ***"), "{error}");
+    assert!(error.contains("folded ******"), "{error}");
     let log = project
         .ok(&["resource", "logs", "app", "terraform_data.a"])
         .out;
@@ -237,7 +237,7 @@ locals { json = sensitive("{\"key\": \"trustno1\"}") }"#,
         "letmein",
         "LETMEIN",
         "SWORDFISH",
-        "q7z",
+        "q~",
         "opensesame",
         "trustno1",
     ] {

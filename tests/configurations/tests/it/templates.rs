@@ -257,7 +257,7 @@ fn running_member_recovers_from_a_revoked_token_without_revealing_it() {
     let deleted = project.ok(&["stack", "delete", "app", "--wait"]);
     let output = deleted.out + &deleted.err;
     assert!(
-        output.contains("*** has expired") && !output.contains("morning"),
+        output.contains("****** has expired") && !output.contains("morning"),
         "{output}"
     );
     assert_eq!(

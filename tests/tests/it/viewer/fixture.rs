@@ -391,6 +391,10 @@ impl Fixture {
             .with_variables(vec![("ANNEAL_TOKEN".to_owned(), token.to_owned())])
     }
 
+    pub(super) fn log(&self) -> String {
+        self.member.log()
+    }
+
     pub(super) fn address(&self) -> &str {
         self.member.address()
     }

@@ -7,6 +7,7 @@ mod fixture;
 mod indirect;
 mod rest;
 mod rpc;
+mod spellings;
 
 use std::fs;
 
@@ -180,7 +181,7 @@ resources: {handle: {type: OS::Heat::WaitConditionHandle}}";
         by_token["by"],
         "the resource's signal token, from 127.0.0.1"
     );
-    assert_eq!(by_role["by"], "the token operator, from 127.0.0.1");
+    assert_eq!(by_role["by"], "token operator, from 127.0.0.1");
     assert_eq!(
         (&by_token["stack"], &by_token["about"]),
         (&json!(STACK), &json!("handle"))

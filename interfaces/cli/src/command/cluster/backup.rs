@@ -4,6 +4,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use anneal_atomic_file::{Durability, Options};
 use anneal_client::Client;
 use anneal_node::backup;
 use anneal_node::member::{
@@ -11,7 +12,6 @@ use anneal_node::member::{
 };
 use clap::Args;
 use serde::Serialize;
-use tokio::io::AsyncWriteExt;
 
 use crate::author::author;
 use crate::cli::{OutputFormat, RequestTimeout};
@@ -162,41 +162,24 @@ struct TokenName {
 impl Backup {
     pub(super) async fn run(self, ctx: &CliContext, client: &Client) -> Outcome {
         let mut backup = client.backup().await.map_err(failure)?;
+        let io = |error| write_error(&self.file, &error);
         if self.file == Path::new("-") {
             let mut out = std::io::stdout().lock();
             while let Some(data) = backup.next().await.map_err(failure)? {
-                let written = out.write_all(&data);
-                written.map_err(|error| write_error(&self.file, &error))?;
+                out.write_all(&data).map_err(io)?;
             }
-            return out.flush().map_err(|error| write_error(&self.file, &error));
+            return out.flush().map_err(io);
         }
-        let mut temp_path = self.file.clone().into_os_string();
-        temp_path.push(".unfinished");
-        let temp_path = PathBuf::from(temp_path);
-        let saved = async {
-            // Remove any temporary file left by an interrupted backup. Reusing that file is unsafe,
-            // because it may be readable by others or be a symbolic link. If the removal fails,
-            // `create_new` below reports the error.
-            let _ = std::fs::remove_file(&temp_path);
-            let mut options = tokio::fs::OpenOptions::new();
-            options.write(true).create_new(true).mode(0o600);
-            let io = |error| write_error(&temp_path, &error);
-            let mut file = options.open(&temp_path).await.map_err(io)?;
-            while let Some(data) = backup.next().await.map_err(failure)? {
-                file.write_all(&data).await.map_err(io)?;
-            }
-            file.flush().await.map_err(io)?;
-            file.sync_all().await.map_err(io)?;
-            let contents = read_summary(&temp_path, None).await?;
-            std::fs::rename(&temp_path, &self.file).map_err(io)?;
-            Ok(contents)
-        };
-        let saved: Outcome<BackupSummary> = saved.await;
-        if saved.is_err() {
-            // Ignore errors: the temporary file may not have been created.
-            let _ = std::fs::remove_file(&temp_path);
+        let mut temporary = self.file.clone().into_os_string();
+        temporary.push(".unfinished");
+        let options = Options::new(Durability::Content).temporary(temporary.into());
+        let mut file = options.open(&self.file).map_err(io)?;
+        while let Some(data) = backup.next().await.map_err(failure)? {
+            file.write_all(&data).map_err(io)?;
         }
-        print_summary(ctx, &self.file, saved?)
+        let contents = read_summary(file.temporary_path(), None).await?;
+        file.commit().map_err(io)?;
+        print_summary(ctx, &self.file, contents)
     }
 }
 

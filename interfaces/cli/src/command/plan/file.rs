@@ -8,6 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::path::Path;
 
+use anneal_atomic_file::{Durability, Options};
 use anneal_client::{
     ConfigurationPlan, ConfigurationRequest, PlanOptions, StackName, Submission, SubmitOptions,
     Text, v1,
@@ -111,15 +112,9 @@ pub(super) fn write(path: &Path, plan: &SavedPlan) -> Outcome {
     let body = plan.encode_to_vec();
     let head = format!("{MAGIC}{FORMAT}\n{}\n", blake3::hash(&body).to_hex());
     let write_atomically = || -> io::Result<()> {
-        let directory = path.parent().filter(|it| !it.as_os_str().is_empty());
-        // `NamedTempFile` creates the file with mode 0600, so only the owner can read the saved
-        // plan.
-        let mut file = tempfile::NamedTempFile::new_in(directory.unwrap_or(Path::new(".")))?;
-        file.write_all(head.as_bytes())?;
+        let mut file = Options::new(Durability::Content).stage(path, head.as_bytes())?;
         file.write_all(&body)?;
-        file.as_file().sync_all()?;
-        file.persist(path)?;
-        Ok(())
+        file.commit()
     };
     write_atomically().map_err(|error| {
         let (path, reason) = (path.display(), error.kind());
@@ -185,6 +180,7 @@ impl SavedPlan {
                 adopt: options.submit.adopt,
                 tags: options.submit.tags.clone().map(|tags| v1::Tags { tags }),
                 keep_absent: options.submit.keep_absent,
+                clear_parameters: options.submit.clear_parameters.clone(),
                 refresh: options.refresh,
                 replace: options.replace.clone(),
                 ..Default::default()
@@ -213,6 +209,7 @@ impl SavedPlan {
             adopt: header.adopt,
             tags: header.tags.map(|it| it.tags),
             keep_absent: header.keep_absent,
+            clear_parameters: header.clear_parameters,
             ..SubmitOptions::default()
         });
         options.refresh = header.refresh;

@@ -1,9 +1,9 @@
 //! `anneal stack export STACK --tfstate`: exports a stack as a Terraform state file. The file
 //! contains secrets and is written atomically.
 
-use std::io::Write as _;
 use std::path::Path;
 
+use anneal_atomic_file::{Durability, Options};
 use anneal_client::v1;
 use anneal_terraform::state_file::StateFile;
 use anneal_tfstate::export::{
@@ -136,10 +136,7 @@ fn write(state: &StateFile, to: &Path, has_previous: bool) -> Outcome {
 /// Writes `text` to the file `to` atomically, with owner-only permissions. If `has_previous` is
 /// set, first copies the existing file to the same path with `.backup` appended.
 fn write_atomically(to: &Path, text: &str, has_previous: bool) -> std::io::Result<()> {
-    let dir = to.parent().filter(|dir| *dir != Path::new(""));
-    let mut file = tempfile::NamedTempFile::new_in(dir.unwrap_or(Path::new(".")))?;
-    file.write_all(text.as_bytes())?;
-    file.as_file().sync_all()?;
+    let file = Options::new(Durability::Content).stage(to, text.as_bytes())?;
     if has_previous {
         let mut backup = to.as_os_str().to_owned();
         backup.push(".backup");
@@ -147,6 +144,5 @@ fn write_atomically(to: &Path, text: &str, has_previous: bool) -> std::io::Resul
         // it.
         std::fs::copy(to, backup)?;
     }
-    file.persist(to)?;
-    Ok(())
+    file.commit()
 }

@@ -13,11 +13,11 @@
 mod documents;
 mod external_types;
 mod held;
+mod known_secrets;
 mod logs;
 mod messages;
 mod plans;
 mod responses;
-mod secret_set;
 mod source;
 
 use std::{
@@ -27,9 +27,6 @@ use std::{
 };
 
 use anneal_definition::{nested::is_internal_parameter, provider::RESERVED_KEYS};
-use anneal_planner::submit::{
-    SubmitError, read_fragment, read_head, read_parameters, values::is_secret_by_type,
-};
 use anneal_provider_core::Registry;
 use anneal_resource::credentials;
 use anneal_statemachine::{
@@ -39,11 +36,14 @@ use anneal_statemachine::{
     row::{RowKey, RowValue},
 };
 use anneal_store::replica::Replica;
+use anneal_submission::{
+    SubmitError, read_fragment, read_head, read_parameters, values::is_secret_by_type,
+};
 use bytes::Bytes;
 use serde_json::Value;
 
 pub(super) use self::responses::{MarkingLookup, redact_watch};
-use self::{secret_set::SecretSet, source::SourceScanner};
+use self::{known_secrets::KnownSecrets, source::SourceScanner};
 use super::Api;
 use crate::access::disclosure::Disclosure;
 
@@ -74,7 +74,7 @@ pub(crate) struct Redactor {
 /// The secrets found so far, and the rows that were read to find them.
 #[derive(Default)]
 struct Loaded {
-    secrets: SecretSet,
+    secrets: KnownSecrets,
     scanner: SourceScanner,
     blobs: HashSet<Digest>,
     /// Whether the stack's parameters were loaded. False if the stack was deleted before they could

@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 
 use super::{
     external_types::{ExternalTypes, is_terraform_type},
-    secret_set::SecretSet,
+    known_secrets::KnownSecrets,
 };
 use crate::service::mask::MASK;
 
@@ -51,7 +51,7 @@ pub(super) struct SourceScanner {
 /// Masks the secrets in documents, and collects the original values in `secrets`.
 pub(super) struct Masking<'a> {
     pub(super) scanner: &'a mut SourceScanner,
-    pub(super) secrets: &'a mut SecretSet,
+    pub(super) secrets: &'a mut KnownSecrets,
     pub(super) registry: &'a Registry,
     /// The directory that `get_file` paths are relative to.
     pub(super) folder: &'a str,
@@ -389,7 +389,7 @@ impl Masking<'_> {
 /// Masks known secrets that are repeated elsewhere in a document, for example through a YAML anchor
 /// or in `allowed_values`. Keys, types and references are kept, so that the document remains a
 /// valid template.
-pub(super) fn scrub_document(secrets: &SecretSet, value: &mut Value) {
+pub(super) fn scrub_document(secrets: &KnownSecrets, value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(|it| scrub_document(secrets, it)),
         Value::Object(entries) if is_reference(entries) => {}

@@ -1,0 +1,40 @@
+//! Finds known secrets in text and streams, and replaces them with [`MASK`].
+//!
+//! Every output applies the same rule. A [`SecretSet`] masks:
+//!
+//! * a text that equals a secret, however short;
+//! * each secret of at least 3 bytes, with or without its surrounding whitespace;
+//! * each line of a secret, if the trimmed line has at least 6 bytes;
+//! * these strings as escaped by JSON or by Rust's `Debug`;
+//! * the first or last 3 or more bytes of any of these strings, next to a truncation marker or to an
+//!   earlier placeholder.
+//!
+//! Overlapping matches share a placeholder. This crate does not know which values are secret, and
+//! performs no I/O.
+
+mod index;
+mod set;
+mod stream;
+#[cfg(test)]
+mod tests;
+
+pub use self::{set::SecretSet, stream::StreamMask};
+
+/// The placeholder for a secret.
+pub const MASK: &str = "******";
+/// Marks the omitted start or end of a text. Code that truncates unmasked text must mark each cut,
+/// or the remainder of a secret stays visible.
+pub const ELLIPSIS: &str = "…";
+/// Marks the omitted middle of a text.
+pub const OMITTED_MIDDLE: &str = "\n[…]\n";
+
+/// Shortest string that is searched for. A shorter string occurs in most texts by chance.
+const MIN_BYTES: usize = 3;
+/// Shortest line of a secret that is searched for by itself. Programs print keys line by line, but
+/// shorter lines are usually syntax.
+const MIN_LINE_BYTES: usize = 6;
+
+/// Returns whether `secret` is long enough to be found inside other text.
+pub fn can_mask(secret: &str) -> bool {
+    secret.trim().len() >= MIN_BYTES
+}
