@@ -28,29 +28,17 @@
 //! 11. **No change without a permit.** A stateful object is created, updated, deleted or forgotten
 //!     only if the log permits that action. Otherwise the action is held for an operator.
 
-pub mod access;
-mod action;
 mod apply;
-pub mod command;
 mod context;
-pub mod digest;
-pub mod event;
-pub mod id;
-mod implicit_settings;
-pub mod level;
 mod load;
-pub mod outcome;
 mod permit;
-pub mod record;
-pub mod row;
 mod rules;
-mod state;
 pub mod view;
-mod wait;
 
-pub use anneal_message as message;
+pub use anneal_model::{access, command, digest, event, id, level, message, outcome, record, row};
+pub use anneal_state::load::LoadError;
 
-pub use load::LoadError;
+use anneal_state as state;
 
 use crate::command::Command;
 use crate::outcome::Applied;

@@ -1,32 +1,16 @@
 //! Rebuilds the in-memory state from persisted rows. The loaded state behaves exactly like the
 //! state that wrote the rows.
 
-mod fill;
-
 use crate::command::Stamp;
 use crate::context::ApplyContext;
 use crate::id::ResourceId;
 use crate::row::{RowKey, RowValue};
+use crate::state::load::{LoadError, fill};
 use crate::state::{DeclaredCounts, State};
-
-/// An inconsistency in the persisted rows.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum LoadError {
-    /// A row's value is of the wrong kind for its key.
-    #[error("row {0:?} has a value of the wrong type")]
-    WrongKind(RowKey),
-    /// A row refers to a row that does not exist.
-    #[error("row {0:?} references {1}, which does not exist")]
-    Dangling(RowKey, String),
-    /// Re-evaluating the loaded state changed this row. Rows are saved only after evaluation, so
-    /// evaluating a valid state again changes nothing.
-    #[error("the stored state is corrupt: row {0:?} is inconsistent with the other rows")]
-    NotAtRest(RowKey),
-}
 
 /// Builds the state from rows in any order.
 pub(crate) fn load(rows: impl IntoIterator<Item = (RowKey, RowValue)>) -> Result<State, LoadError> {
-    let mut state = fill::fill(rows)?;
+    let mut state = fill(rows)?;
     let mut context = ApplyContext::new(&mut state, 0, Stamp::default());
     context.loading = true;
     let all: Vec<ResourceId> = context.state.resources.keys().collect();

@@ -20,7 +20,7 @@ use crate::id::{InstanceId, ResourceId};
 use crate::level::Feature;
 use crate::outcome::ChunkRejection;
 use crate::permit::inherit::automatic_trigger;
-use crate::row::{Action, AssignmentRow, InstanceRow, ObservedState};
+use crate::row::{InstanceRow, ObservedState};
 use crate::rules::order::apply_order_wait;
 use crate::rules::settle::dependency_instances;
 use crate::state::State;
@@ -38,12 +38,6 @@ pub(crate) enum Follower {
     /// The resource's definition is unchanged. The update is needed only if an earlier update in
     /// the same batch changes a value that the resource references.
     Conditional,
-}
-
-impl AssignmentRow {
-    pub(crate) fn is_update_follower(&self) -> bool {
-        self.action == Action::Update && self.chunk.is_some_and(|(_, position)| position > 0)
-    }
 }
 
 /// Returns the resource's current instance if its update is simple enough to be batched with the

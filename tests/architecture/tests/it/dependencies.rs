@@ -23,10 +23,9 @@ const RULES: &[Rule] = &[
         &["anneal-mask", "anneal-message", "anneal-proto"],
     ),
     ("anneal-message", &[]),
-    (
-        "anneal-statemachine",
-        &["anneal-collections", "anneal-message"],
-    ),
+    ("anneal-model", &["anneal-collections", "anneal-message"]),
+    ("anneal-state", &["anneal-collections", "anneal-model"]),
+    ("anneal-statemachine", &["anneal-model", "anneal-state"]),
     ("anneal-budget", &[]),
     ("anneal-definition", &["anneal-budget"]),
     ("anneal-yaql", &["anneal-definition"]),

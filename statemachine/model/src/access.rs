@@ -1,0 +1,151 @@
+//! Access control data: roles, access tokens and revoked certificates. Authenticating callers and
+//! verifying secrets is outside this module.
+
+use crate::digest::Digest;
+use crate::id::Text;
+use std::fmt;
+
+/// A permission level. Each role includes the permissions of the roles listed before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Role {
+    /// Read-only access.
+    Viewer,
+    /// Can also validate and plan changes, and request their review.
+    Planner,
+    /// Can also modify stacks.
+    Operator,
+    /// Can also manage access control and the cluster.
+    Admin,
+}
+
+impl Role {
+    /// All roles, from least to most privileged.
+    pub const ALL: [Role; 4] = [Role::Viewer, Role::Planner, Role::Operator, Role::Admin];
+
+    /// Returns the role's name, as entered by users and shown in listings.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Role::Viewer => "viewer",
+            Role::Planner => "planner",
+            Role::Operator => "operator",
+            Role::Admin => "admin",
+        }
+    }
+
+    /// Parses a role name. Matching is case-sensitive.
+    pub fn from_name(name: &str) -> Option<Role> {
+        Role::ALL.into_iter().find(|role| role.as_str() == name)
+    }
+
+    #[doc(hidden)]
+    pub fn word(self) -> &'static str {
+        self.as_str()
+    }
+
+    #[doc(hidden)]
+    pub fn of(name: &str) -> Option<Role> {
+        Self::from_name(name)
+    }
+}
+
+/// A role, granted either in a single namespace or cluster-wide.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Grant {
+    pub role: Role,
+    /// The namespace in which the role applies. `None` covers all namespaces and the cluster
+    /// itself.
+    pub namespace: Option<Text>,
+}
+
+impl fmt::Display for Grant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.role.as_str())?;
+        match &self.namespace {
+            Some(namespace) => write!(f, "/{namespace}"),
+            None => Ok(()),
+        }
+    }
+}
+
+/// An access token. Only a digest of the secret is stored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Token {
+    /// Public identifier of the token.
+    pub id: Text,
+    /// Digest of the token's secret.
+    pub secret: Digest,
+    /// Description provided by the token's creator.
+    pub name: Text,
+    /// Roles granted to the bearer.
+    pub grants: Box<[Grant]>,
+    /// Creation time, in milliseconds since the Unix epoch.
+    pub created_ms: u64,
+    /// Expiry time, in milliseconds since the Unix epoch. If `None`, the token is valid until
+    /// revoked.
+    pub expires_ms: Option<u64>,
+    pub created_by: Option<Text>,
+    /// The identity that owns the token. Plan reviews treat the token and its owner as the same
+    /// person. If `None`, the token counts as a separate identity.
+    pub owner: Option<Text>,
+}
+
+impl Token {
+    /// Returns whether the token has an `owner` or the planner role. Both were introduced with plan
+    /// reviews, so members that run an earlier release cannot store such a token.
+    pub(crate) const fn uses_reviews(&self) -> bool {
+        let mut grants: &[Grant] = &self.grants;
+        while let [grant, rest @ ..] = grants {
+            if matches!(grant.role, Role::Planner) {
+                return true;
+            }
+            grants = rest;
+        }
+        self.owner.is_some()
+    }
+}
+
+/// A record of a revoked certificate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Revocation {
+    /// Digest of the certificate.
+    pub fingerprint: Digest,
+    /// Name of the certificate's subject.
+    pub name: Text,
+    /// The certificate's expiry time, in milliseconds since the Unix epoch.
+    pub not_after_ms: u64,
+    /// Revocation time, in milliseconds since the Unix epoch.
+    pub revoked_ms: u64,
+    pub revoked_by: Option<Text>,
+}
+
+/// A *cutoff* revokes all certificates issued up to a given time. Revocations are keyed by
+/// certificate fingerprint, so a cutoff uses a fake fingerprint: this prefix, which no real digest
+/// has, followed by the time. The time is big-endian, so the latest cutoff sorts last.
+const CUTOFF_PREFIX: [u8; 24] = [0; 24];
+/// How long a revocation created by `Revocation::all_until` is stored, in milliseconds: 50 years,
+/// longer than any certificate is valid.
+const CUTOFF_LIFETIME_MS: u64 = 50 * 365 * 24 * 60 * 60 * 1000;
+
+impl Revocation {
+    /// Creates a revocation of every certificate whose validity starts at or before `cutoff_ms`, in
+    /// milliseconds since the Unix epoch.
+    pub fn all_until(cutoff_ms: u64, name: Text, by: Option<Text>) -> Revocation {
+        Revocation {
+            fingerprint: cutoff_fingerprint(cutoff_ms),
+            name,
+            not_after_ms: cutoff_ms.saturating_add(CUTOFF_LIFETIME_MS),
+            revoked_ms: 0,
+            revoked_by: by,
+        }
+    }
+}
+
+/// Returns the key for a revocation of all certificates issued up to `cutoff_ms`. Revocations are
+/// keyed by certificate fingerprint, so the key is a fake fingerprint that encodes the time.
+pub fn cutoff_fingerprint(cutoff_ms: u64) -> Digest {
+    let mut bytes = [0; 32];
+    let (prefix, time) = bytes.split_at_mut(CUTOFF_PREFIX.len());
+    prefix.copy_from_slice(&CUTOFF_PREFIX);
+    time.copy_from_slice(&cutoff_ms.to_be_bytes());
+    Digest(bytes)
+}

@@ -1,0 +1,71 @@
+//! The form in which an applied plan enters the log, for templates and Terraform configurations
+//! alike.
+
+use crate::command::PlannedStep;
+use crate::command::action_set::ActionSet;
+use crate::id::{InstanceId, Text};
+use bytes::Bytes;
+
+/// An applied plan. Replaces all unused permits of its stack.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Plan {
+    /// The actions that the plan showed. A large plan sends its items in staged parts instead.
+    pub items: Vec<PlanItem>,
+    /// Present if the stack is a Terraform configuration.
+    pub configuration: Option<ConfigurationSteps>,
+}
+
+/// What a plan does to one resource. Takes effect after the plan's definitions are applied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlanItem {
+    pub name: Text,
+    /// The permitted actions.
+    pub actions: ActionSet,
+    /// Work that does not follow from the definitions.
+    pub directive: Option<(InstanceId, Directive)>,
+    /// What the plan read from a read-only resource, encoded. The resource's update stores this
+    /// result instead of reading again.
+    pub result: Option<Bytes>,
+}
+
+impl PlanItem {
+    /// Creates an item that only permits `actions`.
+    pub fn new(name: impl Into<Text>, actions: ActionSet) -> Self {
+        Self {
+            name: name.into(),
+            actions,
+            directive: None,
+            result: None,
+        }
+    }
+}
+
+/// An instruction of a plan for an existing instance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Directive {
+    /// Update the object even if its definition and inputs are unchanged.
+    Update,
+    /// Like `Update`, for an object that the plan found unhealthy.
+    Heal,
+    /// Replace the object because of its new values. A later plan cancels the replacement unless
+    /// that plan lists it again.
+    Replace,
+    /// Replace the object at a user's request.
+    Taint,
+    /// Create a new object, because the plan found that the object no longer exists.
+    Recreate,
+    /// Cancel the unfinished deletion of the object, and put the object back into use.
+    Restore,
+    /// Remove the instance from the state without deleting its object.
+    Forget,
+}
+
+/// The parts of a plan that only Terraform configurations have. See the fields of the same name in
+/// [`PlannedActions`](crate::command::PlannedActions).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ConfigurationSteps {
+    pub order: Vec<PlannedStep>,
+    pub skip: Vec<InstanceId>,
+    /// The host to which every resource of the stack moves.
+    pub host: Option<Text>,
+}

@@ -1,0 +1,256 @@
+//! Persisted stack-level state, including the queue of partially applied changes.
+
+use crate::command::{ConsentScope, Import, PlannedStep, StackAction, StackOptions};
+use crate::digest::Digest;
+use crate::id::{RequestId, ResourceId, Revision, Text};
+use crate::row::{StackConsent, StackPermits};
+
+/// The persisted state of a stack.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StackRow {
+    pub namespace: Text,
+    pub name: Text,
+    /// Whether the stack can be looked up by name. `false` if the stack was already deleted, and
+    /// this row only tracks stray objects that were reported afterwards.
+    pub owns_name: bool,
+    /// The latest revision.
+    pub revision: Revision,
+    /// The most recent revision at which all resources were settled. This is the default target of
+    /// a rollback.
+    pub settled_revision: Revision,
+    pub options: StackOptions,
+    /// Digest of the template without its resources.
+    pub head: Option<Digest>,
+    /// Digest of the parameter values.
+    pub parameters: Option<Digest>,
+    /// Set while a user has paused or cancelled the stack.
+    pub paused: bool,
+    /// Set if running actions should be cancelled where the provider supports cancellation.
+    pub cancelling: bool,
+    /// Set while the stack is being deleted.
+    pub deleting: bool,
+    /// Set if a failure or timeout has stopped the stack.
+    pub stop: Option<StopReason>,
+    /// Set if the latest revision is an automatic rollback. Such a revision is never itself rolled
+    /// back.
+    pub rolling_back: bool,
+    /// The timeout of the latest change.
+    pub deadline: Option<Deadline>,
+    /// Events before this log index have been removed.
+    pub events_from: u64,
+    /// Accepted changes that are not fully applied yet, oldest first.
+    pub queue: Vec<PendingStep>,
+    /// Resources that have reached their desired state but have not notified all their dependents
+    /// yet. Each cursor records where to resume. Processed last in, first out.
+    pub settling: Vec<SettleCursor>,
+    /// Resources that have left their desired state but have not notified all their dependents yet.
+    /// Each cursor records where to resume. Processed last in, first out.
+    pub unsettling: Vec<UnsettleCursor>,
+    /// Creation time, in milliseconds since the Unix epoch.
+    pub created_wall_ms: u64,
+    /// Time of the latest revision, in milliseconds since the Unix epoch.
+    pub revised_wall_ms: u64,
+    /// The last stack-level action, or `None` if no action has been recorded.
+    pub last_action: Option<LastAction>,
+    /// Set if deleting the stack leaves its objects in place.
+    pub abandoning: bool,
+    /// Saved revisions that can be restored, oldest first.
+    pub snapshots: Vec<Snapshot>,
+    pub consent: StackConsent,
+    pub permits: StackPermits,
+    pub verification: Verification,
+    /// Provider credentials of the user who requested the running deletion or check. They replace
+    /// the stack's delegated credentials, but never for a create or an update.
+    pub caller_credentials: Option<Text>,
+}
+
+/// The recorded results of a stack's drift scans.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Verification {
+    /// Start of the last scan without errors, in milliseconds since the Unix epoch, or 0.
+    pub verified_ms: u64,
+    /// The number of objects that the last scan could not read.
+    pub unreadable: u64,
+}
+
+/// The most recent stack-level action. This is informational only, and the convergence rules never
+/// read it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LastAction {
+    pub action: StackAction,
+    /// Index of the log entry that started the action.
+    pub since: u64,
+    /// The result, or `None` while the action is in progress.
+    pub result: Option<StackActionResult>,
+    /// Start time, in milliseconds since the Unix epoch. Zero if unknown.
+    pub wall_ms: u64,
+}
+
+/// The result of a stack-level action.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StackActionResult {
+    /// The action succeeded.
+    Complete,
+    /// The stack was stopped, or its only remaining work is retrying failed resources. Provider
+    /// calls may still be running.
+    Failed,
+}
+
+/// A saved revision that the stack can be restored to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Snapshot {
+    /// Id of the request that created the snapshot.
+    pub id: RequestId,
+    /// User-defined name of the snapshot.
+    pub name: Text,
+    pub revision: Revision,
+    /// Creation time, in milliseconds since the Unix epoch.
+    pub wall_ms: u64,
+    /// Whether the snapshot includes copies of the stack's volumes and servers. A separate stack
+    /// manages those copies.
+    pub has_data: bool,
+}
+
+/// The record of a deleted stack.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeletedStackRow {
+    pub namespace: Text,
+    pub name: Text,
+    /// The stack's final revision.
+    pub revision: Revision,
+    pub tags: Box<[Text]>,
+    /// Creation time, in milliseconds since the Unix epoch.
+    pub created_wall_ms: u64,
+    /// When the deletion finished, in milliseconds since the Unix epoch.
+    pub deleted_wall_ms: u64,
+}
+
+impl StackRow {
+    /// Returns the row for a stack created at log index `index`, before its first revision.
+    pub fn new(namespace: Text, name: Text, index: u64, wall_ms: u64) -> StackRow {
+        StackRow {
+            namespace,
+            name,
+            owns_name: true,
+            revision: Revision(0),
+            settled_revision: Revision(0),
+            options: StackOptions::default(),
+            head: None,
+            parameters: None,
+            paused: false,
+            cancelling: false,
+            deleting: false,
+            stop: None,
+            rolling_back: false,
+            deadline: None,
+            events_from: index,
+            queue: Vec::new(),
+            settling: Vec::new(),
+            unsettling: Vec::new(),
+            created_wall_ms: wall_ms,
+            revised_wall_ms: wall_ms,
+            last_action: None,
+            abandoning: false,
+            snapshots: Vec::new(),
+            consent: StackConsent::default(),
+            permits: StackPermits::default(),
+            verification: Verification::default(),
+            caller_credentials: None,
+        }
+    }
+
+    /// Returns whether the stack is a Terraform configuration, which changes only through plans.
+    pub fn is_configuration(&self) -> bool {
+        self.consent.plan.is_some()
+    }
+
+    /// Returns the revision that an automatic rollback restores.
+    pub fn undo_target(&self) -> Revision {
+        self.permits.undo_to.max(self.settled_revision)
+    }
+
+    /// Returns the stack's deadline in milliseconds on the state machine's clock, or `None` if no
+    /// timeout is running.
+    pub fn times_out_ms(&self) -> Option<u64> {
+        match self.deadline {
+            Some(Deadline::At(at_ms)) => Some(at_ms),
+            Some(Deadline::Remaining(_)) | None => None,
+        }
+    }
+
+    /// Returns the ordered steps of the last applied plan.
+    pub fn planned_steps(&self) -> &[PlannedStep] {
+        self.consent.plan.as_ref().map_or(&[], |plan| &plan.order)
+    }
+}
+
+/// The reason a stack is stopped. A stopped stack starts no new actions until its next change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StopReason {
+    /// A resource failed with `on_failure: halt`.
+    Halted,
+    /// The stack's timeout expired.
+    TimedOut,
+    /// The change failed with `on_failure: rollback`.
+    RollbackDue,
+}
+
+/// A stack timeout, which is suspended while the stack is paused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Deadline {
+    /// The timeout expires at this time, in milliseconds on the state machine's clock.
+    At(u64),
+    /// The timeout is suspended with this many milliseconds remaining.
+    Remaining(u64),
+}
+
+/// Progress of notifying a resource's dependents that the resource has settled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SettleCursor {
+    pub resource: ResourceId,
+    /// Dependents up to and including this id have been notified.
+    pub through: ResourceId,
+}
+
+/// When a resource stops being up to date (settled), its dependents are notified in id order,
+/// possibly over several log entries. This cursor records how far that work has got.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UnsettleCursor {
+    pub resource: ResourceId,
+    /// Dependents up to and including this id have been notified.
+    pub after: ResourceId,
+    /// The last dependent to notify. Dependents with higher ids already consider the resource
+    /// unsettled.
+    pub through: ResourceId,
+}
+
+/// A queued step of an accepted change, applied in batches over several log entries.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PendingStep {
+    /// Apply the items of a staged change.
+    ApplyStage {
+        stage: RequestId,
+        /// The revision that the staged change created.
+        revision: Revision,
+        consent: ConsentScope,
+    },
+    /// Remove all resources from the desired state.
+    RemoveAll {
+        /// The revision that deletes the stack.
+        revision: Revision,
+        /// The last resource removed so far. Resources are removed in name order, and the next
+        /// batch resumes after this name.
+        after: Option<Text>,
+    },
+    /// Reset the stack's failures.
+    ResetFailures,
+    /// Apply the change's imports.
+    Import(Vec<Import>),
+    /// Void old grants, and re-evaluate the resources that have pending work.
+    Review {
+        /// Grants from before this log index are removed.
+        revoke_before: u64,
+        /// The last resource reviewed so far, in name order.
+        after: Option<Text>,
+    },
+}
