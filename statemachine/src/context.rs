@@ -7,6 +7,7 @@ mod edit;
 mod finish;
 mod forget;
 mod holder;
+pub(crate) mod legacy;
 mod pending;
 mod refcount;
 
@@ -14,8 +15,7 @@ use crate::command::{StackAction, Stamp};
 use crate::digest::Digest;
 use crate::event::{ActionStart, Event, EventKind};
 use crate::id::{InstanceId, RequestId, ResourceId, Revision, StackId, Text};
-use crate::level::Feature;
-use crate::message::{Message, stored};
+use crate::message::Message;
 use crate::row::{RowKey, RowValue, StackActionResult, StackRow};
 use crate::state::State;
 use pending::{DirtyIds, PendingRows};
@@ -211,11 +211,12 @@ impl<'s> ApplyContext<'s> {
 
     /// Emits an event for a stack, or for the cluster if `stack` is `None`.
     pub(crate) fn emit(&mut self, stack: Option<StackId>, kind: EventKind, message: Message) {
-        let revision = match stack {
-            Some(id) => self.state.stack(id).row.revision,
-            None => Revision(0),
-        };
-        self.push_event(stack, None, None, revision, kind, &message);
+        let acting = stack.filter(|_| kind.carries_stack_action());
+        let last = acting.and_then(|id| self.state.stack(id).row.last_action);
+        let last = last.filter(|last| {
+            !kind.may_fail_stack_action() || last.result == Some(StackActionResult::Failed)
+        });
+        self.push_event(stack, kind, message).action = last.map(|last| (last.action, last.result));
     }
 
     /// Marks the most recently emitted event as the start (no result) or the end (with a result) of
@@ -232,78 +233,48 @@ impl<'s> ApplyContext<'s> {
     pub(crate) fn emit_resource(&mut self, id: ResourceId, kind: EventKind, message: Message) {
         let row = &self.state.resource(id).row;
         let (stack, name) = (row.stack, row.name.clone());
-        let revision = self.state.stack(stack).row.revision;
-        self.push_event(
-            Some(stack),
-            Some((id, name)),
-            None,
-            revision,
-            kind,
-            &message,
-        );
+        let start = self
+            .action_start
+            .filter(|(_, owner, _)| *owner == id && kind.ends_instance_action());
+        let event = self.push_event(Some(stack), kind, message);
+        event.resource = Some((id, name));
+        event.action_start = start.map(|(_, _, start)| start);
     }
 
     pub(crate) fn emit_instance(&mut self, id: InstanceId, kind: EventKind, message: Message) {
-        let resource = self.state.instance(id).row.resource;
-        let row = &self.state.resource(resource).row;
+        let row = &self.state.instance(id).row;
+        let (owner, physical_id) = (row.resource, row.physical_id.clone());
+        let row = &self.state.resource(owner).row;
         let (stack, name) = (row.stack, row.name.clone());
-        let revision = self.state.stack(stack).row.revision;
-        self.push_event(
-            Some(stack),
-            Some((resource, name)),
-            Some(id),
-            revision,
-            kind,
-            &message,
-        );
-    }
-
-    /// Encodes a message for storage, in the format that the cluster's feature level supports.
-    pub(crate) fn encode(&self, kind: EventKind, message: &Message) -> String {
-        let escapes = self.state.has(Feature::ExternalTextIsEscaped);
-        stored::encode(kind, message, escapes)
+        let start = self
+            .action_start
+            .filter(|(acted_on, ..)| *acted_on == id && kind.ends_instance_action());
+        let event = self.push_event(Some(stack), kind, message);
+        event.resource = Some((owner, name));
+        event.instance = Some(id);
+        event.physical_id = physical_id;
+        event.action_start = start.map(|(_, _, start)| start);
     }
 
     fn push_event(
         &mut self,
         stack: Option<StackId>,
-        resource: Option<(ResourceId, Text)>,
-        instance: Option<InstanceId>,
-        revision: Revision,
         kind: EventKind,
-        message: &Message,
-    ) {
-        let carries_action = resource.is_none() && kind.carries_stack_action();
-        let stack_row = stack
-            .filter(|_| carries_action)
-            .map(|id| &self.state.stack(id).row);
-        let keeps_id = self.state.has(Feature::EventPhysicalIds);
-        let physical_id = instance.filter(|_| keeps_id);
-        let physical_id =
-            physical_id.and_then(|id| self.state.instance(id).row.physical_id.clone());
-        let start = self.action_start.filter(|(id, owner, _)| match instance {
-            Some(instance) => instance == *id,
-            None => resource.as_ref().is_some_and(|(id, _)| id == owner),
-        });
-        let start = start.filter(|_| kind.ends_instance_action());
-        let last = stack_row.and_then(|row| row.last_action);
-        let last = last.filter(|last| {
-            !kind.may_fail_stack_action() || last.result == Some(StackActionResult::Failed)
-        });
-        let action = last.map(|last| (last.action, last.result));
-        self.events.push(Event {
+        message: Message,
+    ) -> &mut Event {
+        self.events.push_mut(Event {
             index: self.index,
             ordinal: self.events.len() as u32,
             wall_ms: self.stamp.wall_ms,
             stack,
-            resource,
-            instance,
-            physical_id,
-            action_start: start.map(|(_, _, start)| start),
-            revision,
+            resource: None,
+            instance: None,
+            physical_id: None,
+            action_start: None,
+            revision: stack.map_or(Revision(0), |id| self.state.stack(id).row.revision),
             kind,
-            text: self.encode(kind, message),
-            action,
-        });
+            message: legacy::stored_message(self.state, kind, message),
+            action: None,
+        })
     }
 }

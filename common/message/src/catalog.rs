@@ -1,6 +1,8 @@
 //! The catalog of message codes, with the description, arguments and text of each.
 //!
-//! Codes and argument names are public API and never change, but the text may be reworded freely.
+//! Codes and argument names are public API and are stored in events, so they never change, and an
+//! argument that is added later must be optional. The text may be reworded freely.
+//!
 //! Each entry's doc comment becomes its description in the reference manual, and must be a single
 //! line.
 

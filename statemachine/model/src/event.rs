@@ -6,7 +6,8 @@
 use crate::command::StackAction;
 use crate::id::{InstanceId, ResourceId, Revision, StackId, Text};
 pub use crate::message::EventKind;
-use crate::message::{Message, stored};
+use crate::message::stored::StoredMessage;
+use crate::message::{Message, legacy};
 use crate::row::StackActionResult;
 
 /// An event in the history of a stack or of the cluster.
@@ -32,9 +33,8 @@ pub struct Event {
     /// The stack's latest revision at the time of the event.
     pub revision: Revision,
     pub kind: EventKind,
-    /// The message in its storage encoding, which is not meant for display. Use [`Event::message`]
-    /// to decode it.
-    pub text: String,
+    /// The message as it is stored. Read the message with [`Event::message`].
+    pub message: StoredMessage,
     /// The stack operation, such as an update, that this event starts or ends. The inner result is
     /// `None` for a start.
     ///
@@ -46,7 +46,10 @@ pub struct Event {
 impl Event {
     /// Decodes the event's message.
     pub fn message(&self) -> Message {
-        stored::decode(self.kind, &self.text)
+        match &self.message {
+            StoredMessage::Coded(message) => message.clone(),
+            StoredMessage::Sentence(sentence) => legacy::decode(self.kind, sentence),
+        }
     }
 }
 

@@ -92,14 +92,10 @@ impl ApplyContext<'_> {
     }
 
     /// Returns when the instance's running action started, for the event that reports its result.
-    /// Returns `None` if `Feature::EventStartTimes` is not enabled.
     fn reported_action_start(
         &self,
         id: InstanceId,
     ) -> Option<(InstanceId, ResourceId, ActionStart)> {
-        if !self.state.has(Feature::EventStartTimes) {
-            return None;
-        }
         let row = &self.state.instance(id).row;
         let begun = action_start(self.state, id, self.stamp)?;
         let begun = match row.signal_wait {

@@ -1,6 +1,7 @@
 //! Finishes a log entry by converting the modified state into row changes.
 
 use crate::context::ApplyContext;
+use crate::context::legacy::downgrade_event;
 use crate::id::RetrySubject;
 use crate::outcome::{Applied, Outcome};
 use crate::row::{RetryRow, RowKey, RowValue};
@@ -20,6 +21,9 @@ impl ApplyContext<'_> {
         );
         self.collect_content();
         self.write_touched();
+        for event in &mut self.events {
+            downgrade_event(self.state, event);
+        }
         Applied {
             outcome,
             rows: self.rows.into_changes(),

@@ -5,9 +5,10 @@
 //! exceptions are [`ErrorClass::Final`], and types that have their own [`RetryPolicy`].
 
 use crate::command::{ConsentScope, ErrorClass, OnFailure, RetryPolicy, Settings, StackAction};
+use crate::context::legacy::stored_failure;
 use crate::context::{ApplyContext, put_retry_row};
 use crate::event::EventKind;
-use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
+use crate::id::{InstanceId, ResourceId, RetrySubject, StackId};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::WaitReason;
@@ -76,7 +77,7 @@ impl ApplyContext<'_> {
                 attempts.saturating_sub(max_attempts),
             ));
         }
-        let stored = Text::from(self.encode(EventKind::Failed, &failure.message));
+        let stored = stored_failure(self.state, &failure.message);
         let row = RetryRow {
             attempts,
             class: failure.class,
@@ -94,7 +95,7 @@ impl ApplyContext<'_> {
             RetrySubject::Resource(id) => self.emit_resource(id, kind, failure.message),
             RetrySubject::Instance(id) => self.emit_instance(id, kind, failure.message),
         }
-        if kind == EventKind::Failed && self.state.has(Feature::StackActionHistory) {
+        if kind == EventKind::Failed {
             self.set_event_action(Some((
                 self.attempted_action(subject),
                 Some(StackActionResult::Failed),
@@ -134,7 +135,7 @@ impl ApplyContext<'_> {
                 not_before_ms: counted.not_before_ms,
                 failed: counted.failed,
                 holder: None,
-                message: self.encode(EventKind::Failed, &Message::WorkerLost).into(),
+                message: stored_failure(self.state, &Message::WorkerLost),
             };
             self.set_retry_state(RetrySubject::Instance(id), row);
         }
@@ -151,7 +152,7 @@ impl ApplyContext<'_> {
             not_before_ms: self.stamp.state_ms.saturating_add(wait_ms),
             failed: false,
             holder: None,
-            message: self.encode(EventKind::Failed, &poll.message).into(),
+            message: stored_failure(self.state, &poll.message),
         };
         // Emit an event only for the first poll, or the first after an error. An event for every
         // poll would push all other events out of the stack's history.
@@ -178,7 +179,7 @@ impl ApplyContext<'_> {
             not_before_ms: 0,
             failed: false,
             holder: Some(holder),
-            message: self.encode(EventKind::Failed, &message).into(),
+            message: stored_failure(self.state, &message),
         };
         self.set_retry_state(RetrySubject::Resource(id), row);
     }

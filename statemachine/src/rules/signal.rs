@@ -9,7 +9,6 @@ use crate::context::ApplyContext;
 use crate::digest::Digest;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, RetrySubject};
-use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::WaitReason;
 use crate::row::{Action, AssignmentRow, RowKey, SignalWaitRow};
@@ -120,13 +119,11 @@ impl ApplyContext<'_> {
         };
         if ongoing.is_none() {
             self.emit_instance(id, EventKind::AwaitsSignal, Message::SignalExpected);
-            if self.state.has(Feature::EventStartTimes) {
-                let action = match assignment.action {
-                    Action::Create => StackAction::Create,
-                    _ => StackAction::Update,
-                };
-                self.set_event_action(Some((action, None)));
-            }
+            let action = match assignment.action {
+                Action::Create => StackAction::Create,
+                _ => StackAction::Update,
+            };
+            self.set_event_action(Some((action, None)));
         }
         let timed_out = ongoing.is_some() && until_ms.is_some_and(|end| assignment.since_ms >= end);
         let awaits = SignalWaitRow {

@@ -6,7 +6,7 @@
 
 use anneal_statemachine::{
     event::EventKind,
-    message::{Message, stored},
+    message::{Message, legacy},
 };
 use std::time::Duration;
 
@@ -68,7 +68,7 @@ pub(super) struct Watcher {
 fn coded(event: &v1::Event) -> (String, String) {
     let kind = EventKind::ALL.iter().find(|kind| kind.word() == event.kind);
     let message = match kind {
-        Some(kind) if event.code.is_empty() => stored::decode(*kind, &event.text),
+        Some(kind) if event.code.is_empty() => legacy::decode(*kind, &event.text),
         None if event.kind == "found" => Message::ExternalObjectFound,
         _ => return (event.code.clone(), event.text.clone()),
     };

@@ -59,7 +59,7 @@ impl HistoryGrowth {
     fn record(&mut self, changes: &AppliedChanges) {
         for event in &changes.events {
             let Some(stack) = event.stack else { continue };
-            let bytes = event.text.len() as u64 + EVENT_OVERHEAD;
+            let bytes = event.message.size() as u64 + EVENT_OVERHEAD;
             *self.events.entry(stack).or_default() += bytes;
             if event.kind == EventKind::Revised {
                 self.revised.insert(stack);

@@ -6,9 +6,10 @@ use anneal_proto::log::v1 as proto;
 use anneal_statemachine::{
     event::{ActionStart, Event, EventKind},
     id::{InstanceId, ResourceId, Revision, StackId},
+    message::{Message, stored::StoredMessage},
 };
 use bytes::Bytes;
-use prost::Message;
+use prost::Message as _;
 
 use super::{DecodeError, decode_strict, key, operation, parts};
 
@@ -53,6 +54,8 @@ pub fn encode_events(events: &[&Event]) -> Vec<u8> {
         revision: first.revision,
         kind: first.kind,
         text: first.text,
+        code: first.code,
+        arguments: first.arguments,
         action: first.action,
         end: first.end,
         physical_id: first.physical_id,
@@ -67,6 +70,21 @@ fn later_event(event: &Event) -> proto::LaterEvent {
         Some((id, name)) => (Some(id.0), parts::text(name)),
         None => (None, String::new()),
     };
+    let (text, code, arguments) = match &event.message {
+        StoredMessage::Coded(message) => {
+            let arguments = message.arguments().into_iter();
+            let arguments = arguments.map(|(name, value)| proto::EventArgument {
+                name: name.to_owned(),
+                value,
+            });
+            (
+                String::new(),
+                message.code().to_owned(),
+                arguments.collect(),
+            )
+        }
+        StoredMessage::Sentence(sentence) => (sentence.clone(), String::new(), Vec::new()),
+    };
     proto::LaterEvent {
         ordinal: event.ordinal,
         resource,
@@ -74,7 +92,9 @@ fn later_event(event: &Event) -> proto::LaterEvent {
         instance: event.instance.map(|instance| instance.0),
         revision: event.revision.0,
         kind: event.kind.word().to_owned(),
-        text: event.text.clone(),
+        text,
+        code,
+        arguments,
         action: operation::action(event.action.map(|(action, _)| action)),
         end: operation::action_result(event.action.and_then(|(_, end)| end)),
         physical_id: event
@@ -101,6 +121,8 @@ pub fn decode_events(key: &[u8], bytes: Bytes) -> Result<Vec<Event>, DecodeError
         revision: row.revision,
         kind: row.kind,
         text: row.text,
+        code: row.code,
+        arguments: row.arguments,
         action: row.action,
         end: row.end,
         physical_id: row.physical_id,
@@ -131,9 +153,30 @@ pub fn decode_events(key: &[u8], bytes: Bytes) -> Result<Vec<Event>, DecodeError
             }),
             revision: Revision(event.revision),
             kind,
-            text: event.text,
+            message: read_message(event.text, event.code, &event.arguments)?,
             action,
         })
     });
     events.collect()
+}
+
+fn read_message(
+    text: String,
+    code: String,
+    arguments: &[proto::EventArgument],
+) -> Result<StoredMessage, DecodeError> {
+    if code.is_empty() && arguments.is_empty() {
+        return Ok(StoredMessage::Sentence(text));
+    }
+    let argument = |name: &str| Some(&*arguments.iter().find(|found| found.name == name)?.value);
+    match Message::from_parts(&code, argument) {
+        Some(message) if text.is_empty() && message.arguments().len() == arguments.len() => {
+            Ok(StoredMessage::Coded(message))
+        }
+        Some(_) => Err(DecodeError::UnknownFields),
+        None => Err(DecodeError::Unknown {
+            field: "event code",
+            value: code,
+        }),
+    }
 }

@@ -4,6 +4,7 @@ use anneal_statemachine::{
     command::StackAction,
     event::{ActionStart, Event, EventKind},
     id::{InstanceId, ResourceId, Revision, StackId},
+    message::{Message, stored::StoredMessage},
     row::StackActionResult,
 };
 
@@ -21,7 +22,7 @@ pub(crate) fn all() -> Vec<Sample<Event>> {
         action_start: None,
         revision: Revision(6),
         kind,
-        text: "in words".into(),
+        message: StoredMessage::Sentence("in words".into()),
         action: None,
     };
     let mut all: Vec<_> = EventKind::ALL
@@ -32,7 +33,7 @@ pub(crate) fn all() -> Vec<Sample<Event>> {
         stack: None,
         resource: None,
         instance: None,
-        text: String::new(),
+        message: StoredMessage::Sentence(String::new()),
         ..event(EventKind::EngineRegistered)
     };
     all.push(sample("of_the_cluster", bare));
@@ -66,7 +67,7 @@ pub(crate) fn entry_batches() -> Vec<Sample<Vec<Event>>> {
     let later = Event {
         ordinal: 5,
         resource: Some((ResourceId(8), "web/4/server".into())),
-        text: "later".into(),
+        message: StoredMessage::Sentence("later".into()),
         ..first.clone()
     };
     let bare = Event {
@@ -76,5 +77,17 @@ pub(crate) fn entry_batches() -> Vec<Sample<Vec<Event>>> {
         kind: EventKind::Converged,
         ..first.clone()
     };
-    vec![sample("three", vec![first, later, bare])]
+    let coded = |event: &Event, author: Option<&str>| Event {
+        kind: EventKind::Revised,
+        message: StoredMessage::Coded(Message::Revised {
+            revision: 6,
+            author: author.map(Into::into),
+        }),
+        ..event.clone()
+    };
+    let coded = vec![coded(&first, Some("ada")), coded(&later, None)];
+    vec![
+        sample("three", vec![first, later, bare]),
+        sample("coded", coded),
+    ]
 }
