@@ -6,22 +6,22 @@
 mod edit;
 mod finish;
 mod forget;
-mod holder;
+
 pub(crate) mod legacy;
 mod pending;
 mod refcount;
+mod waits;
 
 use crate::command::{StackAction, Stamp};
 use crate::digest::Digest;
 use crate::event::{ActionStart, Event, EventKind};
+use crate::holder::Holders;
 use crate::id::{InstanceId, RequestId, ResourceId, Revision, StackId, Text};
 use crate::message::Message;
 use crate::row::{RowKey, RowValue, StackActionResult, StackRow};
 use crate::state::State;
 use pending::{DirtyIds, PendingRows};
 use std::collections::{BTreeSet, VecDeque};
-
-pub(crate) use finish::put_retry_row;
 
 /// Mutable access to the state, plus the changes and events accumulated while applying a log entry.
 pub(crate) struct ApplyContext<'s> {
@@ -118,6 +118,13 @@ impl<'s> ApplyContext<'s> {
         self.state.cluster.settings.items_per_entry.max(1) as usize
     }
 
+    pub(crate) fn holders(&self) -> Holders<'_> {
+        Holders {
+            state: self.state,
+            reported: &self.reported,
+        }
+    }
+
     /// Returns a stack's row for modification and marks the row as dirty.
     pub(crate) fn edit_stack(&mut self, id: StackId) -> &mut StackRow {
         self.touched.stacks.insert(id);
@@ -195,6 +202,10 @@ impl<'s> ApplyContext<'s> {
             resource.queued = true;
             self.to_evaluate.push_back(id);
         }
+    }
+
+    pub(crate) fn enqueue_all(&mut self, ids: Vec<ResourceId>) {
+        ids.into_iter().for_each(|id| self.enqueue(id));
     }
 
     pub(crate) fn next_resource(&mut self) -> ResourceId {

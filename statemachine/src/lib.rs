@@ -4,6 +4,27 @@
 //! This crate must not depend on clocks, randomness, threads, files, the network, encodings, or the
 //! meaning of a definition. All input is in the command and all output is in the result.
 //!
+//! # Reading order
+//!
+//! 1. The data: [`command`] and [`row`], from `anneal-model`. A *resource* is what a template
+//!    declares, and an *instance* tracks one real object of a resource. `anneal-state` holds the
+//!    rows in memory.
+//! 2. A story, such as `tests/stories/dependency_chain.txt`, which shows what commands do.
+//! 3. `apply/mod.rs`, which runs the handler of a command and then the rules, and
+//!    `rules/evaluate.rs`, which gives the order of the rules.
+//! 4. Convergence, in `rules/`: `settle` and `unsettle` decide whether a resource is up to date;
+//!    `create_update`, `delete` and `probe` decide whether an action may start; `current` decides
+//!    which instance is in use.
+//! 5. Permits: `permit.rs` decides, `permit/update.rs` lists what can change a grant, and
+//!    `rules/grant.rs` makes those changes.
+//! 6. One action from start to end: `apply/assign.rs`, then `apply/report.rs`.
+//!
+//! The other rules each add one feature. `hook`, `signal`, `rollout`, `holder` and `permit` only
+//! read the state, and return their decisions as values. So does any function that takes `&State`.
+//!
+//! Skip the modules named `legacy`, which hold what earlier [feature levels](level) did. In a new
+//! cluster, every `state.has(Feature::…)` is `true`.
+//!
 //! # Invariants
 //!
 //! 1. **Deterministic.** The same commands in the same order produce the same outcomes, rows and
@@ -30,9 +51,14 @@
 
 mod apply;
 mod context;
+mod holder;
+mod hook;
 mod load;
 mod permit;
+mod readiness;
+mod rollout;
 mod rules;
+mod signal;
 pub mod view;
 
 pub use anneal_model::{access, command, digest, event, id, level, message, outcome, record, row};

@@ -9,6 +9,9 @@
 
 pub(crate) mod inherit;
 pub(crate) mod legacy;
+mod update;
+
+pub(crate) use update::GrantUpdate;
 
 use crate::command::DeletionPolicy;
 use crate::id::{InstanceId, ResourceId};
@@ -175,8 +178,7 @@ pub(crate) fn is_stateful(state: &State, id: InstanceId) -> bool {
     // Instances from earlier releases lack the `stateless` flag, so they all look stateful. The
     // next submission sets the flag only on the resource. Use the resource's flag if the type is
     // unchanged.
-    let type_name = |digest| &state.catalogue.definition(digest).type_name;
-    let is_same_type = |desired| type_name(desired) == type_name(row.definition);
+    let is_same_type = |desired| state.type_name(desired) == state.type_name(row.definition);
     let is_declared_stateless =
         !resource.traits().is_stateful() && resource.definition().is_some_and(is_same_type);
     row.traits.is_stateful() && !is_declared_stateless

@@ -7,7 +7,9 @@ use crate::event::EventKind;
 use crate::id::{RequestId, Revision, StackId, Text};
 use crate::message::Message;
 use crate::outcome::Outcome;
-use crate::row::{ActionSet, Grant, GrantSource, Origin, PendingStep, StackActionResult};
+use crate::permit::GrantUpdate;
+use crate::row::{PendingStep, StackActionResult};
+use crate::rules::legacy;
 
 impl ApplyContext<'_> {
     pub(crate) fn advance(&mut self) -> Outcome {
@@ -50,7 +52,7 @@ impl ApplyContext<'_> {
                         revoke_before,
                         after,
                     };
-                    if done && !self.awaits_plan_items(id) {
+                    if done && !self.state.awaits_plan_items(id) {
                         self.announce_held(id);
                     }
                     done
@@ -154,9 +156,7 @@ impl ApplyContext<'_> {
                 // Attribute the removal to the user's request to delete or abandon the stack. This
                 // overrides the cause of any deletion that is still pending from an earlier
                 // template change.
-                self.set_cause(resource, Origin::Submission);
-                let grant = Grant::new(GrantSource::Submission, ActionSet::DELETE, self.index);
-                self.set_grant(resource, Some(grant));
+                self.update_grants(GrantUpdate::StackRemoved(resource));
                 if abandons {
                     self.enqueue(resource);
                 }
@@ -192,13 +192,13 @@ impl ApplyContext<'_> {
             let converged = settled && stack.unwanted == 0;
             let was_converged = stack.converged;
             if !converged {
-                self.require_consent(id);
+                legacy::require_consent(self, id);
             }
             self.state.stack_mut(id).converged = converged;
             let completes = self.conclude_action(id, converged, was_converged);
             if converged {
                 if !was_converged || self.is_stack_modified(id) {
-                    self.expire_grants(id);
+                    self.update_grants(GrantUpdate::Converged(id));
                 }
                 self.expire_order(id);
                 if self.state.stack(id).row.deadline.is_some() {

@@ -18,6 +18,7 @@ use crate::rules::create_update::apply_readiness;
 use crate::rules::delete::delete_readiness;
 use crate::rules::placement::{check_placement, instance_host, live_engine, required_host};
 use crate::rules::probe::probe_readiness;
+use crate::state::State;
 use crate::view::chunk::{check_chunk_follower, is_retained};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -84,24 +85,6 @@ impl ApplyContext<'_> {
         })
     }
 
-    fn check_stack_not_blocked(
-        &self,
-        resource: ResourceId,
-        is_probe: bool,
-    ) -> Result<(), AssignRejection> {
-        let stack = self.state.resource(resource).row.stack;
-        let stack = self.state.stack(stack);
-        let blocker = if is_probe {
-            stack.blocker()
-        } else {
-            self.state.blocker(stack)
-        };
-        match blocker {
-            Some(blocker) => Err(AssignRejection::Blocked(WaitReason::Stack(blocker))),
-            None => Ok(()),
-        }
-    }
-
     fn assign_apply(
         &mut self,
         item: &AssignItem,
@@ -118,7 +101,7 @@ impl ApplyContext<'_> {
         if resource.definition() != Some(definition) {
             return Err(AssignRejection::Superseded);
         }
-        self.check_stack_not_blocked(id, false)?;
+        check_stack_not_blocked(self.state, id, false)?;
         let traits = resource.traits();
         if chunk_position.is_some() && !traits.is_chunkable() {
             return Err(AssignRejection::NotInChunk(ChunkRejection::CannotProbe));
@@ -145,7 +128,7 @@ impl ApplyContext<'_> {
             AssignRejection::Blocked(WaitReason::HostsDiffer(first, second))
         })?;
         let engine = live_engine(self.state, item.engine)?;
-        let type_name = &self.state.catalogue.definition(definition).type_name;
+        let type_name = self.state.type_name(definition);
         check_placement(self.state, engine, type_name, host.as_ref(), id, false)?;
         let permit = match action {
             Action::Create => Permit::to_create(self.state, id).map(ApplyPermit::Create),
@@ -177,11 +160,11 @@ impl ApplyContext<'_> {
             .get(&id)
             .ok_or(AssignRejection::Unknown)?;
         let owner = instance.row.resource;
-        self.check_stack_not_blocked(owner, true)?;
+        check_stack_not_blocked(self.state, owner, true)?;
         probe_readiness(self.state, id)
             .at(self.stamp.state_ms)
             .map_err(AssignRejection::Blocked)?;
-        self.check_instance_engine(item, id)?;
+        check_instance_engine(self.state, item, id)?;
         self.begin_probe(item, id);
         Ok(id)
     }
@@ -200,7 +183,7 @@ impl ApplyContext<'_> {
             .ok_or(AssignRejection::Unknown)?;
         let owner = instance.row.resource;
         let traits = instance.row.traits;
-        self.check_stack_not_blocked(owner, false)?;
+        check_stack_not_blocked(self.state, owner, false)?;
         if chunk_position.is_some() && !traits.is_chunkable() {
             return Err(AssignRejection::NotInChunk(ChunkRejection::CannotProbe));
         }
@@ -214,7 +197,7 @@ impl ApplyContext<'_> {
         delete_readiness(self.state, id, covered)
             .at(self.stamp.state_ms)
             .map_err(AssignRejection::Blocked)?;
-        self.check_instance_engine(item, id)?;
+        check_instance_engine(self.state, item, id)?;
         let permit = Permit::to_delete(self.state, id);
         let permit = permit.ok_or(AssignRejection::Blocked(WaitReason::Held(
             HoldReason::Deletion,
@@ -223,23 +206,41 @@ impl ApplyContext<'_> {
         chunk.deletes.insert(id);
         Ok(id)
     }
+}
 
-    fn check_instance_engine(
-        &self,
-        item: &AssignItem,
-        id: InstanceId,
-    ) -> Result<(), AssignRejection> {
-        let row = &self.state.instance(id).row;
-        let engine = live_engine(self.state, item.engine)?;
-        let type_name = &self.state.catalogue.definition(row.definition).type_name;
-        let host = instance_host(self.state, id);
-        check_placement(
-            self.state,
-            engine,
-            type_name,
-            host.as_ref(),
-            row.resource,
-            row.traits.host_bound || row.pinned_host().is_some(),
-        )
+fn check_stack_not_blocked(
+    state: &State,
+    resource: ResourceId,
+    is_probe: bool,
+) -> Result<(), AssignRejection> {
+    let stack = state.resource(resource).row.stack;
+    let stack = state.stack(stack);
+    let blocker = if is_probe {
+        stack.blocker()
+    } else {
+        state.blocker(stack)
+    };
+    match blocker {
+        Some(blocker) => Err(AssignRejection::Blocked(WaitReason::Stack(blocker))),
+        None => Ok(()),
     }
+}
+
+fn check_instance_engine(
+    state: &State,
+    item: &AssignItem,
+    id: InstanceId,
+) -> Result<(), AssignRejection> {
+    let row = &state.instance(id).row;
+    let engine = live_engine(state, item.engine)?;
+    let type_name = state.type_name(row.definition);
+    let host = instance_host(state, id);
+    check_placement(
+        state,
+        engine,
+        type_name,
+        host.as_ref(),
+        row.resource,
+        row.traits.host_bound || row.pinned_host().is_some(),
+    )
 }

@@ -1,9 +1,12 @@
 //! Stack commands: create, update, patch, roll back, delete, pause, resume and cancel. A new
 //! revision is accepted without waiting for the previous revision to converge.
 
-mod check;
+pub(super) mod check;
 mod revise;
 
+use crate::apply::change::check::{
+    check_base, check_create, check_delete, check_difference, check_rollback,
+};
 use crate::command::{Change, ChangeStack, Consent, Difference, Hook, StackAction};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
@@ -11,8 +14,9 @@ use crate::id::{InstanceId, ResourceId, Revision, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection, StackChangeOutcome};
+use crate::permit::GrantUpdate;
 use crate::row::{PendingStep, ReportedDrift, StackActionResult};
-use crate::state::DeclaredCounts;
+use crate::state::{DeclaredCounts, State};
 
 /// The reason a revision was created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +48,7 @@ impl ApplyContext<'_> {
         self.author = by;
         self.action = change.action();
         if let Change::Create { difference } = change {
-            return match self.check_create(&namespace, &name, &difference) {
+            return match check_create(self.state, &namespace, &name, &difference) {
                 Ok(declared) => self.create(namespace, name, difference, declared),
                 Err(rejection) => Outcome::Rejected(rejection),
             };
@@ -89,17 +93,9 @@ impl ApplyContext<'_> {
             Change::DeleteSnapshot { id: snapshot } => Ok(self.delete_snapshot(id, snapshot)),
         };
         match result {
-            Ok(unchanged) => self.stack_outcome(id, unchanged),
+            Ok(unchanged) => stack_outcome(self.state, id, unchanged),
             Err(rejection) => Outcome::Rejected(rejection),
         }
-    }
-
-    pub(crate) fn stack_outcome(&self, id: StackId, unchanged: bool) -> Outcome {
-        Outcome::Stack(StackChangeOutcome {
-            stack: id,
-            revision: self.state.stack(id).row.revision,
-            unchanged,
-        })
     }
 
     fn create(
@@ -113,7 +109,7 @@ impl ApplyContext<'_> {
         let revision = self.revise(id, &difference, RevisionCause::Declared, declared);
         self.apply_difference(id, revision, &difference);
         self.apply_or_queue_imports(id, std::mem::take(&mut difference.imports));
-        self.stack_outcome(id, false)
+        stack_outcome(self.state, id, false)
     }
 
     fn update(
@@ -124,11 +120,12 @@ impl ApplyContext<'_> {
         mut difference: Difference,
         cause: RevisionCause,
     ) -> Result<bool, Rejection> {
-        self.check_base(id, base)?;
-        self.limit_rollback(&mut difference, cause);
+        check_base(self.state, id, base)?;
+        limit_rollback(self.state, &mut difference, cause);
         let consent = std::mem::take(&mut difference.consent);
         let is_queued = self.state.stack(id).has_pending_changes();
-        let is_new_apply = consent.is_configuration() && !self.joins_running_apply(id, &consent);
+        let is_new_apply =
+            consent.is_configuration() && !joins_running_apply(self.state, id, &consent);
         let has_actions = consent.actions().is_some_and(|actions| actions.count() > 0)
             || (!consent.plan_items().is_empty() && (is_new_apply || is_queued));
         // Do not create a revision if the submission changes nothing. A plan with explicit actions
@@ -142,7 +139,7 @@ impl ApplyContext<'_> {
             return Ok(true);
         }
         difference.consent = consent;
-        let declared = self.check_difference(id, &difference, cause)?;
+        let declared = check_difference(self.state, id, &difference, cause)?;
         let revision = self.revise(id, &difference, cause, declared);
         if is_queued {
             self.stage_difference(id, request, revision, &difference);
@@ -153,20 +150,6 @@ impl ApplyContext<'_> {
         Ok(false)
     }
 
-    /// Returns whether a plan only repeats the work of an apply that is still running. A revision
-    /// for such a plan would needlessly supersede that apply.
-    fn joins_running_apply(&self, id: StackId, consent: &Consent) -> bool {
-        let Consent::Permits(plan) = consent else {
-            return false;
-        };
-        let stack = self.state.stack(id);
-        let is_running = !stack.converged && !stack.row.paused && stack.counts.failed == 0;
-        let mut steps = plan.configuration.iter();
-        is_running
-            && steps.all(|it| it.order.is_empty() && it.skip.is_empty())
-            && plan.items.iter().all(|item| item.directive.is_none())
-    }
-
     /// Handles a submission that does not change the stack, and clears the stack's failures. No
     /// revision is created, so a paused stack stays paused.
     fn resubmit_unchanged(&mut self, id: StackId, consent: Consent) {
@@ -175,10 +158,14 @@ impl ApplyContext<'_> {
             ..Difference::default()
         };
         let consent = &difference.consent;
-        self.begin_change(id, &difference, false);
+        self.update_grants(GrantUpdate::ChangeBegins {
+            stack: id,
+            difference: &difference,
+            is_rollback: false,
+        });
         self.accept_consent(id, consent);
         self.begin_action(id, self.action);
-        if self.resubmission_starts_work(id) || !consent.plan_items().is_empty() {
+        if resubmission_starts_work(self.state, id) || !consent.plan_items().is_empty() {
             self.schedule_stack_check(id);
         } else if self.state.stack(id).converged {
             self.end_action(id, StackActionResult::Complete);
@@ -186,42 +173,11 @@ impl ApplyContext<'_> {
         self.emit(Some(id), EventKind::Unchanged, Message::Unchanged);
         self.schedule_marked_replacements(id, consent);
         self.clear_failures(id);
-        self.arm_all_hooks(id, consent.scope());
+        self.resubmit_resources(id, consent.scope());
         self.apply_plan(id, consent);
         self.start_timeout(id);
         if self.state.stack(id).row.paused {
             self.suspend_timeout(id);
-        }
-    }
-
-    /// Returns whether resubmitting an unchanged template still causes work. If so, the stack's
-    /// update stays in progress until the stack converges again.
-    ///
-    /// Work arises if a resource has an update hook, sets `always_update`, or is marked unhealthy
-    /// and must be replaced.
-    fn resubmission_starts_work(&self, id: StackId) -> bool {
-        let stack = self.state.stack(id);
-        let reacts = |id: &ResourceId| {
-            self.state.resource(*id).policy().is_some_and(|policy| {
-                let hooks = [Hook::PreUpdate, Hook::PostUpdate];
-                policy.always_update || hooks.into_iter().any(|hook| policy.hooks.contains(hook))
-            })
-        };
-        let is_marked =
-            |id: &InstanceId| self.state.instance(*id).row.drift == Some(ReportedDrift::Marked);
-        self.state.has(Feature::CompositeHooks)
-            && (stack.hooked.iter().any(reacts) || stack.drifted.iter().any(is_marked))
-    }
-
-    /// Limits a rollback without a plan to undoing the stack's unfinished change. Restoring a
-    /// snapshot is exempt, because a user chose that snapshot's contents.
-    pub(crate) fn limit_rollback(&self, difference: &mut Difference, cause: RevisionCause) {
-        if self.state.has(Feature::Permits)
-            && cause != RevisionCause::Declared
-            && difference.consent == Consent::Submission
-            && difference.action != Some(StackAction::Restore)
-        {
-            difference.consent = Consent::Rollback;
         }
     }
 
@@ -234,14 +190,14 @@ impl ApplyContext<'_> {
         difference: Difference,
         failed: Option<Revision>,
     ) -> Result<bool, Rejection> {
-        self.check_rollback(id, to, failed)?;
+        check_rollback(self.state, id, to, failed)?;
         let row = &self.state.stack(id).row;
         let has_explicit_action = difference.action.is_some();
         if to == row.revision && !row.deleting && failed.is_none() && !has_explicit_action {
             // The stack is already at the target revision. Still accept the request, so that its
             // outcome is stored for deduplication. Otherwise a delayed duplicate could arrive after
             // later changes and undo them.
-            self.check_base(id, base)?;
+            check_base(self.state, id, base)?;
             return Ok(true);
         }
         self.update(
@@ -261,9 +217,9 @@ impl ApplyContext<'_> {
         abandon: bool,
     ) -> Result<bool, Rejection> {
         if let Some(base) = base {
-            self.check_base(id, base)?;
+            check_base(self.state, id, base)?;
         }
-        self.check_delete(id)?;
+        check_delete(self.state, id)?;
         let row = &self.state.stack(id).row;
         if row.deleting && (row.abandoning || !abandon) {
             self.resubmit_unchanged(id, Consent::Submission);
@@ -328,5 +284,57 @@ impl ApplyContext<'_> {
             self.emit(Some(id), EventKind::Resumed, Message::Resumed);
         }
         unchanged
+    }
+}
+
+pub(crate) fn stack_outcome(state: &State, id: StackId, unchanged: bool) -> Outcome {
+    Outcome::Stack(StackChangeOutcome {
+        stack: id,
+        revision: state.stack(id).row.revision,
+        unchanged,
+    })
+}
+
+/// Returns whether a plan only repeats the work of an apply that is still running. A revision
+/// for such a plan would needlessly supersede that apply.
+fn joins_running_apply(state: &State, id: StackId, consent: &Consent) -> bool {
+    let Consent::Permits(plan) = consent else {
+        return false;
+    };
+    let stack = state.stack(id);
+    let is_running = !stack.converged && !stack.row.paused && stack.counts.failed == 0;
+    let mut steps = plan.configuration.iter();
+    is_running
+        && steps.all(|it| it.order.is_empty() && it.skip.is_empty())
+        && plan.items.iter().all(|item| item.directive.is_none())
+}
+
+/// Returns whether resubmitting an unchanged template still causes work. If so, the stack's
+/// update stays in progress until the stack converges again.
+///
+/// Work arises if a resource has an update hook, sets `always_update`, or is marked unhealthy
+/// and must be replaced.
+fn resubmission_starts_work(state: &State, id: StackId) -> bool {
+    let stack = state.stack(id);
+    let reacts = |id: &ResourceId| {
+        state.resource(*id).policy().is_some_and(|policy| {
+            let hooks = [Hook::PreUpdate, Hook::PostUpdate];
+            policy.always_update || hooks.into_iter().any(|hook| policy.hooks.contains(hook))
+        })
+    };
+    let is_marked = |id: &InstanceId| state.instance(*id).row.drift == Some(ReportedDrift::Marked);
+    state.has(Feature::CompositeHooks)
+        && (stack.hooked.iter().any(reacts) || stack.drifted.iter().any(is_marked))
+}
+
+/// Limits a rollback without a plan to undoing the stack's unfinished change. Restoring a
+/// snapshot is exempt, because a user chose that snapshot's contents.
+pub(crate) fn limit_rollback(state: &State, difference: &mut Difference, cause: RevisionCause) {
+    if state.has(Feature::Permits)
+        && cause != RevisionCause::Declared
+        && difference.consent == Consent::Submission
+        && difference.action != Some(StackAction::Restore)
+    {
+        difference.consent = Consent::Rollback;
     }
 }

@@ -2,10 +2,9 @@
 
 use crate::command::Settings;
 use crate::context::ApplyContext;
-use crate::id::{InstanceId, RequestId, RetrySubject, StackId};
-use crate::level::Feature;
+use crate::id::{RequestId, StackId};
 use crate::outcome::{Outcome, Rejection};
-use crate::row::{Action, InstanceRow, ObservedState};
+use crate::rules::legacy;
 
 impl ApplyContext<'_> {
     pub(crate) fn set_settings(&mut self, settings: Settings) -> Outcome {
@@ -21,70 +20,8 @@ impl ApplyContext<'_> {
         }
         self.state.cluster.feature_level = level;
         self.touch_cluster();
-        let is_new = |feature: Feature| (current + 1..=level).contains(&feature.since());
-        if is_new(Feature::RetryAfterFailure) {
-            self.wake_failed();
-        }
-        if is_new(Feature::DeclinedCallsHaveNoEffect) {
-            self.end_declined_calls();
-        }
-        if is_new(Feature::Permits) {
-            self.convert_consent();
-        }
-        if is_new(Feature::NeededNamesAreFreed) {
-            let holders: Vec<_> = self.state.blocked.iter().map(|(id, _)| *id).collect();
-            for holder in holders {
-                self.wake_holder(holder);
-            }
-        }
+        legacy::upgrade(self, current);
         Outcome::Accepted
-    }
-
-    /// Queues all failing resources for re-evaluation. Called when the cluster's feature level is
-    /// raised, because the newly enabled rules may allow a retry.
-    fn wake_failed(&mut self) {
-        let stacks = self.state.stacks.values();
-        let subjects: Vec<RetrySubject> = stacks
-            .flat_map(|stack| stack.retrying.iter().copied())
-            .collect();
-        for subject in subjects {
-            let owner = match subject {
-                RetrySubject::Resource(id) => id,
-                RetrySubject::Instance(id) => self.state.instance(id).row.resource,
-            };
-            self.enqueue(owner);
-        }
-    }
-
-    /// Shortens the call deadlines that an earlier release stored for `Unknown` instances.
-    ///
-    /// An `Unknown` instance waits until its last provider call can no longer take effect. Earlier
-    /// releases waited up to an hour, even if the engine never made the call. This method reduces
-    /// the wait to a short grace period.
-    fn end_declined_calls(&mut self) {
-        let deadline_ms = self.late_effect_deadline_ms();
-        let waits = |row: &InstanceRow| {
-            let effect = row.effect.as_ref();
-            // Shorten the deadline even if a probe is running. If that probe finds no object, the
-            // instance resumes waiting for the deadline.
-            let flight = row.in_flight();
-            let is_idle_or_probing = flight.is_none_or(|flight| flight.action == Action::Probe);
-            row.observed == ObservedState::Unknown
-                && is_idle_or_probing
-                && effect.is_some_and(|effect| effect.not_after_ms > deadline_ms)
-        };
-        let instances = self.state.instances.iter();
-        let waiting: Vec<InstanceId> = instances
-            .filter(|(_, instance)| waits(&instance.row))
-            .map(|(id, _)| id)
-            .collect();
-        for id in waiting {
-            self.edit(id, |row| {
-                if let Some(effect) = &mut row.effect {
-                    effect.not_after_ms = deadline_ms;
-                }
-            });
-        }
     }
 
     pub(crate) fn allocate_member(&mut self) -> Outcome {

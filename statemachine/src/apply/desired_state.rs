@@ -4,10 +4,12 @@
 use crate::command::{ConsentScope, Policy, SetResource};
 use crate::context::ApplyContext;
 use crate::id::{ResourceId, Revision, StackId, Text};
-use crate::permit::{legacy::automatic_trigger, needs_grant};
+use crate::permit::inherit::pending_grant;
+use crate::permit::{GrantUpdate, needs_grant};
 use crate::row::{DesiredExtras, DesiredRow, ResourceRow, RowKey, RowValue, Sparse};
+use crate::rules::legacy;
 use crate::rules::moved::move_targets;
-use crate::state::Resource;
+use crate::state::{Resource, State};
 
 /// Converts a submitted resource to its stored form.
 pub(crate) fn desired_row(item: &SetResource, revision: Revision) -> DesiredRow {
@@ -80,22 +82,22 @@ impl ApplyContext<'_> {
         if resource.row.desired.is_none() && desired.is_none() {
             return 0;
         }
-        let is_submission = consent == ConsentScope::Submission && self.infers_consent();
-        let grant = self.pending_grant(id);
+
+        let grant = pending_grant(self.state, id, self.index);
         let was_stateless = self.state.resource(id).settled && !needs_grant(self.state, id);
         let current = self.state.resource(id).current;
         let has_object = |current| self.state.instance(current).row.seen_present;
         let had_no_object = needs_grant(self.state, id)
             && !current.is_some_and(has_object)
             && !self.state.resource(id).has_deposed();
-        let had_trigger = is_submission && automatic_trigger(self.state, id).is_some();
+        let submission = legacy::submission(self.state, id, consent);
         self.unsettle(id);
         let is_wanted = |desired: &DesiredRow| desired.definition.is_some();
         self.end_fallback(id, desired.as_ref().is_some_and(is_wanted));
         if let Some(desired) = desired.as_mut().filter(|desired| is_wanted(desired)) {
             self.update_moved_from(id, desired);
         }
-        let keeps_edges = self.has_same_edges(id, desired.as_ref());
+        let keeps_edges = has_same_edges(self.state, id, desired.as_ref());
         self.unlink(id);
         let dropped = if keeps_edges { 0 } else { self.drop_edges(id) };
         let resource = self.state.resource_mut(id);
@@ -119,19 +121,19 @@ impl ApplyContext<'_> {
         self.record_undo(stack, name, before, revision);
         self.link(id);
         let added = if keeps_edges { 0 } else { self.add_edges(id) };
-        if is_changed && is_submission {
-            self.start_submitted_change(id, had_trigger);
+        if let Some(submission) = submission.filter(|_| is_changed) {
+            legacy::start_submitted_change(self, id, submission);
         }
         if is_changed || reveals_changes {
-            self.grant_for_revision(id, consent, grant);
+            self.update_grants(GrantUpdate::Revised(id, consent, grant));
         } else if was_stateless && self.state.resource(id).row.grant.is_some() {
             // The grant of a finished change was kept only because it permitted nothing.
-            self.finish_grant(id, self.index - 1);
+            self.update_grants(GrantUpdate::Unedited(id));
         }
         if reveals_changes {
             self.force_update(id);
         }
-        self.arm_hooks(id, consent);
+        self.resubmit_resource(id, consent);
         self.touch_resource(id);
         self.enqueue(id);
         dropped + added
@@ -159,28 +161,6 @@ impl ApplyContext<'_> {
             }
             self.touch_resource(target);
         }
-    }
-
-    /// Returns whether `desired` has the same dependencies as the current desired state. This is
-    /// the common case, since most changes only affect properties.
-    fn has_same_edges(&self, id: ResourceId, desired: Option<&DesiredRow>) -> bool {
-        let before = self.state.resource(id).desired();
-        let (Some(before), Some(after)) = (before, desired) else {
-            return false;
-        };
-        before.definition.is_some()
-            && after.definition.is_some()
-            && self.required_names(before).eq(self.required_names(after))
-    }
-
-    /// Returns the names of the dependencies of `desired`, possibly with duplicates.
-    fn required_names<'a>(&'a self, desired: &'a DesiredRow) -> impl Iterator<Item = &'a Text> {
-        let definition = desired.definition;
-        let references =
-            definition.map(|definition| &self.state.catalogue.definition(definition).references);
-        let referred = references.into_iter().flatten();
-        let depends_on = desired.depends_on.iter();
-        depends_on.chain(referred.map(|reference| &reference.resource))
     }
 
     fn add_resource(&mut self, stack: StackId, name: &Text) -> ResourceId {
@@ -227,9 +207,9 @@ impl ApplyContext<'_> {
             return 0;
         };
         let mut names = self.state.stack(stack).names.cursor();
-        let mut requires = Vec::with_capacity(self.required_names(desired).count());
+        let mut requires = Vec::with_capacity(required_names(self.state, desired).count());
         let mut missing = Vec::new();
-        for name in self.required_names(desired) {
+        for name in required_names(self.state, desired) {
             match names.get(name) {
                 Some(required) => requires.push(*required),
                 None => missing.push(name.clone()),
@@ -315,7 +295,7 @@ impl ApplyContext<'_> {
     ///
     /// The placeholder lets other resources depend on an undeclared name. A placeholder never
     /// becomes ready, so those resources wait and report the missing name.
-    fn resource_or_placeholder(&mut self, stack: StackId, name: &Text) -> ResourceId {
+    pub(super) fn resource_or_placeholder(&mut self, stack: StackId, name: &Text) -> ResourceId {
         match self.state.stack(stack).names.get(name) {
             Some(id) => *id,
             None => self.add_resource(stack, name),
@@ -350,4 +330,26 @@ impl ApplyContext<'_> {
         undo.items.insert(name.clone(), before.clone());
         self.put(RowKey::Undo(stack, revision, name), RowValue::Undo(before));
     }
+}
+
+/// Returns whether `desired` has the same dependencies as the current desired state. This is
+/// the common case, since most changes only affect properties.
+fn has_same_edges(state: &State, id: ResourceId, desired: Option<&DesiredRow>) -> bool {
+    let before = state.resource(id).desired();
+    let (Some(before), Some(after)) = (before, desired) else {
+        return false;
+    };
+    before.definition.is_some()
+        && after.definition.is_some()
+        && required_names(state, before).eq(required_names(state, after))
+}
+
+/// Returns the names of the dependencies of `desired`, possibly with duplicates.
+fn required_names<'a>(state: &'a State, desired: &'a DesiredRow) -> impl Iterator<Item = &'a Text> {
+    let definition = desired.definition;
+    let references =
+        definition.map(|definition| &state.catalogue.definition(definition).references);
+    let referred = references.into_iter().flatten();
+    let depends_on = desired.depends_on.iter();
+    depends_on.chain(referred.map(|reference| &reference.resource))
 }

@@ -1,6 +1,7 @@
 //! Commands that register, drain and expire engines. When an engine is lost, the instances assigned
 //! to that engine become `Unknown`. Lease timing is the leader's responsibility.
 
+use crate::apply::report::failed::subject_of_worker_call;
 use crate::command::RegisterEngine;
 use crate::context::ApplyContext;
 use crate::event::EventKind;
@@ -8,7 +9,7 @@ use crate::id::{EngineRef, InstanceId, Text};
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
 use crate::row::{EngineRow, LeaseState};
-use crate::state::Engine;
+use crate::state::{Engine, State};
 
 impl ApplyContext<'_> {
     pub(crate) fn register_engine(&mut self, engine: RegisterEngine) -> Outcome {
@@ -54,7 +55,7 @@ impl ApplyContext<'_> {
     }
 
     pub(crate) fn expire_engine(&mut self, engine: EngineRef) -> Outcome {
-        if !self.is_current(engine) {
+        if !is_current(self.state, engine) {
             return Outcome::Rejected(Rejection::EngineNotLive(engine));
         }
         self.lose_assignments(engine.member);
@@ -69,7 +70,7 @@ impl ApplyContext<'_> {
     }
 
     pub(crate) fn drain_engine(&mut self, engine: EngineRef) -> Outcome {
-        if !self.is_current(engine) {
+        if !is_current(self.state, engine) {
             return Outcome::Rejected(Rejection::EngineNotLive(engine));
         }
         self.set_lease(engine.member, LeaseState::Draining);
@@ -110,11 +111,6 @@ impl ApplyContext<'_> {
         Outcome::Accepted
     }
 
-    fn is_current(&self, engine: EngineRef) -> bool {
-        let found = self.state.engines.get(&engine.member);
-        found.is_some_and(|found| found.is(engine) && !found.expired())
-    }
-
     fn set_lease(&mut self, member: u64, lease: LeaseState) {
         if let Some(engine) = self.state.engines.get_mut(&member) {
             engine.row.lease = lease;
@@ -138,7 +134,7 @@ impl ApplyContext<'_> {
                 self.withdraw_follower(id);
                 continue;
             }
-            let subject = self.subject_of_worker_call(id);
+            let subject = subject_of_worker_call(self.state, id);
             self.set_unknown(id, true);
             self.emit_instance(id, EventKind::Unknown, Message::EngineLost { member });
             if let Some(subject) = subject {
@@ -230,4 +226,9 @@ impl ApplyContext<'_> {
             }
         });
     }
+}
+
+fn is_current(state: &State, engine: EngineRef) -> bool {
+    let found = state.engines.get(&engine.member);
+    found.is_some_and(|found| found.is(engine) && !found.expired())
 }

@@ -6,7 +6,6 @@
 //! stack's next change. Marking a nested template or a group marks every object inside it.
 
 use std::collections::BTreeSet;
-use std::ops::Bound::Included;
 
 use crate::command::{Consent, ConsentScope, DriftPolicy, ReplacementPolicy, StackAction};
 use crate::context::ApplyContext;
@@ -15,10 +14,12 @@ use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
-use crate::permit::{Permit, is_protected};
+use crate::permit::{GrantUpdate, Permit, is_protected};
 use crate::row::{ActionSet, ObservedState, ReportedDrift};
 use crate::rules::drift::drift_policy;
+use crate::rules::legacy;
 use crate::rules::order::is_deleted_first;
+use crate::state::State;
 
 const PLANNED_REPLACEMENT: &str = "the plan requires a replacement";
 
@@ -43,7 +44,7 @@ impl ApplyContext<'_> {
         unhealthy: bool,
         mark: &HealthMark,
     ) -> Outcome {
-        match self.check_mark(stack, name, unhealthy) {
+        match check_mark(self.state, stack, name, unhealthy) {
             Ok(instances) => {
                 for instance in instances {
                     if unhealthy {
@@ -56,59 +57,6 @@ impl ApplyContext<'_> {
             }
             Err(rejection) => Outcome::Rejected(rejection),
         }
-    }
-
-    /// Validates a request to mark resource `name` as healthy or unhealthy, and returns the
-    /// affected instances.
-    ///
-    /// If `name` is a group or nested template, the request covers every object inside. If any of
-    /// those objects cannot be marked, the whole request is rejected.
-    fn check_mark(
-        &self,
-        stack: StackId,
-        name: &Text,
-        unhealthy: bool,
-    ) -> Result<Vec<InstanceId>, Rejection> {
-        let mut resources = vec![self.find_resource(stack, name)?];
-        if self.state.has(Feature::NestedResourcesAreMarked) {
-            resources.extend(self.managed_inside(stack, name));
-        }
-        resources.retain(|id| self.state.resource(*id).definition().is_some());
-        let name = name.clone();
-        if resources.is_empty() {
-            return Err(Rejection::ResourceNotFound { name });
-        }
-        if unhealthy && let Some(id) = resources.iter().find(|id| is_protected(self.state, **id)) {
-            let name = self.state.resource(*id).row.name.clone();
-            return Err(Rejection::ResourceProtected { name });
-        }
-        let instances: Vec<InstanceId> = resources
-            .into_iter()
-            .filter_map(|id| self.state.resource(id).current)
-            .filter(|id| self.state.instance(*id).row.is_present())
-            .filter(|id| self.state.wanted(*id) || (!unhealthy && self.is_clearable_taint(*id)))
-            .collect();
-        if instances.is_empty() {
-            Err(Rejection::ActionInFlight { name })
-        } else {
-            Ok(instances)
-        }
-    }
-
-    /// Returns the resources inside the nested template or group `name`, whose paths start with
-    /// `name/`. Omits resources that only reference an externally managed object.
-    fn managed_inside(&self, stack: StackId, name: &str) -> Vec<ResourceId> {
-        let prefix = Text::from(format!("{name}/"));
-        let names = &self.state.stack(stack).names;
-        names
-            .iter_from(Included(&prefix))
-            .take_while(|(name, _)| name.starts_with(&*prefix))
-            .map(|(_, id)| *id)
-            .filter(|id| {
-                let desired = self.state.resource(*id).desired();
-                desired.is_some_and(|desired| !desired.traits.is_reference())
-            })
-            .collect()
     }
 
     fn mark_unhealthy(&mut self, id: InstanceId, mark: &HealthMark) {
@@ -126,20 +74,11 @@ impl ApplyContext<'_> {
 
     fn replace_on_request(&mut self, id: InstanceId) {
         let actions = ActionSet::REPLACE | ActionSet::CREATE | ActionSet::UPDATE;
-        self.grant(self.state.instance(id).row.resource, actions);
+        self.update_grants(GrantUpdate::Requested(
+            self.state.instance(id).row.resource,
+            actions,
+        ));
         self.schedule_replacement(id);
-    }
-
-    fn is_clearable_taint(&self, id: InstanceId) -> bool {
-        let row = &self.state.instance(id).row;
-        // After a failed provisioner, only the provider's private data records the taint.
-        let stack = self.state.resource(row.resource).row.stack;
-        let is_unfinished = self.state.stack(stack).row.is_configuration()
-            && row.fingerprint.is_none()
-            && row.drift.is_none();
-        (row.tainted || row.consent.failed_create || is_unfinished)
-            && !row.delete_begun
-            && self.state.has(Feature::Permits)
     }
 
     /// Puts the object of a failed create into use. An update follows, in which the provider drops
@@ -156,7 +95,7 @@ impl ApplyContext<'_> {
     }
 
     fn unmark(&mut self, id: InstanceId, reason: &str) {
-        if self.is_clearable_taint(id) {
+        if is_clearable_taint(self.state, id) {
             self.untaint(id);
             let reason = given(reason);
             return self.emit_instance(id, EventKind::Drifted, Message::MarkedHealthy { reason });
@@ -181,7 +120,7 @@ impl ApplyContext<'_> {
     pub(crate) fn schedule_replacement(&mut self, id: InstanceId) {
         if self.state.has(Feature::ConsentRequired) {
             let owner = self.state.instance(id).row.resource;
-            self.require_consent(self.state.resource(owner).row.stack);
+            legacy::require_consent(self, self.state.stack_of(id));
             self.release_hold(id);
             // Earlier failures concern the old object and must not delay its replacement.
             self.clear_retry_state(RetrySubject::Resource(owner));
@@ -217,7 +156,7 @@ impl ApplyContext<'_> {
             // submission as the cause, so that those replacements count as approved too.
             let owner = self.state.instance(id).row.resource;
             if *consent == Consent::Submission {
-                self.grant_for_revision(owner, ConsentScope::Submission, None);
+                self.update_grants(GrantUpdate::Revised(owner, ConsentScope::Submission, None));
             }
             if consent.scope() == ConsentScope::Plan {
                 self.schedule_replacement(id);
@@ -239,7 +178,7 @@ impl ApplyContext<'_> {
         if self.loading
             || self.state.resource(owner).unsettled > 0
             || !self.state.wanted(id)
-            || !self.dependents_notified(owner)
+            || !self.state.dependents_notified(owner)
             || is_protected(self.state, owner)
             || is_deleted_first(self.state, id)
             || self.state.is_left_alone(id)
@@ -259,29 +198,90 @@ impl ApplyContext<'_> {
         let has_external_object = !self.state.instance(id).row.traits.derived_id;
         self.replace(permit, reason, has_external_object);
         if self.state.has(Feature::NestedResourcesAreMarked) {
-            let dependents = self.marked_dependents(id);
+            let dependents = marked_dependents(self.state, id);
             self.start_cascade(id, &dependents);
         }
         true
     }
+}
 
-    /// Returns the direct and indirect dependents of `id` that are also scheduled for replacement.
-    ///
-    /// These dependents must be deleted before `id`. For example, a volume cannot be deleted while
-    /// its attachment exists.
-    fn marked_dependents(&self, id: InstanceId) -> Vec<InstanceId> {
-        let is_due = |id: &InstanceId| {
-            let row = &self.state.instance(*id).row;
-            let policy = self.state.resource(row.resource).policy();
-            row.drift == Some(ReportedDrift::Replaced)
-                && policy
-                    .is_none_or(|declared| declared.replacement != ReplacementPolicy::CreateFirst)
-        };
-        let (mut pending, mut found) = (vec![id], BTreeSet::new());
-        while let Some(required) = pending.pop() {
-            let dependents = self.state.requirers_of(required).filter(is_due);
-            pending.extend(dependents.filter(|id| found.insert(*id)));
-        }
-        found.into_iter().collect()
+/// Validates a request to mark resource `name` as healthy or unhealthy, and returns the
+/// affected instances.
+///
+/// If `name` is a group or nested template, the request covers every object inside. If any of
+/// those objects cannot be marked, the whole request is rejected.
+fn check_mark(
+    state: &State,
+    stack: StackId,
+    name: &Text,
+    unhealthy: bool,
+) -> Result<Vec<InstanceId>, Rejection> {
+    let mut resources = vec![state.find_resource(stack, name)?];
+    if state.has(Feature::NestedResourcesAreMarked) {
+        resources.extend(managed_inside(state, stack, name));
     }
+    resources.retain(|id| state.resource(*id).definition().is_some());
+    let name = name.clone();
+    if resources.is_empty() {
+        return Err(Rejection::ResourceNotFound { name });
+    }
+    if unhealthy && let Some(id) = resources.iter().find(|id| is_protected(state, **id)) {
+        let name = state.resource(*id).row.name.clone();
+        return Err(Rejection::ResourceProtected { name });
+    }
+    let instances: Vec<InstanceId> = resources
+        .into_iter()
+        .filter_map(|id| state.resource(id).current)
+        .filter(|id| state.instance(*id).row.is_present())
+        .filter(|id| state.wanted(*id) || (!unhealthy && is_clearable_taint(state, *id)))
+        .collect();
+    if instances.is_empty() {
+        Err(Rejection::ActionInFlight { name })
+    } else {
+        Ok(instances)
+    }
+}
+
+/// Returns the resources inside the nested template or group `name`, whose paths start with
+/// `name/`. Omits resources that only reference an externally managed object.
+fn managed_inside(state: &State, stack: StackId, name: &str) -> Vec<ResourceId> {
+    state
+        .resources_inside(stack, name)
+        .map(|(_, id)| id)
+        .filter(|id| {
+            let desired = state.resource(*id).desired();
+            desired.is_some_and(|desired| !desired.traits.is_reference())
+        })
+        .collect()
+}
+
+fn is_clearable_taint(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    // After a failed provisioner, only the provider's private data records the taint.
+    let stack = state.resource(row.resource).row.stack;
+    let is_unfinished = state.stack(stack).row.is_configuration()
+        && row.fingerprint.is_none()
+        && row.drift.is_none();
+    (row.tainted || row.consent.failed_create || is_unfinished)
+        && !row.delete_begun
+        && state.has(Feature::Permits)
+}
+
+/// Returns the direct and indirect dependents of `id` that are also scheduled for replacement.
+///
+/// These dependents must be deleted before `id`. For example, a volume cannot be deleted while
+/// its attachment exists.
+fn marked_dependents(state: &State, id: InstanceId) -> Vec<InstanceId> {
+    let is_due = |id: &InstanceId| {
+        let row = &state.instance(*id).row;
+        let policy = state.resource(row.resource).policy();
+        row.drift == Some(ReportedDrift::Replaced)
+            && policy.is_none_or(|declared| declared.replacement != ReplacementPolicy::CreateFirst)
+    };
+    let (mut pending, mut found) = (vec![id], BTreeSet::new());
+    while let Some(required) = pending.pop() {
+        let dependents = state.requirers_of(required).filter(is_due);
+        pending.extend(dependents.filter(|id| found.insert(*id)));
+    }
+    found.into_iter().collect()
 }

@@ -6,11 +6,13 @@
 use crate::command::{Definition, Difference, ExistingObject, Import, TypeTraits};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
-use crate::id::{InstanceId, ResourceId, StackId, Text};
+use crate::holder::holder_of_object;
+use crate::id::{ResourceId, StackId, Text};
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
 use crate::row::{ID_SUFFIX_SEPARATOR, PendingStep};
 use crate::rules::placement::required_host;
+use crate::state::State;
 use crate::state::physical_ids::{display_id, is_same_object};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,11 +23,12 @@ impl ApplyContext<'_> {
         for item in &items {
             let name = &item.resource;
             let found = if names.insert(name) {
-                self.find_resource(stack, name)
+                self.state.find_resource(stack, name)
             } else {
                 Err(Rejection::DuplicateResource { name: name.clone() })
             };
-            if let Err(rejection) = found.and_then(|id| self.check_import(id, &item.object)) {
+            if let Err(rejection) = found.and_then(|id| check_import(self.state, id, &item.object))
+            {
                 return Outcome::Rejected(rejection);
             }
         }
@@ -33,72 +36,6 @@ impl ApplyContext<'_> {
             self.import_one(stack, item);
         }
         Outcome::Accepted
-    }
-
-    /// Validates the imports in `items`. Skips an import if the stack does not declare the target
-    /// resource yet.
-    pub(crate) fn check_imports(&self, stack: StackId, items: &[Import]) -> Result<(), Rejection> {
-        let names = &self.state.stack(stack).names;
-        for item in items {
-            if let Some(id) = names.get(&item.resource)
-                && self.state.resource(*id).definition().is_some()
-            {
-                self.check_import(*id, &item.object)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Rejects a change that imports an object which another instance already owns.
-    ///
-    /// Covers only resources that `difference` declares and that have no instance yet.
-    /// `check_imports` covers resources that have an instance. If an object lives on a specific
-    /// host but the resource names no host, the check is deferred until the import is applied.
-    pub(crate) fn check_new_imports(
-        &self,
-        stack: Option<StackId>,
-        difference: &Difference,
-    ) -> Result<(), Rejection> {
-        if difference.imports.is_empty() {
-            return Ok(());
-        }
-        let set = difference.set.iter();
-        let set = set.filter_map(|item| Some((&item.name, item.definition.as_ref()?)));
-        let set: BTreeMap<&Text, &Definition> = set.collect();
-        let has_instance = |name: &Text| {
-            let names = stack.map(|stack| &self.state.stack(stack).names);
-            let id = names.and_then(|names| names.get(name));
-            id.is_some_and(|id| self.state.resource(*id).current.is_some())
-        };
-        for Import { resource, object } in &difference.imports {
-            let Some(definition) = set.get(resource).filter(|_| !has_instance(resource)) else {
-                continue;
-            };
-            let traits = definition.traits;
-            let host = definition.policy.placement.host.as_deref();
-            let host = host.filter(|_| traits.host_bound);
-            let can_check = !traits.derived_id && (!traits.host_bound || host.is_some());
-            if can_check && self.is_object_owned(&definition.type_name, host, traits, object) {
-                return Err(id_held_rejection(&definition.type_name, object));
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns whether an instance already owns `object`.
-    ///
-    /// An id with a uniqueness suffix never counts as owned. An import adds that suffix to mark the
-    /// object as distinct from other objects with the same provider id.
-    fn is_object_owned(
-        &self,
-        type_name: &str,
-        host: Option<&str>,
-        traits: TypeTraits,
-        object: &ExistingObject,
-    ) -> bool {
-        let id = &object.physical_id;
-        let holder = self.holder_of_object(type_name, host, traits, id);
-        !id.contains(ID_SUFFIX_SEPARATOR) && holder.is_some()
     }
 
     /// Applies the imports that accompany a change.
@@ -127,8 +64,9 @@ impl ApplyContext<'_> {
 
     fn import_one(&mut self, stack: StackId, item: Import) {
         let checked = self
+            .state
             .find_resource(stack, &item.resource)
-            .and_then(|id| self.check_import(id, &item.object).map(|()| id));
+            .and_then(|id| check_import(self.state, id, &item.object).map(|()| id));
         match checked {
             Ok(id) => self.record_import(stack, id, &item.resource, item.object),
             // The object to import still belongs to another instance, so the import cannot finish
@@ -137,7 +75,7 @@ impl ApplyContext<'_> {
             Err(Rejection::PhysicalIdHeld { physical_id }) => {
                 let message = Message::ImportBlocked { physical_id };
                 self.emit(Some(stack), EventKind::Resolved, message);
-                if let Ok(id) = self.find_resource(stack, &item.resource) {
+                if let Ok(id) = self.state.find_resource(stack, &item.resource) {
                     self.record_import(stack, id, &item.resource, item.object);
                 }
             }
@@ -159,59 +97,6 @@ impl ApplyContext<'_> {
                 };
                 self.emit(Some(stack), EventKind::Resolved, message);
             }
-        }
-    }
-
-    fn check_import(&self, id: ResourceId, object: &ExistingObject) -> Result<(), Rejection> {
-        let resource = self.state.resource(id);
-        let name = || resource.row.name.clone();
-        let Some(definition) = resource.definition() else {
-            return Err(Rejection::ResourceNotFound { name: name() });
-        };
-        // A `derived_id` resource exists only in Anneal's state, so the provider cannot look it up
-        // by id. The import must supply the provider's private data instead.
-        if resource.traits().derived_id && object.private.is_empty() {
-            return Err(Rejection::NothingToImport { name: name() });
-        }
-        if let Some(current) = resource.current {
-            let row = &self.state.instance(current).row;
-            if row.in_flight().is_some() {
-                return Err(Rejection::ActionInFlight { name: name() });
-            }
-            // An interrupted action may have created or adopted an object that is not recorded yet.
-            // Importing a different object now would leak the first object, so wait for the probe
-            // to find out.
-            if row.is_unknown() && row.traits.can_probe && !row.on_hold {
-                return Err(Rejection::ActionInFlight { name: name() });
-            }
-            let held = row.physical_id.as_ref().filter(|_| row.is_present());
-            if self.state.wanted(current) && row.is_present() {
-                let physical_id = held.cloned().unwrap_or_default();
-                let type_name = self.type_name_of(current);
-                return if is_same_object(type_name, &physical_id, &object.physical_id) {
-                    Ok(())
-                } else {
-                    Err(Rejection::HasObject {
-                        name: name(),
-                        physical_id: display_id(type_name, &physical_id).into(),
-                    })
-                };
-            }
-        }
-        let type_name = &self.state.catalogue.definition(definition).type_name;
-        let owned_on =
-            |host: Option<&str>| self.is_object_owned(type_name, host, resource.traits(), object);
-        let engines = self.state.engines.values();
-        let mut hosts = engines.map(|engine| &*engine.row.host);
-        let is_owned = match required_host(self.state, id).ok().flatten() {
-            _ if !resource.traits().host_bound => owned_on(None),
-            Some(host) => owned_on(Some(&host)),
-            None => hosts.any(|host| owned_on(Some(host))),
-        };
-        if is_owned {
-            Err(id_held_rejection(type_name, object))
-        } else {
-            Ok(())
         }
     }
 
@@ -239,8 +124,7 @@ impl ApplyContext<'_> {
             Message::AdoptionScheduled
         } else {
             let definition = self.state.resource(id).definition();
-            let type_name =
-                definition.map(|digest| &self.state.catalogue.definition(digest).type_name);
+            let type_name = definition.map(|digest| self.state.type_name(digest));
             let type_name = type_name.map_or("", |type_name| &**type_name);
             let physical_id = display_id(type_name, &object.physical_id).into();
             Message::ImportScheduled { physical_id }
@@ -250,23 +134,6 @@ impl ApplyContext<'_> {
         extras.edit(|extras| extras.import = Some(Box::new(object)));
         self.touch_resource(id);
         self.enqueue(id);
-    }
-
-    /// Returns whether the instance will import an existing object instead of creating a new
-    /// object.
-    ///
-    /// A pending import is stored on the resource, which may also have an old instance that awaits
-    /// deletion. The import never applies to that old instance.
-    pub(crate) fn is_importing(&self, id: InstanceId) -> bool {
-        let row = &self.state.instance(id).row;
-        self.state.wanted(id) && self.state.resource(row.resource).row.import.is_some()
-    }
-
-    /// Returns whether the instance adopts an object that a user specified by id.
-    pub(crate) fn is_importing_by_id(&self, id: InstanceId) -> bool {
-        let resource = self.state.instance(id).row.resource;
-        let import = self.state.resource(resource).row.import.as_ref();
-        self.is_importing(id) && import.is_some_and(|object| !object.is_leftover())
     }
 
     /// Clears the resource's pending import. Returns `true` if an import was pending.
@@ -283,5 +150,128 @@ impl ApplyContext<'_> {
 fn id_held_rejection(type_name: &str, object: &ExistingObject) -> Rejection {
     Rejection::PhysicalIdHeld {
         physical_id: display_id(type_name, &object.physical_id).into(),
+    }
+}
+
+/// Validates the imports in `items`. Skips an import if the stack does not declare the target
+/// resource yet.
+pub(crate) fn check_imports(
+    state: &State,
+    stack: StackId,
+    items: &[Import],
+) -> Result<(), Rejection> {
+    let names = &state.stack(stack).names;
+    for item in items {
+        if let Some(id) = names.get(&item.resource)
+            && state.resource(*id).definition().is_some()
+        {
+            check_import(state, *id, &item.object)?;
+        }
+    }
+    Ok(())
+}
+
+/// Rejects a change that imports an object which another instance already owns.
+///
+/// Covers only resources that `difference` declares and that have no instance yet.
+/// `check_imports` covers resources that have an instance. If an object lives on a specific
+/// host but the resource names no host, the check is deferred until the import is applied.
+pub(crate) fn check_new_imports(
+    state: &State,
+    stack: Option<StackId>,
+    difference: &Difference,
+) -> Result<(), Rejection> {
+    if difference.imports.is_empty() {
+        return Ok(());
+    }
+    let set = difference.set.iter();
+    let set = set.filter_map(|item| Some((&item.name, item.definition.as_ref()?)));
+    let set: BTreeMap<&Text, &Definition> = set.collect();
+    let has_instance = |name: &Text| {
+        let names = stack.map(|stack| &state.stack(stack).names);
+        let id = names.and_then(|names| names.get(name));
+        id.is_some_and(|id| state.resource(*id).current.is_some())
+    };
+    for Import { resource, object } in &difference.imports {
+        let Some(definition) = set.get(resource).filter(|_| !has_instance(resource)) else {
+            continue;
+        };
+        let traits = definition.traits;
+        let host = definition.policy.placement.host.as_deref();
+        let host = host.filter(|_| traits.host_bound);
+        let can_check = !traits.derived_id && (!traits.host_bound || host.is_some());
+        if can_check && is_object_owned(state, &definition.type_name, host, traits, object) {
+            return Err(id_held_rejection(&definition.type_name, object));
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether an instance already owns `object`.
+///
+/// An id with a uniqueness suffix never counts as owned. An import adds that suffix to mark the
+/// object as distinct from other objects with the same provider id.
+fn is_object_owned(
+    state: &State,
+    type_name: &str,
+    host: Option<&str>,
+    traits: TypeTraits,
+    object: &ExistingObject,
+) -> bool {
+    let id = &object.physical_id;
+    let holder = holder_of_object(state, type_name, host, traits, id);
+    !id.contains(ID_SUFFIX_SEPARATOR) && holder.is_some()
+}
+
+fn check_import(state: &State, id: ResourceId, object: &ExistingObject) -> Result<(), Rejection> {
+    let resource = state.resource(id);
+    let name = || resource.row.name.clone();
+    let Some(definition) = resource.definition() else {
+        return Err(Rejection::ResourceNotFound { name: name() });
+    };
+    // A `derived_id` resource exists only in Anneal's state, so the provider cannot look it up
+    // by id. The import must supply the provider's private data instead.
+    if resource.traits().derived_id && object.private.is_empty() {
+        return Err(Rejection::NothingToImport { name: name() });
+    }
+    if let Some(current) = resource.current {
+        let row = &state.instance(current).row;
+        if row.in_flight().is_some() {
+            return Err(Rejection::ActionInFlight { name: name() });
+        }
+        // An interrupted action may have created or adopted an object that is not recorded yet.
+        // Importing a different object now would leak the first object, so wait for the probe
+        // to find out.
+        if row.is_unknown() && row.traits.can_probe && !row.on_hold {
+            return Err(Rejection::ActionInFlight { name: name() });
+        }
+        let held = row.physical_id.as_ref().filter(|_| row.is_present());
+        if state.wanted(current) && row.is_present() {
+            let physical_id = held.cloned().unwrap_or_default();
+            let type_name = state.type_name_of(current);
+            return if is_same_object(type_name, &physical_id, &object.physical_id) {
+                Ok(())
+            } else {
+                Err(Rejection::HasObject {
+                    name: name(),
+                    physical_id: display_id(type_name, &physical_id).into(),
+                })
+            };
+        }
+    }
+    let type_name = state.type_name(definition);
+    let owned_on =
+        |host: Option<&str>| is_object_owned(state, type_name, host, resource.traits(), object);
+    let engines = state.engines.values();
+    let mut hosts = engines.map(|engine| &*engine.row.host);
+    let is_owned = match required_host(state, id).ok().flatten() {
+        _ if !resource.traits().host_bound => owned_on(None),
+        Some(host) => owned_on(Some(&host)),
+        None => hosts.any(|host| owned_on(Some(host))),
+    };
+    if is_owned {
+        Err(id_held_rejection(type_name, object))
+    } else {
+        Ok(())
     }
 }

@@ -23,6 +23,7 @@ mod planned;
 mod records;
 mod report;
 mod request;
+mod resubmit;
 mod signal;
 mod stack_action;
 mod stage;

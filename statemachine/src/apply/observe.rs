@@ -6,29 +6,31 @@
 use crate::command::ObserveItem;
 use crate::context::ApplyContext;
 use crate::outcome::Outcome;
+use crate::state::State;
 
 impl ApplyContext<'_> {
     pub(crate) fn observe(&mut self, items: &[ObserveItem]) -> Outcome {
         for item in items {
-            if self.is_fresh(item) {
+            if is_fresh(self.state, item) {
                 self.count_vanished(item);
             }
         }
         let mut accepted = Vec::with_capacity(items.len());
         for item in items {
             accepted.push(
-                self.is_fresh(item) && self.apply_observation(item.instance, &item.observation),
+                is_fresh(self.state, item)
+                    && self.apply_observation(item.instance, &item.observation),
             );
             self.apply_rules();
         }
         Outcome::Observed(accepted)
     }
+}
 
-    fn is_fresh(&self, item: &ObserveItem) -> bool {
-        let instance = self.state.instances.get(&item.instance);
-        instance.is_some_and(|instance| {
-            let row = &instance.row;
-            row.last_change == item.last_change && row.assignment.is_none() && row.is_present()
-        })
-    }
+fn is_fresh(state: &State, item: &ObserveItem) -> bool {
+    let instance = state.instances.get(&item.instance);
+    instance.is_some_and(|instance| {
+        let row = &instance.row;
+        row.last_change == item.last_change && row.assignment.is_none() && row.is_present()
+    })
 }

@@ -1,34 +1,41 @@
-//! Operator commands for a single resource: retry a failed action, or resolve an unknown state.
+//! Operator commands: retry a failed action, clear a hook, approve a held action, or resolve an
+//! unknown state.
 
+use crate::command::{Approval, Hook};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
+use crate::hook;
 use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
-use crate::permit::{Evidence, Permit};
+use crate::permit::{Evidence, GrantUpdate, Permit};
 use crate::row::{ActionSet, ObservedState, StopReason};
 use crate::rules::placement::instance_host;
+use crate::state::State;
 
 impl ApplyContext<'_> {
     pub(crate) fn retry(&mut self, stack: StackId, name: &Text) -> Outcome {
-        let id = match self.find_resource(stack, name) {
+        let id = match self.state.find_resource(stack, name) {
             Ok(id) => id,
             Err(rejection) => return Outcome::Rejected(rejection),
         };
         let has_fallen_back = self.state.resource(id).fallback().is_some();
         self.end_fallback(id, true);
-        self.renew_grant(id);
+        self.update_grants(GrantUpdate::Retried(id));
         if has_fallen_back {
-            self.grant(id, ActionSet::REPLACE | ActionSet::UPDATE);
+            self.update_grants(GrantUpdate::Requested(
+                id,
+                ActionSet::REPLACE | ActionSet::UPDATE,
+            ));
         }
         self.replan_replacement(id);
-        self.reset_signal_wait(id);
+        self.restart_wait(RetrySubject::Resource(id));
         self.clear_retry_state(RetrySubject::Resource(id));
         let instances: Vec<_> = self.state.instances_of(id).collect();
         for instance in instances {
             self.clear_retry_state(RetrySubject::Instance(instance));
-            self.reset_delete_wait(instance);
+            self.restart_wait(RetrySubject::Instance(instance));
             self.retry_held(instance);
             let row = &self.state.instance(instance).row;
             if row.on_hold && row.traits.can_probe && row.is_unknown() {
@@ -39,6 +46,29 @@ impl ApplyContext<'_> {
         }
         self.resume_after_intervention(stack);
         self.emit_resource(id, EventKind::Resolved, Message::RetryRequested);
+        Outcome::Accepted
+    }
+
+    pub(crate) fn clear_hook(&mut self, stack: StackId, name: &Text, hook: Hook) -> Outcome {
+        let change = match hook::clear(self.state, stack, name, hook) {
+            Ok(change) => change,
+            Err(rejection) => return Outcome::Rejected(rejection),
+        };
+        let current = self.state.resource(change.resource).current;
+        self.change_hooks(change);
+        if let Some(deleted) = current.filter(|_| hook == Hook::PostDelete) {
+            self.forget(Permit::to_forget(self.state, deleted, Evidence::Deleted));
+        }
+        Outcome::Accepted
+    }
+
+    /// Applies an operator's approval. Instances that no longer exist are ignored.
+    pub(crate) fn approve(&mut self, stack: StackId, approval: &Approval) -> Outcome {
+        if !self.state.stacks.contains_key(&stack) {
+            let name = stack.to_string().into();
+            return Outcome::Rejected(Rejection::StackNotFound { name });
+        }
+        self.update_grants(GrantUpdate::Approved(stack, approval));
         Outcome::Accepted
     }
 
@@ -62,7 +92,7 @@ impl ApplyContext<'_> {
         physical_id: Option<Text>,
     ) -> Outcome {
         if (instance, &physical_id) == (None, &None)
-            && let Ok(id) = self.find_resource(stack, name)
+            && let Ok(id) = self.state.find_resource(stack, name)
             && self.cancel_import(id)
         {
             return self.retry(stack, name);
@@ -91,7 +121,7 @@ impl ApplyContext<'_> {
         instance: Option<InstanceId>,
         physical_id: Option<&Text>,
     ) -> Result<InstanceId, Rejection> {
-        let resource = self.find_resource(stack, name)?;
+        let resource = self.state.find_resource(stack, name)?;
         let is_resolvable = |id: &InstanceId| {
             let row = &self.state.instance(*id).row;
             let retry_state = self.state.instance(*id).retry_state.as_ref();
@@ -99,14 +129,15 @@ impl ApplyContext<'_> {
                 && retry_state.is_some_and(|retry_state| retry_state.is_final());
             let in_doubt =
                 row.is_unknown() && (row.on_hold || !row.traits.can_probe || kills_workers);
-            (in_doubt || (physical_id.is_none() && self.is_undeletable(*id)))
+            (in_doubt || (physical_id.is_none() && is_undeletable(self.state, *id)))
                 && instance.is_none_or(|requested| requested == *id)
         };
         let found = self.state.instances_of(resource).find(is_resolvable);
         let id = found.ok_or_else(|| Rejection::NotOnHold { name: name.clone() })?;
-        let holder = physical_id.and_then(|candidate| self.other_holder_of_object(id, candidate));
+        let holder =
+            physical_id.and_then(|candidate| self.holders().other_holder_of_object(id, candidate));
         if let Some((physical_id, holder)) = physical_id.zip(holder)
-            && !self.may_take_name(id, holder)
+            && !may_take_name(self.state, id, holder)
         {
             let physical_id = physical_id.clone();
             return Err(Rejection::PhysicalIdHeld { physical_id });
@@ -114,49 +145,9 @@ impl ApplyContext<'_> {
         Ok(id)
     }
 
-    /// Returns whether an operator may reassign the physical id of instance `holder` to instance
-    /// `id`.
-    ///
-    /// This is allowed only if the type's ids are reusable names, such as file paths. With
-    /// `Feature::ResolveWithinNamespace`, both instances must also be in the same namespace.
-    fn may_take_name(&self, id: InstanceId, holder: InstanceId) -> bool {
-        let namespace = |id: InstanceId| {
-            let resource = self.state.instance(id).row.resource;
-            let stack = self.state.resource(resource).row.stack;
-            &self.state.stack(stack).row.namespace
-        };
-        self.state.instance(holder).row.traits.id_is_name
-            && (!self.state.has(Feature::ResolveWithinNamespace)
-                || namespace(id) == namespace(holder))
-    }
-
-    /// Returns whether an instance is due to be deleted, but the deletion might never succeed.
-    ///
-    /// This is the case if the deletion is marked as failed (although retries continue), or if no
-    /// engine supports the instance's type.
-    fn is_undeletable(&self, id: InstanceId) -> bool {
-        let instance = self.state.instance(id);
-        let retry_state = instance.retry_state.as_ref();
-        self.state.has(Feature::ForgetUndeletable)
-            && instance.row.is_present()
-            && instance.row.in_flight().is_none()
-            && !self.state.wanted(id)
-            && (retry_state.is_some_and(|retry_state| retry_state.failed) || self.has_no_engine(id))
-    }
-
-    /// Returns `true` if no running engine supports the instance's type.
-    ///
-    /// Always `false` for an instance that is tied to a specific host. In that case, the operator
-    /// must use `anneal engine forget` to declare that the host is gone.
-    fn has_no_engine(&self, id: InstanceId) -> bool {
-        let offer = self.state.offer_of(RetrySubject::Instance(id));
-        instance_host(self.state, id).is_none()
-            && offer.is_some_and(|offer| !self.state.reachable(offer, None))
-    }
-
     fn apply_resolution(&mut self, id: InstanceId, physical_id: Option<Text>) {
         let Some(physical_id) = physical_id else {
-            if self.is_undeletable(id) {
+            if is_undeletable(self.state, id) {
                 self.emit_instance(id, EventKind::Forgotten, Message::ResolvedAbandoned);
                 return self.forget(Permit::to_forget(self.state, id, Evidence::Requested));
             }
@@ -169,7 +160,7 @@ impl ApplyContext<'_> {
                 physical_id: physical_id.clone(),
             },
         );
-        if let Some(holder) = self.other_holder(id, &physical_id) {
+        if let Some(holder) = self.holders().other_holder(id, &physical_id) {
             let message = Message::ResolvedReassigned { instance: id.0 };
             self.emit_instance(holder, EventKind::Gone, message);
             // The physical id is a reusable name that the operator has assigned to `id`, so remove
@@ -201,7 +192,7 @@ impl ApplyContext<'_> {
         let (owner, is_current) = (row.resource, row.is_current());
         self.set_absent(id);
         if is_current {
-            self.renew_grant(owner);
+            self.update_grants(GrantUpdate::Retried(owner));
         }
     }
 
@@ -212,23 +203,45 @@ impl ApplyContext<'_> {
         let (owner, is_current) = (row.resource, row.is_current());
         self.forget(Permit::to_forget(self.state, id, Evidence::Requested));
         if is_current {
-            self.renew_grant(owner);
+            self.update_grants(GrantUpdate::Retried(owner));
         }
     }
+}
 
-    pub(crate) fn find_resource(
-        &self,
-        stack: StackId,
-        name: &Text,
-    ) -> Result<ResourceId, Rejection> {
-        let Some(found) = self.state.stacks.get(&stack) else {
-            let name = stack.to_string().into();
-            return Err(Rejection::StackNotFound { name });
-        };
-        found
-            .names
-            .get(name)
-            .copied()
-            .ok_or_else(|| Rejection::ResourceNotFound { name: name.clone() })
-    }
+/// Returns whether an operator may reassign the physical id of instance `holder` to instance
+/// `id`.
+///
+/// This is allowed only if the type's ids are reusable names, such as file paths. With
+/// `Feature::ResolveWithinNamespace`, both instances must also be in the same namespace.
+fn may_take_name(state: &State, id: InstanceId, holder: InstanceId) -> bool {
+    let namespace = |id: InstanceId| {
+        let resource = state.instance(id).row.resource;
+        let stack = state.resource(resource).row.stack;
+        &state.stack(stack).row.namespace
+    };
+    state.instance(holder).row.traits.id_is_name
+        && (!state.has(Feature::ResolveWithinNamespace) || namespace(id) == namespace(holder))
+}
+
+/// Returns whether an instance is due to be deleted, but the deletion might never succeed.
+///
+/// This is the case if the deletion is marked as failed (although retries continue), or if no
+/// engine supports the instance's type.
+fn is_undeletable(state: &State, id: InstanceId) -> bool {
+    let instance = state.instance(id);
+    let retry_state = instance.retry_state.as_ref();
+    state.has(Feature::ForgetUndeletable)
+        && instance.row.is_present()
+        && instance.row.in_flight().is_none()
+        && !state.wanted(id)
+        && (retry_state.is_some_and(|retry_state| retry_state.failed) || has_no_engine(state, id))
+}
+
+/// Returns `true` if no running engine supports the instance's type.
+///
+/// Always `false` for an instance that is tied to a specific host. In that case, the operator
+/// must use `anneal engine forget` to declare that the host is gone.
+fn has_no_engine(state: &State, id: InstanceId) -> bool {
+    let offer = state.offer_of(RetrySubject::Instance(id));
+    instance_host(state, id).is_none() && offer.is_some_and(|offer| !state.reachable(offer, None))
 }

@@ -1,30 +1,20 @@
 //! Applies a [`Plan`]: voids the stack's unused permits, and records those that the plan lists.
 
-use crate::command::{Consent, ConsentScope, Directive, Plan, PlanItem};
+use crate::apply::planned::check_idle;
+use crate::command::{Consent, Directive, Plan, PlanItem};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::message::Message;
 use crate::outcome::Rejection;
-use crate::permit::{Evidence, Permit, live_grant};
-use crate::row::{ActionSet, Grant, GrantSource, ObservedState, PendingStep};
+use crate::permit::{Evidence, GrantUpdate, Permit};
+use crate::row::{ObservedState, PendingStep};
 use crate::rules::hold::hold_reason;
+use crate::state::State;
 use bytes::Bytes;
 use std::ops::Bound::{Excluded, Unbounded};
 
 impl ApplyContext<'_> {
-    /// Rejects a plan that forgets, taints or restores an instance that has a running action or an
-    /// unknown state. Applying only the rest of the plan could lose the request.
-    pub(crate) fn check_plan_items<'p>(
-        &self,
-        items: impl Iterator<Item = &'p PlanItem>,
-    ) -> Result<(), Rejection> {
-        use Directive::{Forget, Restore, Taint};
-        let directives = items.filter_map(|item| item.directive);
-        let urgent = directives.filter(|(_, kind)| matches!(kind, Forget | Taint | Restore));
-        self.check_idle(urgent.map(|(id, _)| id))
-    }
-
     /// Applies the part of a plan that concerns the whole stack.
     pub(crate) fn begin_plan(&mut self, stack: StackId, plan: &Plan) {
         self.edit_stack(stack).consent.planned_at = self.index;
@@ -46,22 +36,12 @@ impl ApplyContext<'_> {
         for item in &plan.items {
             self.apply_plan_item(stack, item);
         }
-        if self.has_queued_definitions(stack) {
+        if has_queued_definitions(self.state, stack) {
             self.revoke_after_queue(stack);
         } else if !self.state.stack(stack).converged {
             // The grants of a converged stack have already expired.
             self.review_resources(stack, self.index);
         }
-    }
-
-    fn has_queued_definitions(&self, stack: StackId) -> bool {
-        let mut queue = self.state.stack(stack).row.queue.iter();
-        queue.any(|step| {
-            matches!(
-                step,
-                PendingStep::ApplyStage { .. } | PendingStep::RemoveAll { .. }
-            )
-        })
     }
 
     /// Voids all grants of the stack, including those that its queued changes have yet to record.
@@ -80,17 +60,12 @@ impl ApplyContext<'_> {
         if item.directive.is_some() {
             self.move_renamed(id);
         }
-        let planned_at = self.state.stack(stack).row.consent.planned_at;
-        let is_same_plan =
-            |grant: &Grant| grant.source() == GrantSource::Plan && grant.index() >= planned_at;
-        let earlier = live_grant(self.state, id).filter(is_same_plan);
-        let actions = earlier.map_or(ActionSet::NONE, Grant::actions) | item.actions;
-        self.set_grant(id, Some(Grant::new(GrantSource::Plan, actions, self.index)));
+        self.update_grants(GrantUpdate::Planned(id, item.actions));
         if let Some(result) = &item.result {
             self.set_planned_result(id, Some(result.clone()));
         }
         if let Some((instance, directive)) = item.directive
-            && self.belongs_to(instance, stack)
+            && self.state.belongs_to(instance, stack)
             && self.state.instance(instance).row.is_present()
         {
             self.apply_directive(instance, directive);
@@ -182,25 +157,13 @@ impl ApplyContext<'_> {
             *after = Some(self.state.resource(*last).row.name.clone());
         }
         for id in batch {
-            if live_grant(self.state, id).is_some_and(|grant| grant.index() < revoke_before) {
-                self.set_grant(id, None);
-            }
+            self.update_grants(GrantUpdate::Superseded(id, revoke_before));
             let resource = self.state.resource(id);
             if !resource.settled || resource.has_deposed() {
                 self.enqueue(id);
             }
         }
         is_done
-    }
-
-    /// Returns whether the stack is still applying a staged plan. Until that ends, a resource may
-    /// have its new definition but not yet its grant.
-    pub(crate) fn awaits_plan_items(&self, stack: StackId) -> bool {
-        let queue = &self.state.stack(stack).row.queue;
-        self.state.has(crate::level::Feature::Permits)
-            && queue.iter().any(|step| {
-                matches!(step, PendingStep::ApplyStage { consent, .. } if *consent == ConsentScope::Plan)
-            })
     }
 
     /// Announces the stack's held actions after a staged plan, which suppresses these events.
@@ -211,4 +174,26 @@ impl ApplyContext<'_> {
             self.emit_instance(id, EventKind::ApprovalRequired, reason.message());
         }
     }
+}
+
+/// Rejects a plan that forgets, taints or restores an instance that has a running action or an
+/// unknown state. Applying only the rest of the plan could lose the request.
+pub(crate) fn check_plan_items<'p>(
+    state: &State,
+    items: impl Iterator<Item = &'p PlanItem>,
+) -> Result<(), Rejection> {
+    use Directive::{Forget, Restore, Taint};
+    let directives = items.filter_map(|item| item.directive);
+    let urgent = directives.filter(|(_, kind)| matches!(kind, Forget | Taint | Restore));
+    check_idle(state, urgent.map(|(id, _)| id))
+}
+
+fn has_queued_definitions(state: &State, stack: StackId) -> bool {
+    let mut queue = state.stack(stack).row.queue.iter();
+    queue.any(|step| {
+        matches!(
+            step,
+            PendingStep::ApplyStage { .. } | PendingStep::RemoveAll { .. }
+        )
+    })
 }

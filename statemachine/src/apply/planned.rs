@@ -1,48 +1,20 @@
 //! The steps of applying a plan that are the same at every feature level.
 
+use crate::apply::plan::check_plan_items;
 use crate::command::{Consent, Policy};
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
 use crate::level::Feature;
 use crate::outcome::Rejection;
 use crate::row::ObservedState;
+use crate::state::State;
 
 impl ApplyContext<'_> {
-    /// Rejects a plan that forgets, taints or restores a busy instance. An instance is busy if it
-    /// has a running action or an unknown state.
-    ///
-    /// Applying only the rest of the plan would be unsafe. Without its `forget` action, for
-    /// example, a removed resource's object would be deleted. A requested replacement could also be
-    /// lost.
-    pub(crate) fn check_planned_actions(&self, consent: &Consent) -> Result<(), Rejection> {
-        match consent {
-            Consent::Permits(plan) => self.check_plan_items(plan.items.iter()),
-            Consent::Actions(actions) => {
-                let ids = actions.forget.iter().chain(&actions.taint);
-                self.check_idle(ids.chain(&actions.restore).copied())
-            }
-            _ => Ok(()),
-        }
-    }
-
-    pub(crate) fn check_idle(
-        &self,
-        ids: impl Iterator<Item = InstanceId>,
-    ) -> Result<(), Rejection> {
-        let mut instances = ids.filter_map(|id| self.state.instances.get(&id));
-        match instances.find(|it| !it.row.is_present() && !it.row.is_absent()) {
-            Some(busy) => Err(Rejection::ActionInFlight {
-                name: self.state.resource(busy.row.resource).row.name.clone(),
-            }),
-            None => Ok(()),
-        }
-    }
-
     /// Cancels the deletion of an instance and puts the instance back into use. Returns `false` if
     /// the instance cannot be restored, for example because its resource has a newer object.
     pub(crate) fn cancel_deletion(&mut self, id: InstanceId) -> bool {
         let row = &self.state.instance(id).row;
-        if !row.is_restorable_by_plan() || self.has_successor(id) {
+        if !row.is_restorable_by_plan() || has_successor(self.state, id) {
             return false;
         }
         if !row.is_current() {
@@ -58,14 +30,6 @@ impl ApplyContext<'_> {
         });
         self.track_drift(id, false);
         true
-    }
-
-    fn has_successor(&self, id: InstanceId) -> bool {
-        let current = self
-            .state
-            .resource(self.state.instance(id).row.resource)
-            .current;
-        current.is_some_and(|current| current != id && self.state.instance(current).row.may_exist())
     }
 
     /// Moves the resources of the stack to `host`. Before feature level 3, a resource without a host
@@ -113,4 +77,39 @@ impl ApplyContext<'_> {
             self.track_drift(id, false);
         }
     }
+}
+
+/// Rejects a plan that forgets, taints or restores a busy instance. An instance is busy if it
+/// has a running action or an unknown state.
+///
+/// Applying only the rest of the plan would be unsafe. Without its `forget` action, for
+/// example, a removed resource's object would be deleted. A requested replacement could also be
+/// lost.
+pub(crate) fn check_planned_actions(state: &State, consent: &Consent) -> Result<(), Rejection> {
+    match consent {
+        Consent::Permits(plan) => check_plan_items(state, plan.items.iter()),
+        Consent::Actions(actions) => {
+            let ids = actions.forget.iter().chain(&actions.taint);
+            check_idle(state, ids.chain(&actions.restore).copied())
+        }
+        _ => Ok(()),
+    }
+}
+
+pub(crate) fn check_idle(
+    state: &State,
+    ids: impl Iterator<Item = InstanceId>,
+) -> Result<(), Rejection> {
+    let mut instances = ids.filter_map(|id| state.instances.get(&id));
+    match instances.find(|it| !it.row.is_present() && !it.row.is_absent()) {
+        Some(busy) => Err(Rejection::ActionInFlight {
+            name: state.resource(busy.row.resource).row.name.clone(),
+        }),
+        None => Ok(()),
+    }
+}
+
+fn has_successor(state: &State, id: InstanceId) -> bool {
+    let current = state.resource(state.instance(id).row.resource).current;
+    current.is_some_and(|current| current != id && state.instance(current).row.may_exist())
 }

@@ -4,25 +4,26 @@
 //! with a stale fencing token is ignored, except that its physical id is recorded.
 
 mod done;
-mod failed;
+pub(super) mod failed;
 mod late;
 mod probe;
 
 use crate::command::{ActionResult, ErrorClass, Hook, ReportItem, ReportedScope};
 use crate::context::ApplyContext;
 use crate::event::{ActionStart, EventKind};
+use crate::hook;
 use crate::id::{InstanceId, ResourceId, RetrySubject, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, ReportOutcome};
 use crate::permit::{
-    Evidence, Permit, is_failed_create, is_protected, may_modify, must_keep_missing,
+    Evidence, GrantUpdate, Permit, is_failed_create, is_protected, may_modify, must_keep_missing,
 };
 use crate::row::{Action, AssignmentRow, Hold, ObservedState};
 use crate::rules::cascade::first_irreplaceable;
 use crate::rules::chain::withdraws_follower;
 use crate::rules::failure::FailedAttempt;
-use crate::rules::settle::desired_fingerprint;
+use crate::signal;
 use crate::view::action_start;
 
 impl ApplyContext<'_> {
@@ -108,8 +109,10 @@ impl ApplyContext<'_> {
     }
 
     fn apply_result(&mut self, id: InstanceId, assignment: &AssignmentRow, result: ActionResult) {
-        if matches!(result, ActionResult::Failed(_)) {
-            self.mark_signals_processed(id, assignment);
+        if matches!(result, ActionResult::Failed(_))
+            && let Some(wait) = signal::after_failure(self.state, id, assignment)
+        {
+            self.await_signal(id, wait);
         }
         match (assignment.action, result) {
             (Action::Create | Action::Update, ActionResult::Done(done)) => {
@@ -136,7 +139,12 @@ impl ApplyContext<'_> {
                     cascade,
                 },
             ) => {
-                self.attribute_replacement(id, assignment.definition, (is_repair, is_requested));
+                self.update_grants(GrantUpdate::ReplacementNeeded {
+                    id,
+                    definition: assignment.definition,
+                    is_repair,
+                    is_requested,
+                });
                 self.on_needs_replace(id, assignment, &replace_reason, may_share_name, &cascade);
             }
             (
@@ -179,7 +187,8 @@ impl ApplyContext<'_> {
         let row = &self.state.instance(id).row;
         let (owner, physical_id) = (row.resource, row.physical_id.clone());
         let is_last = row.is_current() && self.state.resource(owner).definition().is_none();
-        if is_last && self.reach_hook_after(owner, Hook::PostDelete) {
+        if is_last && let Some(change) = hook::after_action(self.state, owner, Hook::PostDelete) {
+            self.change_hooks(change);
             // The object is deleted, but the resource has a `post-delete` hook, a breakpoint that
             // an operator must clear. Until then, keep the instance in the state, which prevents
             // the deletion of its dependencies.
@@ -223,7 +232,7 @@ impl ApplyContext<'_> {
     fn on_needs_permit(&mut self, id: InstanceId, assignment: &AssignmentRow, reason: Text) {
         let owner = self.state.instance(id).row.resource;
         if self.end_update_without_effect(id, assignment) && !may_modify(self.state, owner) {
-            let fingerprint = desired_fingerprint(self.state, owner).unwrap_or_default();
+            let fingerprint = self.state.desired_fingerprint(owner).unwrap_or_default();
             self.clear_retry_state(RetrySubject::Resource(owner));
             self.hold_change(
                 id,
@@ -277,7 +286,7 @@ impl ApplyContext<'_> {
             let failure = FailedAttempt::new(ErrorClass::Final, Message::Unhealthy);
             self.count_failure(RetrySubject::Resource(owner), failure);
         } else {
-            let fingerprint = desired_fingerprint(self.state, owner).unwrap_or_default();
+            let fingerprint = self.state.desired_fingerprint(owner).unwrap_or_default();
             self.clear_retry_state(RetrySubject::Resource(owner));
             let reason = because.clone();
             self.hold_change(

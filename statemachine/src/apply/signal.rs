@@ -10,6 +10,8 @@ use crate::id::{InstanceId, Text};
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
 use crate::row::{RowKey, RowValue, SignalRow};
+use crate::signal::waiters;
+use crate::state::State;
 use bytes::Bytes;
 
 /// Maximum number of signals per instance. A wait condition handle receives a signal from every
@@ -27,7 +29,7 @@ impl ApplyContext<'_> {
         id: Option<Text>,
         body: Bytes,
     ) -> Outcome {
-        let Some(name) = self.recipient_name(instance) else {
+        let Some(name) = recipient_name(self.state, instance) else {
             let name = format!("with instance {instance}").into();
             return Outcome::Rejected(Rejection::ResourceNotFound { name });
         };
@@ -51,16 +53,16 @@ impl ApplyContext<'_> {
             None => self.emit_instance(instance, EventKind::Signalled, message),
         }
         self.put(RowKey::Signal(instance, id), RowValue::Signal(row));
-        self.wake_waiting(instance);
+        self.enqueue_all(waiters(self.state, instance));
         Outcome::Accepted
     }
+}
 
-    /// Returns the name of the resource or stack that receives signals under `id`, if it exists.
-    fn recipient_name(&self, id: InstanceId) -> Option<&Text> {
-        if let Some(stack) = id.inbox_owner() {
-            return Some(&self.state.stacks.get(&stack)?.row.name);
-        }
-        let instance = self.state.instances.get(&id)?;
-        Some(&self.state.resource(instance.row.resource).row.name)
+/// Returns the name of the resource or stack that receives signals under `id`, if it exists.
+fn recipient_name(state: &State, id: InstanceId) -> Option<&Text> {
+    if let Some(stack) = id.inbox_owner() {
+        return Some(&state.stacks.get(&stack)?.row.name);
     }
+    let instance = state.instances.get(&id)?;
+    Some(&state.resource(instance.row.resource).row.name)
 }

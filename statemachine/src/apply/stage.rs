@@ -1,8 +1,12 @@
 //! Staged changes, which are too large for a single log entry. Most of the work is done as the
 //! parts arrive, and a final entry commits the change atomically.
 
-use crate::apply::change::RevisionCause;
-use crate::apply::compare::ChangeItem;
+use crate::apply::change::check::{check_base, check_rollback};
+use crate::apply::change::{RevisionCause, limit_rollback, stack_outcome};
+use crate::apply::compare::{ChangeItem, check_compared, check_size, compare, staged_change_item};
+use crate::apply::import::check_imports;
+use crate::apply::plan::check_plan_items;
+use crate::apply::planned::check_planned_actions;
 use crate::command::{
     Change, CommitStaged, Consent, ConsentScope, Difference, PlanItem, SetResource, StagePart,
 };
@@ -11,7 +15,7 @@ use crate::id::{RequestId, Revision, StackId, Text};
 use crate::level::Feature;
 use crate::outcome::{Outcome, Rejection};
 use crate::row::{PendingStep, RowKey, RowValue, StageRow, StagedRow};
-use crate::state::{DeclaredCounts, Stage};
+use crate::state::{DeclaredCounts, Stage, State};
 
 impl ApplyContext<'_> {
     pub(crate) fn stage_part(&mut self, part: StagePart) -> Outcome {
@@ -47,11 +51,15 @@ impl ApplyContext<'_> {
         let (sets, removes) = stage.map_or((0, 0), Stage::size);
         let larger = (sets + part.set.len() as u64).max(removes + part.remove.len() as u64);
         if larger > declared_count
-            && let Err(rejection) = self.check_size(larger)
+            && let Err(rejection) = check_size(self.state, larger)
         {
             return Outcome::Rejected(rejection);
         }
-        let comparison = self.compare(stack_id, ChangeItem::all(&part.set, &part.remove));
+        let comparison = compare(
+            self.state,
+            stack_id,
+            ChangeItem::all(&part.set, &part.remove),
+        );
         self.stage_items(part.stage, &part.set, &part.remove, &part.plan);
         self.stage_entry(part.stage).add_comparison(comparison);
         Outcome::Staged {
@@ -136,15 +144,20 @@ impl ApplyContext<'_> {
         self.action = change.change.action();
         let checked = match (id, change.change) {
             (None, Change::Create { difference }) => {
-                self.check_commit(None, stage, difference, RevisionCause::Declared)
+                check_commit(self.state, None, stage, difference, RevisionCause::Declared)
             }
             (Some(_), Change::Create { .. }) => Err(Rejection::AlreadyExists { name }),
             (None, _) => Err(Rejection::StackNotFound { name }),
-            (Some(id), Change::Update { base, difference }) => {
-                self.check_base(id, base).and_then(|()| {
-                    self.check_commit(Some(id), stage, difference, RevisionCause::Declared)
-                })
-            }
+            (Some(id), Change::Update { base, difference }) => check_base(self.state, id, base)
+                .and_then(|()| {
+                    check_commit(
+                        self.state,
+                        Some(id),
+                        stage,
+                        difference,
+                        RevisionCause::Declared,
+                    )
+                }),
             (
                 Some(id),
                 Change::Rollback {
@@ -153,11 +166,11 @@ impl ApplyContext<'_> {
                     difference,
                     failed,
                 },
-            ) => self
-                .check_base(id, base)
-                .and_then(|()| self.check_rollback(id, to, failed))
+            ) => check_base(self.state, id, base)
+                .and_then(|()| check_rollback(self.state, id, to, failed))
                 .and_then(|()| {
-                    self.check_commit(
+                    check_commit(
+                        self.state,
                         Some(id),
                         stage,
                         difference,
@@ -173,67 +186,13 @@ impl ApplyContext<'_> {
                 self.commit_stage(id, stage, revision, difference.consent.scope());
                 self.apply_or_queue_imports(id, std::mem::take(&mut difference.imports));
                 self.process_queue(id, self.items_per_entry());
-                self.stack_outcome(id, false)
+                stack_outcome(self.state, id, false)
             }
             Err(rejection) => {
                 self.drop_stage_later(stage);
                 Outcome::Rejected(rejection)
             }
         }
-    }
-
-    fn check_commit(
-        &self,
-        id: Option<StackId>,
-        stage: RequestId,
-        mut difference: Difference,
-        cause: RevisionCause,
-    ) -> Result<(Difference, RevisionCause, DeclaredCounts), Rejection> {
-        let has_plan_items = !difference.consent.plan_items().is_empty();
-        if !difference.set.is_empty() || !difference.remove.is_empty() || has_plan_items {
-            return Err(Rejection::NotACommit);
-        }
-        self.limit_rollback(&mut difference, cause);
-        if let Some(id) = id {
-            self.check_imports(id, &difference.imports)?;
-        }
-        self.check_planned_actions(&difference.consent)?;
-        let stage = &self.state.stages[&stage];
-        if matches!(difference.consent, Consent::Permits(_)) {
-            self.check_plan_items(stage.plan_items())?;
-        }
-        let declared = self.check_staged(id, stage, cause, &difference.consent)?;
-        Ok((difference, cause, declared))
-    }
-
-    /// Validates a staged change, which was uploaded in several parts, against the stack's current
-    /// resources.
-    ///
-    /// Each part was compared with the stack on arrival. This method reuses those results to keep
-    /// the commit cheap. The comparison is repeated only after a restart or if the stack's revision
-    /// has changed.
-    fn check_staged(
-        &self,
-        id: Option<StackId>,
-        stage: &Stage,
-        cause: RevisionCause,
-        consent: &Consent,
-    ) -> Result<DeclaredCounts, Rejection> {
-        let current = id.map(|id| (id, self.state.stack(id).row.revision));
-        let comparison = stage
-            .comparison
-            .clone()
-            .filter(|cached| cached.base == current);
-        let mut comparison = comparison.unwrap_or_else(|| {
-            let items = stage
-                .after(None)
-                .map(|(_, item)| self.staged_change_item(item));
-            self.compare(id, items)
-        });
-        if consent.is_configuration() {
-            comparison.protection_violation = None;
-        }
-        self.check_compared(comparison, cause)
     }
 
     /// Commits a staged change as `revision`. Its resource changes are queued on the stack, to be
@@ -312,4 +271,58 @@ fn find_duplicate_name(stage: Option<&Stage>, part: &StagePart) -> Option<Text> 
         }
     }
     None
+}
+
+/// Validates a staged change, which was uploaded in several parts, against the stack's current
+/// resources.
+///
+/// Each part was compared with the stack on arrival. This function reuses those results to keep
+/// the commit cheap. The comparison is repeated only after a restart or if the stack's revision
+/// has changed.
+fn check_staged(
+    state: &State,
+    id: Option<StackId>,
+    stage: &Stage,
+    cause: RevisionCause,
+    consent: &Consent,
+) -> Result<DeclaredCounts, Rejection> {
+    let current = id.map(|id| (id, state.stack(id).row.revision));
+    let comparison = stage
+        .comparison
+        .clone()
+        .filter(|cached| cached.base == current);
+    let mut comparison = comparison.unwrap_or_else(|| {
+        let items = stage
+            .after(None)
+            .map(|(_, item)| staged_change_item(state, item));
+        compare(state, id, items)
+    });
+    if consent.is_configuration() {
+        comparison.protection_violation = None;
+    }
+    check_compared(state, comparison, cause)
+}
+
+fn check_commit(
+    state: &State,
+    id: Option<StackId>,
+    stage: RequestId,
+    mut difference: Difference,
+    cause: RevisionCause,
+) -> Result<(Difference, RevisionCause, DeclaredCounts), Rejection> {
+    let has_plan_items = !difference.consent.plan_items().is_empty();
+    if !difference.set.is_empty() || !difference.remove.is_empty() || has_plan_items {
+        return Err(Rejection::NotACommit);
+    }
+    limit_rollback(state, &mut difference, cause);
+    if let Some(id) = id {
+        check_imports(state, id, &difference.imports)?;
+    }
+    check_planned_actions(state, &difference.consent)?;
+    let stage = &state.stages[&stage];
+    if matches!(difference.consent, Consent::Permits(_)) {
+        check_plan_items(state, stage.plan_items())?;
+    }
+    let declared = check_staged(state, id, stage, cause, &difference.consent)?;
+    Ok((difference, cause, declared))
 }

@@ -52,12 +52,7 @@ impl ApplyContext<'_> {
             self.state.add_to_host(host.clone(), id, stack);
         }
         if let Some(physical_id) = &row.physical_id {
-            let type_name = self
-                .state
-                .catalogue
-                .definition(row.definition)
-                .type_name
-                .clone();
+            let type_name = self.state.type_name(row.definition).clone();
             self.state.physical_ids.insert(
                 &type_name,
                 row.host.as_deref(),
@@ -143,10 +138,8 @@ impl ApplyContext<'_> {
             }
         }
         self.touched.instances.insert(id);
-        match (holder_before.is_some(), holder_after.is_some()) {
-            (false, true) => self.on_action_started(id),
-            (true, false) => self.on_action_ended(id),
-            _ => {}
+        if holder_before.is_some() != holder_after.is_some() {
+            self.count_running(id, holder_after.is_some());
         }
         // Notify dependencies and dependents if the lifecycle state or the observed state changed.
         // Both checks are needed: a late result can change the observed state while the lifecycle
@@ -173,29 +166,21 @@ impl ApplyContext<'_> {
             "a note changes no stance"
         );
         self.touched.instances.insert(id);
-        let owner = instance_owner(self, id);
+        let owner = self.state.instance(id).row.resource;
         self.enqueue(owner);
     }
 
-    fn on_action_started(&mut self, id: InstanceId) {
-        let row = &self.state.instance(id).row;
-        let (requires, owner) = (row.requires.clone(), row.resource);
-        for required in requires.iter() {
-            self.count_busy(*required, true);
+    fn count_running(&mut self, id: InstanceId, began: bool) {
+        for required in self.state.instance(id).row.requires.clone() {
+            self.count_busy(required, began);
         }
-        let stack = self.state.resource(owner).row.stack;
-        self.state.stack_mut(stack).running += 1;
-        self.schedule_stack_check(stack);
-    }
-
-    fn on_action_ended(&mut self, id: InstanceId) {
-        let row = &self.state.instance(id).row;
-        let (requires, owner) = (row.requires.clone(), row.resource);
-        for required in requires.iter() {
-            self.count_busy(*required, false);
+        let stack = self.state.stack_of(id);
+        let running = &mut self.state.stack_mut(stack).running;
+        if began {
+            *running += 1
+        } else {
+            *running -= 1
         }
-        let stack = self.state.resource(owner).row.stack;
-        self.state.stack_mut(stack).running -= 1;
         self.schedule_stack_check(stack);
     }
 
@@ -245,9 +230,7 @@ impl ApplyContext<'_> {
             .filter(|instance| instance.row.is_unknown())
             .map(|instance| instance.row.resource)
             .collect();
-        for owner in dependents {
-            self.enqueue(owner);
-        }
+        self.enqueue_all(dependents);
     }
 
     /// Sets an instance's dependencies, skipping instances that no longer exist. `requires` must be
@@ -287,7 +270,7 @@ impl ApplyContext<'_> {
             }
             self.wake_deposed(*removed);
         }
-        let owner = instance_owner(self, id);
+        let owner = self.state.instance(id).row.resource;
         self.enqueue(owner);
     }
 
@@ -336,7 +319,7 @@ impl ApplyContext<'_> {
 
     /// Moves an instance to another resource in the same stack, preserving its role.
     pub(crate) fn move_instance(&mut self, id: InstanceId, to: ResourceId) {
-        let from = instance_owner(self, id);
+        let from = self.state.instance(id).row.resource;
         match self.state.instance(id).row.role {
             Role::Current => self.move_current(id, from, to),
             Role::Deposed { since, .. } => {
@@ -372,12 +355,7 @@ impl ApplyContext<'_> {
         if row.physical_id == physical_id {
             return;
         }
-        let type_name = self
-            .state
-            .catalogue
-            .definition(row.definition)
-            .type_name
-            .clone();
+        let type_name = self.state.type_name(row.definition).clone();
         let (host, scope) = (row.host.clone(), row.id_scope);
         let before = row.physical_id.clone();
         if let Some(before) = &before {
@@ -476,12 +454,6 @@ impl ApplyContext<'_> {
             .range((holder, ResourceId(0))..=(holder, ResourceId(u64::MAX)))
             .map(|(_, resource)| *resource)
             .collect();
-        for resource in waiting {
-            self.enqueue(resource);
-        }
+        self.enqueue_all(waiting);
     }
-}
-
-pub(super) fn instance_owner(context: &ApplyContext<'_>, id: InstanceId) -> ResourceId {
-    context.state.instance(id).row.resource
 }

@@ -2,15 +2,8 @@
 
 use crate::context::ApplyContext;
 use crate::context::legacy::downgrade_event;
-use crate::id::RetrySubject;
 use crate::outcome::{Applied, Outcome};
-use crate::row::{RetryRow, RowKey, RowValue};
-
-/// Writes a retry row immediately. `finish` builds most rows from the in-memory state, but that
-/// state does not include the error message.
-pub(crate) fn put_retry_row(context: &mut ApplyContext<'_>, subject: RetrySubject, row: RetryRow) {
-    context.put(RowKey::Retry(subject), RowValue::Retry(row));
-}
+use crate::row::{RowKey, RowValue};
 
 impl ApplyContext<'_> {
     /// Finishes the entry and returns its outcome, row changes and events.

@@ -1,11 +1,10 @@
 //! Removes an instance from the state and from all indexes.
 
 use crate::context::ApplyContext;
-use crate::context::edit::instance_owner;
 use crate::id::InstanceId;
 use crate::level::Feature;
 use crate::permit::legacy::is_exempt;
-use crate::permit::{Forget, Permit};
+use crate::permit::{Forget, GrantUpdate, Permit};
 use crate::row::{RowKey, TombstoneRow};
 use crate::state::instance::LifecycleState;
 
@@ -29,15 +28,14 @@ impl ApplyContext<'_> {
             // The object disappeared although the template still declares it, so record drift.
             // Recreating the object is then an automatic repair, not a change that a user
             // requested.
-            let owner = instance_owner(self, id);
-            self.record_drift(owner);
-            if self.infers_consent() {
-                let extras = &mut self.state.resource_mut(owner).row.extras;
-                extras.edit(|extras| extras.automatic.is_recreating |= is_spared);
-            }
+            let owner = self.state.instance(id).row.resource;
+            self.update_grants(GrantUpdate::Vanished {
+                id: owner,
+                had_data: is_spared,
+            });
         }
         if self.state.instance(id).row.is_current() {
-            let owner = instance_owner(self, id);
+            let owner = self.state.instance(id).row.resource;
             self.unsettle(owner);
             self.flush_unsettle_notifications(owner);
         }

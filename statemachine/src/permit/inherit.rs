@@ -160,3 +160,12 @@ pub(crate) fn automatic_trigger(state: &State, id: ResourceId) -> Option<Resourc
         || legacy::automatic_trigger(state, id).filter(|_| grant.index() == expired_at + 1);
     is_pending_repair(grant).then(|| inputs.next().or_else(converted).unwrap_or(id))
 }
+
+/// Returns the effective grant of a resource that has an unfinished change. A settled resource
+/// keeps only the unused permits of a plan, whose change may arrive with a later expansion.
+pub(crate) fn pending_grant(state: &State, id: ResourceId, index: u64) -> Option<Grant> {
+    if !state.resource(id).settled {
+        return effective_grant(state, id, index);
+    }
+    live_grant(state, id).filter(|grant| grant.source() == GrantSource::Plan)
+}

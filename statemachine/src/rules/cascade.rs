@@ -5,8 +5,9 @@
 //! first, transitively, and recreated after the replacement. The order matters because deleting a
 //! dependent may require the old object to still exist.
 
-use crate::command::{DeletionPolicy, Hook};
+use crate::command::DeletionPolicy;
 use crate::context::ApplyContext;
+use crate::hook;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::permit::is_protected;
 use crate::row::{Action, InstanceRow};
@@ -68,10 +69,9 @@ pub(crate) fn is_never_deleted(state: &State, id: InstanceId) -> bool {
 fn requires_replacement(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let resource = state.resource(row.resource);
-    let type_name = |digest| &state.catalogue.definition(digest).type_name;
     // Prefer the resource's `replace_only` flag to the instance's older copy. The type may have
     // gained support for in-place updates since the object was created.
-    let same_type = |digest: &_| type_name(*digest) == type_name(row.definition);
+    let same_type = |digest: &_| state.type_name(*digest) == state.type_name(row.definition);
     match resource.definition().filter(same_type) {
         _ if row.cascade_replace => true,
         Some(_) if row.is_current() => resource.traits().replace_only,
@@ -83,11 +83,7 @@ fn requires_replacement(state: &State, id: InstanceId) -> bool {
 /// case if replacing the resource is forbidden, if it is paused at a hook, or if it has yet to pass
 /// its `pre-update` hook.
 fn is_exempt_from_cascade(state: &State, id: ResourceId) -> bool {
-    let hooks = state.resource(id).row.hooks.as_deref();
-    is_irreplaceable(state, id)
-        || hooks.is_some_and(|armed| {
-            armed.waiting_at.is_some() || armed.pending.contains(Hook::PreUpdate)
-        })
+    is_irreplaceable(state, id) || hook::delays_update(state, id)
 }
 
 pub(crate) fn is_irreplaceable(state: &State, id: ResourceId) -> bool {
@@ -213,7 +209,7 @@ impl ApplyContext<'_> {
         // pointless for a retained or externally managed object, which is never deleted.
         let deletes_before_create =
             deletes_before_create(self.state, id) && !is_never_deleted(self.state, id);
-        let stack = self.stack_of(id);
+        let stack = self.state.stack_of(id);
         let list = &mut self.state.stack_mut(stack).early_deletes;
         let has_changed = if deletes_before_create {
             list.insert(id)
@@ -225,18 +221,6 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns whether the resource has a dependency that is being deleted and then recreated. If
-    /// so, the resource may have to be deleted too.
-    pub(crate) fn may_cascade_delete(&self, id: ResourceId) -> bool {
-        let resource = self.state.resource(id);
-        let early_deletes = &self.state.stack(resource.row.stack).early_deletes;
-        let current = resource.current.filter(|_| !early_deletes.is_empty());
-        current.is_some_and(|current| {
-            let mut requires = self.state.instance(current).row.requires.iter();
-            requires.any(|required| early_deletes.contains(required))
-        })
-    }
-
     /// Re-evaluates the dependents that might have to be deleted along with this instance.
     pub(crate) fn wake_cascade_dependents(&mut self, id: InstanceId) {
         let requirers = self.state.requirers_of(id);
@@ -244,7 +228,7 @@ impl ApplyContext<'_> {
         let owners: Vec<ResourceId> = affected
             .map(|requirer| self.state.instance(requirer).row.resource)
             .collect();
-        owners.into_iter().for_each(|owner| self.enqueue(owner));
+        self.enqueue_all(owners);
     }
 
     /// Re-evaluates the stack's cascading deletes after its protection settings or approvals have
@@ -259,9 +243,16 @@ impl ApplyContext<'_> {
             self.wake_cascade_dependents(instance);
         }
     }
+}
 
-    fn stack_of(&self, id: InstanceId) -> StackId {
-        let owner = self.state.instance(id).row.resource;
-        self.state.resource(owner).row.stack
-    }
+/// Returns whether the resource has a dependency that is being deleted and then recreated. If
+/// so, the resource may have to be deleted too.
+pub(crate) fn may_cascade_delete(state: &State, id: ResourceId) -> bool {
+    let resource = state.resource(id);
+    let early_deletes = &state.stack(resource.row.stack).early_deletes;
+    let current = resource.current.filter(|_| !early_deletes.is_empty());
+    current.is_some_and(|current| {
+        let mut requires = state.instance(current).row.requires.iter();
+        requires.any(|required| early_deletes.contains(required))
+    })
 }

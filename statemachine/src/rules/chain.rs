@@ -46,7 +46,6 @@ pub(crate) fn chain_member(state: &State, id: ResourceId) -> Option<&InstanceRow
     let resource = state.resource(id);
     let (current, definition) = (resource.current?, resource.definition()?);
     let (row, traits) = (&state.instance(current).row, resource.traits());
-    let type_name = |digest| &state.catalogue.definition(digest).type_name;
     let is_member = state.has(Feature::UpdatesFormChains)
         && traits == row.traits
         && traits.is_chunkable()
@@ -54,7 +53,7 @@ pub(crate) fn chain_member(state: &State, id: ResourceId) -> Option<&InstanceRow
         && row.assignment.is_none()
         && row.effect.is_none()
         && is_undisturbed(state, current)
-        && type_name(row.definition) == type_name(definition)
+        && state.type_name(row.definition) == state.type_name(definition)
         && row.requires[..] == dependency_instances(state, id)[..]
         && automatic_trigger(state, id).is_none();
     is_member.then_some(row)

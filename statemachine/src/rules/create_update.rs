@@ -1,19 +1,19 @@
 //! Decides whether a resource can be created or updated now, or why it must wait. The decision
 //! considers hosts, but no other properties of engines.
 
+use crate::hook::hook_readiness;
 use crate::id::{InstanceId, ResourceId};
 use crate::outcome::{HoldReason, WaitReason};
 use crate::permit::Permit;
+use crate::readiness::Readiness;
 use crate::row::Action;
-use crate::rules::Readiness;
 use crate::rules::current::is_type_change_restricted;
 use crate::rules::failure::{failed_without_retry, retry_readiness};
 use crate::rules::hold::hold_reason;
-use crate::rules::hook::hook_readiness;
 use crate::rules::order::apply_order_wait;
 use crate::rules::placement::required_host;
 use crate::rules::probe::{can_repeat_create, probe_readiness};
-use crate::rules::signal::{is_signalled, signal_readiness};
+use crate::signal::{is_signalled, signal_readiness};
 use crate::state::State;
 
 /// Returns whether a create or update of the resource may start.

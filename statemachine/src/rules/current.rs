@@ -10,11 +10,10 @@ use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, RetrySubject};
 use crate::level::Feature;
 use crate::message::Message;
-use crate::permit::{Depose, Evidence, Permit};
+use crate::permit::{Depose, Evidence, GrantUpdate, Permit};
 use crate::row::{ObservedState, Role};
 use crate::rules::failure::FailedAttempt;
 use crate::rules::probe::can_repeat_create;
-use crate::rules::settle::desired_fingerprint;
 use crate::state::State;
 use std::collections::BTreeSet;
 
@@ -28,7 +27,7 @@ impl ApplyContext<'_> {
             || self.resolve_missing(id)
             || self.forget_absent(id)
             || self.start_fallback(id)
-            || (self.dependents_notified(id)
+            || (self.state.dependents_notified(id)
                 && (self.restore_deposed(id) || self.replace_on_type_change(id)))
             || self.hold_create(id)
     }
@@ -59,7 +58,7 @@ impl ApplyContext<'_> {
             return false;
         };
         let is_held = Permit::to_create(self.state, id).is_none()
-            && !self.awaits_plan_items(resource.row.stack);
+            && !self.state.awaits_plan_items(resource.row.stack);
         if is_held {
             self.add_planned(id, definition);
         }
@@ -148,8 +147,8 @@ impl ApplyContext<'_> {
             ));
         }
         self.set_role(deposed, Role::Current);
-        self.limit_rollback_grant(id);
-        self.record_output_change(deposed);
+        self.update_grants(GrantUpdate::Restored(id));
+        self.update_grants(GrantUpdate::OutputsChanged(deposed));
         self.clear_delete_first(id);
         self.enqueue(id);
         let extras = &mut self.state.resource_mut(id).row.extras;
@@ -218,10 +217,15 @@ impl ApplyContext<'_> {
         {
             return;
         }
-        let type_name = |digest| &self.state.catalogue.definition(digest).type_name;
-        let desired = resource.definition().map(type_name);
-        let has_desired_type =
-            |it: &InstanceId| Some(type_name(self.state.instance(*it).row.definition)) == desired;
+        let desired = resource
+            .definition()
+            .map(|digest| self.state.type_name(digest));
+        let has_desired_type = |it: &InstanceId| {
+            Some(
+                self.state
+                    .type_name(self.state.instance(*it).row.definition),
+            ) == desired
+        };
         let same_type: Vec<InstanceId> = resource.deposed().filter(has_desired_type).collect();
         for instance in same_type {
             self.set_delete_first(instance, true);
@@ -255,7 +259,7 @@ impl ApplyContext<'_> {
     ) {
         let Depose(current) = *permit.action();
         let id = self.state.instance(current).row.resource;
-        self.grant_successor(current);
+        self.update_grants(GrantUpdate::Destroying(current));
         if self.state.instance(current).row.consent.is_missing {
             // The provider has found the object again.
             self.track_drift(current, false);
@@ -268,7 +272,7 @@ impl ApplyContext<'_> {
         let policy = resource.policy().map(|policy| policy.replacement);
         let may_share_name = may_share_name && self.state.has(Feature::ReplacementOrderByType);
         let delete_first = policy.unwrap_or_default().deletes_first(may_share_name);
-        let desired = desired_fingerprint(self.state, id).map(Box::new);
+        let desired = self.state.desired_fingerprint(id).map(Box::new);
         self.emit_instance(current, EventKind::Replacing, reason);
         self.depose(permit, delete_first);
         let extras = &mut self.state.resource_mut(id).row.extras;
@@ -297,13 +301,12 @@ pub(crate) fn is_type_change_due(state: &State, id: ResourceId) -> bool {
         return false;
     };
     let row = &state.instance(current).row;
-    let type_name = |digest| &state.catalogue.definition(digest).type_name;
     resource.unsettled == 0
         && row.definition != definition
         && !state.unsettling.contains_key(&id)
         && row.is_present()
         && state.wanted(current)
-        && type_name(row.definition) != type_name(definition)
+        && state.type_name(row.definition) != state.type_name(definition)
         && !state.is_left_alone(current)
 }
 
@@ -323,9 +326,8 @@ pub(crate) fn is_type_change_restricted(state: &State, id: ResourceId) -> bool {
 fn is_unusable(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let definition = state.resource(row.resource).definition();
-    let type_name = |digest| &state.catalogue.definition(digest).type_name;
-    let other_type =
-        definition.is_some_and(|definition| type_name(definition) != type_name(row.definition));
+    let other_type = definition
+        .is_some_and(|definition| state.type_name(definition) != state.type_name(row.definition));
     row.had_lost_call && (other_type || (row.effect.is_none() && row.traits.host_bound))
 }
 
@@ -336,7 +338,7 @@ fn instance_to_restore(state: &State, id: ResourceId) -> Option<InstanceId> {
     if !resource.has_deposed() || resource.definition().is_none() || resource.unsettled > 0 {
         return None;
     }
-    let desired = desired_fingerprint(state, id)?;
+    let desired = state.desired_fingerprint(id)?;
     let never_created = match resource.current {
         None => true,
         Some(current) => {

@@ -4,19 +4,19 @@
 use crate::command::{DeletionPolicy, Hook};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
+use crate::hook::{awaits_enclosing_update, hook_readiness};
 use crate::id::{InstanceId, ResourceId};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::WaitReason;
 use crate::permit::{Evidence, Forget, Permit};
+use crate::readiness::Readiness;
+use crate::rollout::awaits_enclosing_rollout;
 use crate::row::{Action, Role};
-use crate::rules::Readiness;
 use crate::rules::failure::{failed_without_retry, retry_readiness};
 use crate::rules::hold::hold_reason;
-use crate::rules::hook::{awaits_enclosing_update, hook_readiness};
 use crate::rules::order::delete_order_wait;
-use crate::rules::rollout::awaits_enclosing_rollout;
-use crate::rules::signal::delete_signal_readiness;
+use crate::signal::delete_signal_readiness;
 use crate::state::State;
 use crate::state::displacement::name_claimant;
 

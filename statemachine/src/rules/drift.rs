@@ -5,7 +5,9 @@ use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::InstanceId;
 use crate::message::Message;
+use crate::permit::GrantUpdate;
 use crate::row::{Hold, ObservedState, ReportedDrift};
+use crate::rules::repair_limit::is_recreation_protected;
 use crate::state::State;
 
 /// Returns an instance's drift policy: the resource's override, or otherwise the stack's default.
@@ -94,7 +96,7 @@ impl ApplyContext<'_> {
         self.track_drift(id, false);
         self.release_hold(id);
         if self.state.wanted_unless_cascaded(id) {
-            self.record_drift(self.state.instance(id).row.resource);
+            self.update_grants(GrantUpdate::Drifted(self.state.instance(id).row.resource));
         }
         match drift {
             ReportedDrift::Vanished => {
@@ -130,7 +132,7 @@ impl ApplyContext<'_> {
         let should_repair = drift_policy(self.state, id) == DriftPolicy::Heal
             && !row.is_repair_held()
             && !row.consent.is_missing;
-        if should_repair && self.is_recreation_protected(id, drift) {
+        if should_repair && is_recreation_protected(self.state, id, drift) {
             self.set_hold(id, Hold::Missing);
             return false;
         }
@@ -158,8 +160,7 @@ impl ApplyContext<'_> {
     }
 
     pub(crate) fn track_drift(&mut self, id: InstanceId, drifted: bool) {
-        let owner = self.state.instance(id).row.resource;
-        let stack = self.state.resource(owner).row.stack;
+        let stack = self.state.stack_of(id);
         let list = &mut self.state.stack_mut(stack).drifted;
         if drifted {
             list.insert(id)

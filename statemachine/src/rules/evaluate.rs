@@ -8,7 +8,11 @@
 //! ([`propagation`](super::propagation)).
 
 use crate::context::ApplyContext;
+use crate::hook;
 use crate::id::{ResourceId, RetrySubject};
+use crate::permit::GrantUpdate;
+use crate::rollout;
+use crate::rules::delete::delete_readiness;
 
 impl ApplyContext<'_> {
     /// Evaluates the queued resources and propagates their changes to dependents. Stops when no
@@ -32,12 +36,17 @@ impl ApplyContext<'_> {
 
     fn evaluate_resource(&mut self, id: ResourceId) {
         self.clear_resolved_conflict(id);
-        self.inherit_grant(id);
+        self.update_grants(GrantUpdate::Evaluated(id));
         while self.update_current_instance(id) {}
         self.release_outdated_hold(id);
-        self.reach_hook(id);
+        let is_deletable = |id| delete_readiness(self.state, id, |_| false).is_schedulable();
+        if !self.loading
+            && let Some(change) = hook::before_action(self.state, id, is_deletable)
+        {
+            self.change_hooks(change);
+        }
         self.try_settle(id);
-        self.wake_retired_members(id);
+        self.enqueue_all(rollout::retired_members(self.state, id));
         self.update_slots(id);
         self.queue_retention(id);
         self.update_phase(id);

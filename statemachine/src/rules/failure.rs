@@ -5,15 +5,17 @@
 //! exceptions are [`ErrorClass::Final`], and types that have their own [`RetryPolicy`].
 
 use crate::command::{ConsentScope, ErrorClass, OnFailure, RetryPolicy, Settings, StackAction};
+use crate::context::ApplyContext;
 use crate::context::legacy::stored_failure;
-use crate::context::{ApplyContext, put_retry_row};
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, RetrySubject, StackId};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::WaitReason;
-use crate::row::{Action, RetryRow, RowKey, StackActionResult, StopReason};
-use crate::rules::Readiness;
+use crate::permit::GrantUpdate;
+use crate::readiness::Readiness;
+use crate::row::{Action, RetryRow, RowKey, RowValue, StackActionResult, StopReason};
+use crate::signal;
 use crate::state::{RetryState, State};
 
 /// Delay before the first retry of a resource that is marked as failed, in milliseconds. Gives a
@@ -55,7 +57,7 @@ impl ApplyContext<'_> {
             self.schedule_poll(subject, failure);
             return false;
         }
-        let before = self.retry_state_of(subject);
+        let before = retry_state_of(self.state, subject);
         let keeps_retrying = self.state.has(Feature::RetryAfterFailure);
         let failed_before = keeps_retrying && before.is_some_and(|retry_state| retry_state.failed);
         let attempts = before
@@ -66,7 +68,8 @@ impl ApplyContext<'_> {
         // Never give up on cleaning up the stray objects of an already deleted stack. Such a stack
         // cannot be looked up by name, so an operator could not request a retry.
         let max_attempts = attempt_limit(settings, failure.class);
-        let failed = (attempts >= max_attempts || failed_before) && self.stack_owns_name(subject);
+        let failed =
+            (attempts >= max_attempts || failed_before) && stack_owns_name(self.state, subject);
         let mut wait_ms = back_off_ms(settings, attempts).max(failure.retry_after_ms.unwrap_or(0));
         if failed && policy.is_some() && matches!(subject, RetrySubject::Resource(_)) {
             failure.class = ErrorClass::Final;
@@ -97,7 +100,7 @@ impl ApplyContext<'_> {
         }
         if kind == EventKind::Failed {
             self.set_event_action(Some((
-                self.attempted_action(subject),
+                attempted_action(self.state, subject),
                 Some(StackActionResult::Failed),
             )));
         }
@@ -117,9 +120,7 @@ impl ApplyContext<'_> {
     pub(crate) fn count_lost_worker(&mut self, subject: RetrySubject, id: InstanceId) {
         let policy = self.state.retry_policy(subject);
         let limit = with_policy(&self.state.cluster.settings, policy).transient_attempts;
-        let attempts = self
-            .retry_state_of(subject)
-            .map_or(0, |before| before.attempts);
+        let attempts = retry_state_of(self.state, subject).map_or(0, |before| before.attempts);
         let class = if attempts.saturating_add(1) >= limit {
             ErrorClass::Final
         } else {
@@ -128,7 +129,7 @@ impl ApplyContext<'_> {
         self.count_failure(subject, FailedAttempt::new(class, Message::WorkerLost));
         // The probe of a type that cannot be read repeats the call, so it continues the same count.
         let repeats_call = self.state.instance(id).row.traits.by_id_only;
-        if let Some(counted) = self.retry_state_of(subject).filter(|_| repeats_call) {
+        if let Some(counted) = retry_state_of(self.state, subject).filter(|_| repeats_call) {
             let row = RetryRow {
                 attempts: counted.attempts,
                 class: counted.class,
@@ -156,10 +157,7 @@ impl ApplyContext<'_> {
         };
         // Emit an event only for the first poll, or the first after an error. An event for every
         // poll would push all other events out of the stack's history.
-        if self
-            .retry_state_of(subject)
-            .is_none_or(|before| before.attempts > 0)
-        {
+        if retry_state_of(self.state, subject).is_none_or(|before| before.attempts > 0) {
             let kind = EventKind::Retrying;
             match subject {
                 RetrySubject::Resource(id) => self.emit_resource(id, kind, poll.message),
@@ -172,7 +170,7 @@ impl ApplyContext<'_> {
     /// Makes resource `id` wait until the obsolete instance `holder` is deleted, because both need
     /// the same object name. This does not count as a failed attempt.
     pub(crate) fn wait_for_holder(&mut self, id: ResourceId, holder: InstanceId, message: Message) {
-        let before = self.retry_state_of(RetrySubject::Resource(id));
+        let before = retry_state_of(self.state, RetrySubject::Resource(id));
         let row = RetryRow {
             attempts: before.map_or(0, |retry_state| retry_state.attempts),
             class: ErrorClass::Conflict,
@@ -182,40 +180,6 @@ impl ApplyContext<'_> {
             message: stored_failure(self.state, &message),
         };
         self.set_retry_state(RetrySubject::Resource(id), row);
-    }
-
-    /// Returns the action that `subject` was attempting (create, update or delete), for use in the
-    /// failure event.
-    fn attempted_action(&self, subject: RetrySubject) -> StackAction {
-        let current = match subject {
-            RetrySubject::Instance(id) if !self.state.wanted(id) => return StackAction::Delete,
-            RetrySubject::Instance(id) => Some(id),
-            RetrySubject::Resource(id) => self.state.resource(id).current,
-        };
-        let is_present = |id: InstanceId| self.state.instance(id).row.is_present();
-        if current.is_some_and(is_present) {
-            StackAction::Update
-        } else {
-            StackAction::Create
-        }
-    }
-
-    fn stack_owns_name(&self, subject: RetrySubject) -> bool {
-        let owner = match subject {
-            RetrySubject::Resource(id) => id,
-            RetrySubject::Instance(id) => self.state.instance(id).row.resource,
-        };
-        self.state
-            .stack(self.state.resource(owner).row.stack)
-            .row
-            .owns_name
-    }
-
-    fn retry_state_of(&self, subject: RetrySubject) -> Option<RetryState> {
-        match subject {
-            RetrySubject::Resource(id) => self.state.resource(id).retry_state.as_deref().copied(),
-            RetrySubject::Instance(id) => self.state.instance(id).retry_state.as_deref().copied(),
-        }
     }
 
     fn set_retry_state(&mut self, subject: RetrySubject, row: RetryRow) {
@@ -244,7 +208,7 @@ impl ApplyContext<'_> {
         };
         let stack = self.state.resource(owner).row.stack;
         self.state.stack_mut(stack).retrying.insert(subject);
-        put_retry_row(self, subject, row);
+        self.put(RowKey::Retry(subject), RowValue::Retry(row));
         self.enqueue(owner);
     }
 
@@ -285,27 +249,16 @@ impl ApplyContext<'_> {
         self.enqueue(owner);
     }
 
-    /// Returns whether the stack's only failures are lost workers with attempts left. A program that
-    /// dies with its step submits its stack again at each start, which must not end the backoff.
-    fn only_recovers_from_lost_workers(&self, stack: StackId) -> bool {
-        let is_recovering = |subject: &RetrySubject| {
-            let instance = match *subject {
-                RetrySubject::Resource(id) => self.state.resource(id).current,
-                RetrySubject::Instance(id) => Some(id),
-            };
-            instance.is_some_and(|id| {
-                self.state.instance(id).row.had_lost_call && self.state.is_worker_call(id)
-            }) && self
-                .retry_state_of(*subject)
-                .is_some_and(|retry| !retry.failed && retry.attempts > 0)
-        };
-        let stack = self.state.stack(stack);
-        stack.fallbacks.is_empty() && stack.retrying.iter().all(is_recovering)
+    /// Ends the wait for a signal of an action that is retried.
+    pub(crate) fn restart_wait(&mut self, subject: RetrySubject) {
+        if let Some(waiting) = signal::ended_by_retry(self.state, subject) {
+            self.end_signal_wait(waiting);
+        }
     }
 
     /// Resets up to `limit` failures in a stack. Returns `true` if no failures remain.
     pub(crate) fn reset_failures(&mut self, stack: StackId, limit: usize) -> bool {
-        if self.only_recovers_from_lost_workers(stack) {
+        if only_recovers_from_lost_workers(self.state, stack) {
             return true;
         }
         let batch: Vec<RetrySubject> = {
@@ -315,16 +268,13 @@ impl ApplyContext<'_> {
         let remaining = limit - batch.len();
         let renews = self.state.stack(stack).row.permits.renews_failed;
         for subject in batch {
-            match subject {
-                RetrySubject::Resource(id) => {
-                    if renews {
-                        self.renew_grant(id);
-                    }
-                    self.replan_replacement(id);
-                    self.reset_signal_wait(id);
+            if let RetrySubject::Resource(id) = subject {
+                if renews {
+                    self.update_grants(GrantUpdate::Retried(id));
                 }
-                RetrySubject::Instance(id) => self.reset_delete_wait(id),
+                self.replan_replacement(id);
             }
+            self.restart_wait(subject);
             self.clear_retry_state(subject);
         }
         let fallbacks: Vec<ResourceId> = {
@@ -334,7 +284,7 @@ impl ApplyContext<'_> {
         for id in fallbacks {
             self.end_fallback(id, true);
             if renews {
-                self.grant_for_revision(id, ConsentScope::Submission, None);
+                self.update_grants(GrantUpdate::Revised(id, ConsentScope::Submission, None));
             }
         }
         let stack = self.state.stack(stack);
@@ -438,6 +388,53 @@ pub(crate) fn failed_without_retry(attempts: u32) -> WaitReason {
         attempts,
         retry_at_ms: None,
     }
+}
+
+/// Returns the action that `subject` was attempting (create, update or delete), for use in the
+/// failure event.
+fn attempted_action(state: &State, subject: RetrySubject) -> StackAction {
+    let current = match subject {
+        RetrySubject::Instance(id) if !state.wanted(id) => return StackAction::Delete,
+        RetrySubject::Instance(id) => Some(id),
+        RetrySubject::Resource(id) => state.resource(id).current,
+    };
+    let is_present = |id: InstanceId| state.instance(id).row.is_present();
+    if current.is_some_and(is_present) {
+        StackAction::Update
+    } else {
+        StackAction::Create
+    }
+}
+
+fn stack_owns_name(state: &State, subject: RetrySubject) -> bool {
+    let owner = match subject {
+        RetrySubject::Resource(id) => id,
+        RetrySubject::Instance(id) => state.instance(id).row.resource,
+    };
+    state.stack(state.resource(owner).row.stack).row.owns_name
+}
+
+fn retry_state_of(state: &State, subject: RetrySubject) -> Option<RetryState> {
+    match subject {
+        RetrySubject::Resource(id) => state.resource(id).retry_state.as_deref().copied(),
+        RetrySubject::Instance(id) => state.instance(id).retry_state.as_deref().copied(),
+    }
+}
+
+/// Returns whether the stack's only failures are lost workers with attempts left. A program that
+/// dies with its step submits its stack again at each start, which must not end the backoff.
+fn only_recovers_from_lost_workers(state: &State, stack: StackId) -> bool {
+    let is_recovering = |subject: &RetrySubject| {
+        let instance = match *subject {
+            RetrySubject::Resource(id) => state.resource(id).current,
+            RetrySubject::Instance(id) => Some(id),
+        };
+        instance.is_some_and(|id| state.instance(id).row.had_lost_call && state.is_worker_call(id))
+            && retry_state_of(state, *subject)
+                .is_some_and(|retry| !retry.failed && retry.attempts > 0)
+    };
+    let stack = state.stack(stack);
+    stack.fallbacks.is_empty() && stack.retrying.iter().all(is_recovering)
 }
 
 #[cfg(test)]

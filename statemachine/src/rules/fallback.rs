@@ -9,7 +9,7 @@ use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, RetrySubject, Text};
 use crate::level::Feature;
 use crate::message::Message;
-use crate::permit::{Permit, live_grant, needs_grant};
+use crate::permit::{GrantUpdate, Permit, live_grant, needs_grant};
 use crate::row::{ActionSet, Grant, GrantSource, ObservedState, Predecessor};
 use crate::state::State;
 
@@ -93,7 +93,7 @@ impl ApplyContext<'_> {
             }),
         );
         if Permit::to_create(self.state, id).is_none() {
-            self.grant(id, ActionSet::CREATE);
+            self.update_grants(GrantUpdate::Requested(id, ActionSet::CREATE));
         }
         self.clear_retry_state(RetrySubject::Resource(id));
         self.emit_resource(id, EventKind::Restored, Message::RestoreStarted);

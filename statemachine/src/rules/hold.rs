@@ -6,11 +6,10 @@ use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::level::Feature;
 use crate::outcome::HoldReason;
 use crate::permit::inherit::automatic_trigger;
-use crate::permit::{Permit, is_protected, is_shielded};
+use crate::permit::{GrantUpdate, Permit, is_protected, is_shielded};
 use crate::row::{Hold, ReportedDrift};
 use crate::rules::cascade::cascade_source;
 use crate::rules::current::is_type_change_due;
-use crate::rules::settle::desired_fingerprint;
 use crate::state::State;
 
 const FAILED_RECREATE: &str =
@@ -132,7 +131,7 @@ impl ApplyContext<'_> {
     /// Does nothing if the action waits because many objects went missing at once. A routine
     /// submission does not confirm that those objects are really gone.
     pub(crate) fn retry_held(&mut self, id: InstanceId) {
-        if !self.is_retryable(id) {
+        if !is_retryable(self.state, id) {
             return;
         }
         if self.state.instance(id).row.consent.hold.as_deref() == Some(&Hold::Missing) {
@@ -155,25 +154,17 @@ impl ApplyContext<'_> {
                 Some(HoldReason::Creation | HoldReason::Update { .. })
             )
         };
-        let mut retryable = held.filter(|id| self.is_retryable(*id) || is_renewed(self.state, *id));
+        let mut retryable =
+            held.filter(|id| is_retryable(self.state, *id) || is_renewed(self.state, *id));
         let batch: Vec<InstanceId> = retryable.by_ref().take(limit).collect();
         let has_more = retryable.next().is_some();
         for id in &batch {
             if is_renewed(self.state, *id) {
-                self.renew_grant(self.state.instance(*id).row.resource);
+                self.update_grants(GrantUpdate::Retried(self.state.instance(*id).row.resource));
             }
             self.retry_held(*id);
         }
         (batch.len(), has_more)
-    }
-
-    fn is_retryable(&self, id: InstanceId) -> bool {
-        let row = &self.state.instance(id).row;
-        row.consent.hold.as_deref().is_some_and(|hold| match hold {
-            Hold::MassVanish => false,
-            Hold::Missing => !self.state.resource(row.resource).settled,
-            _ => true,
-        })
     }
 
     /// Re-evaluates a stack's held actions after its options have changed.
@@ -182,7 +173,7 @@ impl ApplyContext<'_> {
         let owners: Vec<_> = held
             .map(|id| self.state.instance(*id).row.resource)
             .collect();
-        owners.into_iter().for_each(|owner| self.enqueue(owner));
+        self.enqueue_all(owners);
     }
 
     /// Cancels an unapproved replacement if the resource's desired state has changed in the
@@ -195,7 +186,7 @@ impl ApplyContext<'_> {
         if let Some(Hold::Replacement { fingerprint, .. } | Hold::Update { fingerprint, .. }) =
             self.state.instance(current).row.consent.hold.as_deref()
             && resource.unsettled == 0
-            && desired_fingerprint(self.state, id) != Some(*fingerprint)
+            && self.state.desired_fingerprint(id) != Some(*fingerprint)
         {
             self.release_hold(current);
         }
@@ -205,16 +196,24 @@ impl ApplyContext<'_> {
     /// needed. Emits an `ApprovalRequired` event when the wait begins.
     pub(crate) fn update_held(&mut self, id: InstanceId) {
         let reason = hold_reason(self.state, id);
-        let owner = self.state.instance(id).row.resource;
-        let stack = self.state.resource(owner).row.stack;
+        let stack = self.state.stack_of(id);
         let held = &mut self.state.stack_mut(stack).held;
         match reason {
             None => drop(held.remove(&id)),
             Some(reason) => {
-                if held.insert(id) && !self.loading && !self.awaits_plan_items(stack) {
+                if held.insert(id) && !self.loading && !self.state.awaits_plan_items(stack) {
                     self.emit_instance(id, EventKind::ApprovalRequired, reason.message());
                 }
             }
         }
     }
+}
+
+fn is_retryable(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    row.consent.hold.as_deref().is_some_and(|hold| match hold {
+        Hold::MassVanish => false,
+        Hold::Missing => !state.resource(row.resource).settled,
+        _ => true,
+    })
 }

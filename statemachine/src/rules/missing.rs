@@ -9,7 +9,7 @@ use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId};
 use crate::message::Message;
-use crate::permit::{Evidence, Permit, is_protected, must_keep_missing};
+use crate::permit::{Evidence, GrantUpdate, Permit, is_protected, must_keep_missing};
 use crate::row::{Action, ActionSet, Hold, ObservedState, ReportedDrift, Role};
 use crate::rules::drift::drift_policy;
 use crate::state::physical_ids::display_id;
@@ -22,7 +22,10 @@ impl ApplyContext<'_> {
         if !must_keep_missing(self.state, id) {
             return self.forget(Permit::to_forget(self.state, id, Evidence::Missing));
         }
-        self.grant(owner, ActionSet::CREATE | ActionSet::UPDATE);
+        self.update_grants(GrantUpdate::Requested(
+            owner,
+            ActionSet::CREATE | ActionSet::UPDATE,
+        ));
         self.set_aside(id);
     }
 
@@ -63,7 +66,7 @@ impl ApplyContext<'_> {
             && !is_protected(self.state, owner)
             && self.check_brakes(id, ReportedDrift::Vanished).is_none();
         if may_repair {
-            self.record_drift(owner);
+            self.update_grants(GrantUpdate::Drifted(owner));
             return self.recreate(id);
         }
         self.set_hold(id, Hold::Missing);
@@ -102,7 +105,7 @@ impl ApplyContext<'_> {
     /// appears again.
     pub(crate) fn forget_missing(&mut self, id: InstanceId) {
         let physical_id = self.state.instance(id).row.physical_id.as_deref();
-        let physical_id = physical_id.map(|it| display_id(self.type_name_of(id), it).into());
+        let physical_id = physical_id.map(|it| display_id(self.state.type_name_of(id), it).into());
         let message = Message::MissingReplaced { physical_id };
         self.emit_instance(id, EventKind::Forgotten, message);
         self.forget(Permit::to_forget(self.state, id, Evidence::Missing));
@@ -120,7 +123,7 @@ impl ApplyContext<'_> {
             ));
         }
         self.set_role(id, Role::Current);
-        self.limit_rollback_grant(owner);
+        self.update_grants(GrantUpdate::Restored(owner));
         self.edit(id, |row| {
             row.drift = Some(ReportedDrift::Vanished);
             row.fingerprint = None;

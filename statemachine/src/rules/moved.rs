@@ -4,8 +4,7 @@ use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, RetrySubject};
 use crate::message::Message;
-use crate::permit::{Evidence, Permit, allows};
-use crate::row::ActionSet;
+use crate::permit::{Evidence, GrantUpdate, Permit};
 use crate::state::State;
 
 impl ApplyContext<'_> {
@@ -34,12 +33,7 @@ impl ApplyContext<'_> {
         let replacing = extras.edit(|extras| extras.replacing.take());
         let extras = &mut self.state.resource_mut(to).row.extras;
         extras.edit(|extras| extras.replacing = replacing);
-        if self.infers_consent() {
-            self.move_automatic_changes(from, to);
-        } else if allows(self.state, from, ActionSet::REPLACE_IF_EDITED) {
-            self.record_drift(to);
-        }
-        self.limit_rollback_grant(to);
+        self.update_grants(GrantUpdate::Renamed { from, to });
         self.touch_resource(from);
         self.touch_resource(to);
         let previous_name = self.state.resource(from).row.name.clone();
@@ -95,12 +89,11 @@ fn movable_instance(state: &State, from: ResourceId, to: ResourceId) -> Option<I
     if old.definition().is_some() || !has_no_object || new.has_deposed() {
         return None;
     }
-    let type_name = |digest| &state.catalogue.definition(digest).type_name;
     state.instances_of(from).find(|instance| {
         let row = &state.instance(*instance).row;
         !row.is_absent()
             && !row.delete_begun
             && !row.tainted
-            && type_name(row.definition) == type_name(definition)
+            && state.type_name(row.definition) == state.type_name(definition)
     })
 }

@@ -117,10 +117,10 @@ impl ApplyContext<'_> {
     /// resources that appear in the new plan or in the previous plan.
     pub(crate) fn set_plan(&mut self, id: StackId, order: &[PlannedStep], skip: &[InstanceId]) {
         let mut skipped = skip.to_vec();
-        skipped.retain(|instance| self.belongs_to(*instance, id));
+        skipped.retain(|instance| self.state.belongs_to(*instance, id));
         skipped.sort();
         skipped.dedup();
-        let order = self.admissible_steps(id, order);
+        let order = admissible_steps(self.state, id, order);
         self.wake_steps(id, 0..self.state.stack(id).row.planned_steps().len());
         let count = order.len();
         self.state.stack_mut(id).order = OrderIndex::new(&order);
@@ -165,29 +165,6 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns a copy of `order` without duplicates, unknown instances, or `after` constraints that
-    /// could cause a deadlock.
-    fn admissible_steps(&self, stack: StackId, order: &[PlannedStep]) -> Vec<PlannedStep> {
-        let mut steps = order.to_vec();
-        let (mut instances, mut resources) = (BTreeSet::new(), BTreeSet::new());
-        for (at, step) in steps.iter_mut().enumerate() {
-            let is_last = matches!(step.actions, StepActions::DeleteLast(_));
-            step.after.retain(|earlier| {
-                let earlier = order[..at].get(*earlier as usize);
-                earlier.is_some_and(|earlier| is_last || earlier.deletes_first())
-            });
-            match &mut step.actions {
-                StepActions::DeleteFirst(ids) | StepActions::DeleteLast(ids) => {
-                    ids.retain(|id| self.belongs_to(*id, stack) && instances.insert(*id));
-                }
-                StepActions::Apply(names) => names.retain(|name| resources.insert(name.clone())),
-            }
-        }
-        drop_late_dependents(self.state, &mut steps, true);
-        drop_late_dependents(self.state, &mut steps, false);
-        steps
-    }
-
     fn wake_steps(&mut self, id: StackId, steps: impl IntoIterator<Item = usize>) {
         let (state, mut owners) = (&*self.state, Vec::new());
         let stack = state.stack(id);
@@ -202,7 +179,7 @@ impl ApplyContext<'_> {
                 }
             }
         }
-        owners.into_iter().for_each(|owner| self.enqueue(owner));
+        self.enqueue_all(owners);
     }
 
     fn set_pending(&mut self, owner: ResourceId, step: usize, work: Work, is_pending: bool) {
@@ -264,4 +241,27 @@ impl ApplyContext<'_> {
             self.set_pending(owner, step, Work::Delete(id), false);
         }
     }
+}
+
+/// Returns a copy of `order` without duplicates, unknown instances, or `after` constraints that
+/// could cause a deadlock.
+fn admissible_steps(state: &State, stack: StackId, order: &[PlannedStep]) -> Vec<PlannedStep> {
+    let mut steps = order.to_vec();
+    let (mut instances, mut resources) = (BTreeSet::new(), BTreeSet::new());
+    for (at, step) in steps.iter_mut().enumerate() {
+        let is_last = matches!(step.actions, StepActions::DeleteLast(_));
+        step.after.retain(|earlier| {
+            let earlier = order[..at].get(*earlier as usize);
+            earlier.is_some_and(|earlier| is_last || earlier.deletes_first())
+        });
+        match &mut step.actions {
+            StepActions::DeleteFirst(ids) | StepActions::DeleteLast(ids) => {
+                ids.retain(|id| state.belongs_to(*id, stack) && instances.insert(*id));
+            }
+            StepActions::Apply(names) => names.retain(|name| resources.insert(name.clone())),
+        }
+    }
+    drop_late_dependents(state, &mut steps, true);
+    drop_late_dependents(state, &mut steps, false);
+    steps
 }

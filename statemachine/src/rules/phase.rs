@@ -4,7 +4,7 @@
 use crate::context::ApplyContext;
 use crate::id::ResourceId;
 use crate::outcome::WaitReason;
-use crate::rules::Readiness;
+use crate::readiness::Readiness;
 use crate::rules::create_update::apply_readiness;
 use crate::rules::hold::hold_reason;
 use crate::state::phase::Phase;

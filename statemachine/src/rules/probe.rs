@@ -6,11 +6,10 @@ use crate::digest::{Digest, fingerprint_with};
 use crate::id::InstanceId;
 use crate::outcome::WaitReason;
 use crate::permit::Permit;
+use crate::readiness::Readiness;
 use crate::row::{Action, ObservedState};
-use crate::rules::Readiness;
 use crate::rules::create_update::obsolete_name_holder;
 use crate::rules::failure::{failed_without_retry, retry_readiness};
-use crate::rules::settle::desired_fingerprint;
 use crate::state::State;
 
 /// Returns whether a probe of the instance may start.
@@ -116,7 +115,7 @@ pub(crate) fn can_repeat_create(state: &State, id: InstanceId) -> bool {
         && state.wanted(id)
         && state.resource(row.resource).unsettled == 0
         && state.resource(row.resource).definition() == Some(effect.definition)
-        && effect.target_fingerprint == desired_fingerprint(state, row.resource)
+        && effect.target_fingerprint == state.desired_fingerprint(row.resource)
 }
 
 /// Computes the fingerprint (a digest of the inputs) that the instance would have if its

@@ -7,6 +7,7 @@
 use crate::context::ApplyContext;
 use crate::id::{ResourceId, StackId};
 use crate::row::{SettleCursor, UnsettleCursor};
+use crate::state::State;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The resources of a stack that still have dependents to notify. Both vectors are processed last
@@ -44,15 +45,15 @@ impl ApplyContext<'_> {
         let stale_cursors = std::mem::take(&mut self.stale_cursors);
         let mut by_stack: BTreeMap<StackId, PendingNotifications> = BTreeMap::new();
         for stack in stale_cursors {
-            self.pending_for_stack(&mut by_stack, stack);
+            pending_for_stack(self.state, &mut by_stack, stack);
         }
         for resource in unsettling {
-            if let Some(pending) = self.pending_for_resource(&mut by_stack, resource) {
+            if let Some(pending) = pending_for_resource(self.state, &mut by_stack, resource) {
                 pending.unsettling.push(resource);
             }
         }
         for resource in settling {
-            if let Some(pending) = self.pending_for_resource(&mut by_stack, resource) {
+            if let Some(pending) = pending_for_resource(self.state, &mut by_stack, resource) {
                 pending.settling.push(resource);
             }
         }
@@ -61,34 +62,6 @@ impl ApplyContext<'_> {
                 self.save_notifications(stack, pending);
             }
         }
-    }
-
-    fn pending_for_resource<'r>(
-        &self,
-        by_stack: &'r mut BTreeMap<StackId, PendingNotifications>,
-        resource: ResourceId,
-    ) -> Option<&'r mut PendingNotifications> {
-        let stack = self.state.resources.get(&resource)?.row.stack;
-        Some(self.pending_for_stack(by_stack, stack))
-    }
-
-    /// Returns `by_stack[stack]`. On first access, initializes the value with the undelivered
-    /// notifications saved in the stack's row.
-    fn pending_for_stack<'r>(
-        &self,
-        by_stack: &'r mut BTreeMap<StackId, PendingNotifications>,
-        stack: StackId,
-    ) -> &'r mut PendingNotifications {
-        by_stack.entry(stack).or_insert_with(|| {
-            let Some(stack) = self.state.stacks.get(&stack) else {
-                return PendingNotifications::default();
-            };
-            let (unsettling, settling) = (&stack.row.unsettling, &stack.row.settling);
-            PendingNotifications {
-                unsettling: unsettling.iter().map(|pending| pending.resource).collect(),
-                settling: settling.iter().map(|pending| pending.resource).collect(),
-            }
-        })
     }
 
     fn save_notifications(&mut self, id: StackId, pending: PendingNotifications) {
@@ -124,4 +97,32 @@ fn last_occurrences(list: Vec<ResourceId>) -> impl Iterator<Item = ResourceId> {
     list.into_iter()
         .rev()
         .filter(move |resource| seen.insert(*resource))
+}
+
+fn pending_for_resource<'r>(
+    state: &State,
+    by_stack: &'r mut BTreeMap<StackId, PendingNotifications>,
+    resource: ResourceId,
+) -> Option<&'r mut PendingNotifications> {
+    let stack = state.resources.get(&resource)?.row.stack;
+    Some(pending_for_stack(state, by_stack, stack))
+}
+
+/// Returns `by_stack[stack]`. On first access, initializes the value with the undelivered
+/// notifications saved in the stack's row.
+fn pending_for_stack<'r>(
+    state: &State,
+    by_stack: &'r mut BTreeMap<StackId, PendingNotifications>,
+    stack: StackId,
+) -> &'r mut PendingNotifications {
+    by_stack.entry(stack).or_insert_with(|| {
+        let Some(stack) = state.stacks.get(&stack) else {
+            return PendingNotifications::default();
+        };
+        let (unsettling, settling) = (&stack.row.unsettling, &stack.row.settling);
+        PendingNotifications {
+            unsettling: unsettling.iter().map(|pending| pending.resource).collect(),
+            settling: settling.iter().map(|pending| pending.resource).collect(),
+        }
+    })
 }

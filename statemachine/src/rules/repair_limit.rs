@@ -47,7 +47,7 @@ fn is_disposable(state: &State, id: InstanceId) -> bool {
 
 fn stack_and_provider(state: &State, id: InstanceId) -> (StackId, Text) {
     let row = &state.instance(id).row;
-    let type_name = &state.catalogue.definition(row.definition).type_name;
+    let type_name = state.type_name(row.definition);
     let stack = state.resource(row.resource).row.stack;
     (stack, provider_of(type_name).into())
 }
@@ -70,7 +70,10 @@ impl ApplyContext<'_> {
             return;
         }
         let (stack, provider) = stack_and_provider(self.state, id);
-        let (now_ms, threshold) = (self.stamp.state_ms, self.mass_vanish_threshold(stack));
+        let (now_ms, threshold) = (
+            self.stamp.state_ms,
+            mass_vanish_threshold(self.state, stack),
+        );
         let row = self.edit_stack(stack);
         let window_ms = row.options.observe_interval_ms.max(MIN_VANISH_WINDOW_MS);
         let counts = &mut row.consent.vanished;
@@ -93,17 +96,6 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns whether repairing `drift` would recreate a protected object, which needs approval.
-    pub(crate) fn is_recreation_protected(&self, id: InstanceId, drift: ReportedDrift) -> bool {
-        drift == ReportedDrift::Vanished
-            && must_keep_missing(self.state, id)
-            && is_protected(self.state, self.state.instance(id).row.resource)
-    }
-
-    fn mass_vanish_threshold(&self, stack: StackId) -> u64 {
-        MIN_MASS_VANISH.max(self.state.stack(stack).desired / MASS_VANISH_DIVISOR)
-    }
-
     /// Returns the reason why repairing `drift` needs approval: either many objects vanished at
     /// once, or the drift keeps returning.
     ///
@@ -119,11 +111,11 @@ impl ApplyContext<'_> {
         if row.is_repair_held() && row.drift == Some(drift) {
             return hold.cloned();
         }
-        if self.is_recreation_protected(id, drift) {
+        if is_recreation_protected(self.state, id, drift) {
             return Some(Hold::Missing);
         }
         let (stack, provider) = stack_and_provider(self.state, id);
-        let threshold = self.mass_vanish_threshold(stack);
+        let threshold = mass_vanish_threshold(self.state, stack);
         let stack = &self.state.stack(stack).row;
         let is_mass =
             |it: &VanishCount| it.provider == provider && u64::from(it.count) >= threshold;
@@ -148,4 +140,15 @@ impl ApplyContext<'_> {
         self.touch_resource(owner);
         None
     }
+}
+
+/// Returns whether repairing `drift` would recreate a protected object, which needs approval.
+pub(crate) fn is_recreation_protected(state: &State, id: InstanceId, drift: ReportedDrift) -> bool {
+    drift == ReportedDrift::Vanished
+        && must_keep_missing(state, id)
+        && is_protected(state, state.instance(id).row.resource)
+}
+
+fn mass_vanish_threshold(state: &State, stack: StackId) -> u64 {
+    MIN_MASS_VANISH.max(state.stack(stack).desired / MASS_VANISH_DIVISOR)
 }

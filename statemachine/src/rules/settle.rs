@@ -2,9 +2,9 @@
 //! settled.
 
 use crate::context::ApplyContext;
-use crate::digest::{Digest, fingerprint_with};
+use crate::hook;
 use crate::id::{InstanceId, ResourceId, RetrySubject};
-use crate::level::Feature;
+use crate::permit::GrantUpdate;
 use crate::row::ObservedState;
 use crate::state::State;
 
@@ -12,20 +12,18 @@ impl ApplyContext<'_> {
     /// Marks the resource as settled if it already matches its desired state and needs no action.
     pub(super) fn try_settle(&mut self, id: ResourceId) {
         let resource = self.state.resource(id);
-        let at_hook = resource
-            .row
-            .hooks
-            .as_ref()
-            .is_some_and(|hooks| hooks.waiting_at.is_some());
+        let at_hook = hook::is_at_hook(self.state, id);
         if resource.settled && !at_hook {
             // The resource was resubmitted but needs no action, so it will never reach its pending
             // create and update hooks. Discard them.
-            self.disarm_non_delete_hooks(id);
+            if let Some(change) = hook::disarm(self.state, id) {
+                self.change_hooks(change);
+            }
         }
         let resource = self.state.resource(id);
         if resource.settled
             || at_hook
-            || !self.dependents_notified(id)
+            || !self.state.dependents_notified(id)
             || !matches_desired_state(self.state, id)
         {
             return;
@@ -39,12 +37,7 @@ impl ApplyContext<'_> {
         }
         self.set_requires(current, dependencies);
         self.set_cascade_replace(current, false);
-        if self.state.has(Feature::Permits) {
-            self.finish_grant(id, self.index);
-            self.set_planned_result(id, None);
-        } else {
-            self.finish_automatic_changes(id, self.index);
-        }
+        self.update_grants(GrantUpdate::Settled(id));
         self.clear_retry_state(RetrySubject::Resource(id));
         let resource = self.state.resource_mut(id);
         resource.settled = true;
@@ -59,7 +52,9 @@ impl ApplyContext<'_> {
         if self.state.resource(id).fallback().is_none() {
             self.set_predecessor(id, None);
         }
-        self.disarm_non_delete_hooks(id);
+        if let Some(change) = hook::disarm(self.state, id) {
+            self.change_hooks(change);
+        }
         self.begin_notifying(id);
     }
 }
@@ -71,23 +66,6 @@ pub(crate) fn dependency_instances(state: &State, id: ResourceId) -> Box<[Instan
     dependencies.extend(requires.iter().filter_map(|id| state.resource(*id).current));
     dependencies.sort();
     dependencies.into()
-}
-
-/// Computes the resource's desired fingerprint. The result is only meaningful once all dependencies
-/// are settled.
-pub(crate) fn desired_fingerprint(state: &State, id: ResourceId) -> Option<Digest> {
-    let resource = state.resource(id);
-    let definition = resource.definition()?;
-    let mut names = state.stack(resource.row.stack).names.cursor();
-    let references = &state.catalogue.definition(definition).references;
-    Some(fingerprint_with(
-        definition,
-        references,
-        |name, attribute| {
-            let required = state.resource(*names.get(name)?);
-            state.instance(required.current?).row.output(attribute)
-        },
-    ))
 }
 
 /// Returns whether the resource needs no action: its object is healthy, idle and up to date, and so
@@ -121,5 +99,5 @@ pub(crate) fn has_desired_fingerprint(state: &State, id: InstanceId) -> bool {
             && resource.definition() == Some(row.definition)
     };
     row.fingerprint.is_some()
-        && (row.fingerprint == desired_fingerprint(state, row.resource) || is_skipped())
+        && (row.fingerprint == state.desired_fingerprint(row.resource) || is_skipped())
 }

@@ -5,8 +5,9 @@ use crate::context::ApplyContext;
 use crate::digest::Digest;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::outcome::WaitReason;
+use crate::permit::GrantUpdate;
+use crate::readiness::Readiness;
 use crate::row::Action;
-use crate::rules::Readiness;
 use crate::rules::create_update::apply_readiness;
 use crate::rules::delete::{delete_readiness, deletes_before_create};
 use crate::rules::placement::{instance_host, required_host};
@@ -28,7 +29,7 @@ impl ApplyContext<'_> {
                 !self.state.wanted(instance) && !self.state.is_deletion_postponed(instance);
             self.count_unwanted(instance, unwanted);
             self.update_deletion_step(instance);
-            self.inherit_cascade_grant(instance);
+            self.update_grants(GrantUpdate::CascadeEvaluated(instance));
             self.update_held(instance);
             self.update_instance_slot(instance);
         }
@@ -91,7 +92,7 @@ impl ApplyContext<'_> {
 
     fn slot_of_apply(&mut self, id: ResourceId, readiness: &Readiness) -> Slot {
         let resource = self.state.resource(id);
-        let Some(definition) = resource.definition().filter(|_| is_schedulable(readiness)) else {
+        let Some(definition) = resource.definition().filter(|_| readiness.is_schedulable()) else {
             return Slot::None;
         };
         let stack = resource.row.stack;
@@ -101,7 +102,7 @@ impl ApplyContext<'_> {
     }
 
     fn slot_of_instance(&mut self, id: InstanceId, readiness: &Readiness) -> Slot {
-        if !is_schedulable(readiness) {
+        if !readiness.is_schedulable() {
             return Slot::None;
         }
         let row = &self.state.instance(id).row;
@@ -160,17 +161,12 @@ impl ApplyContext<'_> {
 /// finding the reason. The reason is not needed here, because `Idle` and `Blocked` actions both
 /// stay unscheduled.
 fn unless_blocked(is_blocked: bool, readiness: impl Fn() -> Readiness) -> Readiness {
-    debug_assert!(!(is_blocked && is_schedulable(&readiness())));
+    debug_assert!(!(is_blocked && readiness().is_schedulable()));
     if is_blocked {
         Readiness::Idle
     } else {
         readiness()
     }
-}
-
-/// Returns whether the action can start, either now or at a known time.
-fn is_schedulable(readiness: &Readiness) -> bool {
-    matches!(readiness, Readiness::Now(_) | Readiness::Later(..))
 }
 
 fn slot_for(readiness: &Readiness, kind: WorkKind, lane: u32) -> Slot {

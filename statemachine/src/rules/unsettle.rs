@@ -12,7 +12,7 @@
 //! * No action starts in the stack, and engines decline assignments that they have not started. The
 //!   resource itself has no running action, because it was settled.
 //! * Steps that need no action also wait. The resource does not settle, get replaced or restore a
-//!   deposed instance ([`ApplyContext::dependents_notified`]).
+//!   deposed instance ([`State::dependents_notified`](crate::state::State::dependents_notified)).
 //! * Forgetting an instance cannot wait, so all direct dependents are notified first
 //!   ([`ApplyContext::flush_unsettle_notifications`]). They have to be detached from the instance
 //!   anyway. Indirect dependents rely on other instances and can be notified later.
@@ -29,6 +29,8 @@
 
 use crate::context::ApplyContext;
 use crate::id::ResourceId;
+use crate::rules::cascade::may_cascade_delete;
+use crate::state::State;
 use crate::state::phase::Phase;
 use crate::state::resource::DependentRange;
 
@@ -58,28 +60,12 @@ impl ApplyContext<'_> {
             after: ResourceId(0),
             through,
         };
-        if self.next_dependent_in(id, span).0.is_some() {
+        if next_dependent_in(self.state, id, span).0.is_some() {
             self.state.unsettling.insert(id, span);
             self.unsettling.push(id);
             let stack = self.state.resource(id).row.stack;
             self.state.stack_mut(stack).unsettling += 1;
         }
-    }
-
-    /// Returns the first dependent of resource `id` within the id range `span`, and whether the
-    /// range contains more dependents.
-    fn next_dependent_in(
-        &self,
-        id: ResourceId,
-        span: DependentRange,
-    ) -> (Option<ResourceId>, bool) {
-        if span.after >= span.through {
-            return (None, false);
-        }
-        let from = ResourceId(span.after.0 + 1);
-        let dependents = self.state.dependents.starting_at(id, from);
-        let mut dependents = dependents.take_while(|dependent| *dependent <= span.through);
-        (dependents.next(), dependents.next().is_some())
     }
 
     /// Notifies the next dependent that its dependency is out of date. Returns `false` if no
@@ -104,24 +90,19 @@ impl ApplyContext<'_> {
     /// exceeds the `notifications_left` budget. Used when the resource's current instance is about
     /// to change.
     pub(crate) fn flush_unsettle_notifications(&mut self, id: ResourceId) {
-        if !self.dependents_notified(id) {
+        if !self.state.dependents_notified(id) {
             let stack = self.state.resource(id).row.stack;
             self.stale_cursors.insert(stack);
         }
-        while !self.dependents_notified(id) {
+        while !self.state.dependents_notified(id) {
             self.notifications_left = self.notifications_left.saturating_sub(1);
             self.unsettle_step(id);
         }
     }
 
-    /// Returns `true` if no dependent remains to be notified that resource `id` is out of date.
-    pub(crate) fn dependents_notified(&self, id: ResourceId) -> bool {
-        !self.state.unsettling.contains_key(&id)
-    }
-
     fn unsettle_step(&mut self, id: ResourceId) {
         let span = self.state.unsettling[&id];
-        let (next, more) = self.next_dependent_in(id, span);
+        let (next, more) = next_dependent_in(self.state, id, span);
         match next.filter(|_| more) {
             Some(after) => {
                 self.state
@@ -185,7 +166,7 @@ impl ApplyContext<'_> {
     /// Falls back to a full evaluation if the resource has old instances that await deletion, or
     /// may be part of a cascading delete.
     fn set_waiting(&mut self, id: ResourceId) {
-        let may_cascade = self.may_cascade_delete(id);
+        let may_cascade = may_cascade_delete(self.state, id);
         let resource = self.state.resource_mut(id);
         let only_waits = !resource.has_deposed() && !resource.queued && !may_cascade;
         if !only_waits || resource.phase != Some(Phase::Settled) {
@@ -200,4 +181,20 @@ impl ApplyContext<'_> {
         self.update_apply_step(id);
         self.schedule_stack_check(stack);
     }
+}
+
+/// Returns the first dependent of resource `id` within the id range `span`, and whether the
+/// range contains more dependents.
+fn next_dependent_in(
+    state: &State,
+    id: ResourceId,
+    span: DependentRange,
+) -> (Option<ResourceId>, bool) {
+    if span.after >= span.through {
+        return (None, false);
+    }
+    let from = ResourceId(span.after.0 + 1);
+    let dependents = state.dependents.starting_at(id, from);
+    let mut dependents = dependents.take_while(|dependent| *dependent <= span.through);
+    (dependents.next(), dependents.next().is_some())
 }

@@ -6,8 +6,8 @@
 
 use crate::StateMachine;
 use crate::id::ResourceId;
+use crate::readiness::Readiness;
 use crate::row::Action;
-use crate::rules::Readiness;
 use crate::rules::chain::{Follower, chain_member, check_follower, pending_references};
 use crate::rules::create_update::apply_readiness;
 use crate::rules::probe::compute_target_fingerprint;

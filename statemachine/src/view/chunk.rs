@@ -4,8 +4,8 @@
 use crate::command::DeletionPolicy;
 use crate::id::{InstanceId, ResourceId};
 use crate::outcome::ChunkRejection;
+use crate::readiness::Readiness;
 use crate::row::Action;
-use crate::rules::Readiness;
 use crate::rules::create_update::apply_readiness;
 use crate::rules::delete::delete_readiness;
 use crate::state::State;

@@ -2,15 +2,15 @@
 
 use crate::StateMachine;
 use crate::command::{DriftPolicy, ExistingObject, Hook, Policy};
+use crate::hook::waiting_hook;
 use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
 use crate::outcome::WaitReason;
+use crate::readiness::Readiness;
 use crate::row::{Action, DesiredRow, InstanceRow};
-use crate::rules::Readiness;
 use crate::rules::create_update::apply_readiness;
 use crate::rules::delete::delete_readiness;
 use crate::rules::drift::drift_policy;
 use crate::rules::failure::failed_without_retry;
-use crate::rules::hook::waiting_hook;
 use crate::rules::phase::{failed_with_leftover, is_idle_in_fallback};
 use crate::rules::placement::{instance_host, required_host};
 use crate::rules::probe::probe_readiness;
@@ -78,8 +78,7 @@ impl StateMachine {
             policy: resource.policy(),
             phase: resource.phase,
             current,
-            type_name: definition
-                .map(|definition| &state.catalogue.definition(definition).type_name),
+            type_name: definition.map(|definition| state.type_name(definition)),
             unsettled: resource.unsettled,
             attempts: resource
                 .retry_state
@@ -131,12 +130,6 @@ impl StateMachine {
         ids.filter_map(|id| self.instance(id))
     }
 
-    /// Returns a stack's current instances in resource name order, for background drift checks.
-    pub fn current_instances(&self, stack: StackId) -> impl Iterator<Item = InstanceView<'_>> {
-        let ids = self.resources_after(stack, None);
-        ids.filter_map(|id| self.instance(self.state.resource(id).current?))
-    }
-
     /// Returns the drift policy that applies to an instance.
     pub fn drift_policy(&self, id: InstanceId) -> Option<DriftPolicy> {
         self.state.instances.get(&id)?;
@@ -182,7 +175,7 @@ impl StateMachine {
         }
         let type_name = resource
             .definition()
-            .map(|definition| &state.catalogue.definition(definition).type_name);
+            .map(|definition| state.type_name(definition));
         let host = required_host(state, id).ok().flatten();
         let reason = self.wait_reason(resource.row.stack, readiness, type_name, host.clone());
         let missing = match (&reason, type_name) {
@@ -199,7 +192,7 @@ impl StateMachine {
         let state = &self.state;
         let row = &state.instances.get(&id)?.row;
         let readiness = instance_readiness(state, id);
-        let type_name = Some(&state.catalogue.definition(row.definition).type_name);
+        let type_name = Some(state.type_name(row.definition));
         let host = instance_host(state, id);
         let stack = state.resource(row.resource).row.stack;
         let reason = self.wait_reason(stack, readiness, type_name, host);

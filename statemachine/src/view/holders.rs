@@ -34,7 +34,6 @@ impl StateMachine {
         let Some(new) = state.instances.get(&instance).map(|it| &it.row) else {
             return BTreeSet::new();
         };
-        let type_name = |digest| &state.catalogue.definition(digest).type_name;
         let dependents = state
             .dependents_of(new.resource)
             .flat_map(|it| state.instances_of(it));
@@ -42,7 +41,7 @@ impl StateMachine {
         let removed = used.filter(|old| {
             let row = &state.instance(*old).row;
             state.resource(row.resource).definition().is_none()
-                && type_name(row.definition) == type_name(new.definition)
+                && state.type_name(row.definition) == state.type_name(new.definition)
                 && !is_never_deleted(state, *old)
                 && Permit::to_delete(state, *old).is_some()
         });

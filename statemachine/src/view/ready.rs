@@ -4,13 +4,13 @@
 use crate::StateMachine;
 use crate::digest::Digest;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
+use crate::readiness::Readiness;
 use crate::row::Action;
-use crate::rules::Readiness;
 use crate::rules::create_update::apply_readiness;
 use crate::rules::delete::delete_readiness;
 use crate::rules::placement::{instance_host, required_host};
 use crate::rules::probe::probe_readiness;
-use crate::rules::signal::delete_wait;
+use crate::signal::delete_wait;
 use crate::state::Stack;
 use crate::state::work::Work;
 use crate::view::Chunk;
@@ -245,7 +245,7 @@ impl StateMachine {
         } = target;
         let resource = self.state.resource(id);
         let policy = resource.policy();
-        let type_name = &self.state.catalogue.definition(definition).type_name;
+        let type_name = self.state.type_name(definition);
         WorkView {
             work,
             action,

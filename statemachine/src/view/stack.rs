@@ -268,11 +268,4 @@ impl StateMachine {
     pub fn is_paused(&self) -> bool {
         self.state.cluster.paused
     }
-
-    /// Returns whether the deduplication table holds a request that was created before `wall_ms`.
-    /// Used to decide whether `ExpireRequests` would remove anything.
-    pub fn has_requests_before(&self, wall_ms: u64) -> bool {
-        let first = self.state.requests.keys().next();
-        first.is_some_and(|request| request.wall_ms() < wall_ms)
-    }
 }

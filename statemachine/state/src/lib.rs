@@ -12,6 +12,7 @@ pub mod instance;
 #[cfg(test)]
 mod layout_tests;
 pub mod load;
+mod lookup;
 pub mod order;
 pub mod phase;
 pub mod physical_ids;

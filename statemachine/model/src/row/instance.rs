@@ -1,10 +1,42 @@
 //! Queries about a single instance row.
 
 use crate::digest::Digest;
-use crate::id::Text;
-use crate::row::{Action, AssignmentRow, Hold, InstanceRow, ObservedState, ReportedDrift, Role};
+use crate::id::{InstanceId, ResourceId, Text};
+use crate::row::{
+    Action, AssignmentRow, Hold, InstanceRow, ObservedState, ReportedDrift, Role, Sparse,
+};
 
 impl InstanceRow {
+    /// Returns a row without an object or a definition.
+    pub fn blank(resource: ResourceId, origin: InstanceId) -> InstanceRow {
+        InstanceRow {
+            resource,
+            origin,
+            traits: Default::default(),
+            physical_id: None,
+            definition: Default::default(),
+            fingerprint: None,
+            outputs: Box::default(),
+            requires: Box::default(),
+            observed: ObservedState::Absent,
+            seen_present: false,
+            delete_begun: false,
+            tainted: false,
+            had_lost_call: false,
+            on_hold: false,
+            marked_healthy: false,
+            cascade_replace: false,
+            drift: None,
+            assignment: None,
+            effect: None,
+            last_change: 0,
+            created_s: 0,
+            updated_s: 0,
+            consent: Default::default(),
+            extras: Sparse::default(),
+        }
+    }
+
     /// Returns the action that an engine is currently running for this instance. An action does not
     /// count if the engine's lease has ended.
     #[inline]

@@ -9,12 +9,13 @@ use crate::digest::Digest;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, Text, Token};
 use crate::message::Message;
-use crate::permit::{Create, Delete, Permit, Update};
-use crate::row::{Action, AssignmentRow, EffectRow, InstanceRow, ObservedState, Sparse};
+use crate::permit::{Create, Delete, GrantUpdate, Permit, Update};
+use crate::row::{Action, AssignmentRow, EffectRow, InstanceRow};
 use crate::rules::cascade::cascade_source;
 use crate::rules::delete::deletes_before_create;
 use crate::rules::probe::compute_target_fingerprint;
-use crate::rules::settle::{dependency_instances, desired_fingerprint};
+use crate::rules::settle::dependency_instances;
+use crate::state::State;
 use crate::state::displacement::name_claimant;
 
 pub(super) enum ApplyPermit {
@@ -40,7 +41,7 @@ impl ApplyContext<'_> {
             .definition()
             .expect("only what is desired is made");
         let target_fingerprint = inputs_known
-            .then(|| desired_fingerprint(self.state, id))
+            .then(|| self.state.desired_fingerprint(id))
             .flatten();
         let instance = match self.state.resource(id).current {
             Some(current) => current,
@@ -53,7 +54,10 @@ impl ApplyContext<'_> {
             let host = self.state.engines[&item.engine.member].row.host.clone();
             self.set_host(instance, bound.then_some(host));
             // A rollback may remove the resource, and with it the import, before the call ends.
-            self.set_imported(instance, self.is_importing_by_id(instance));
+            self.update_grants(GrantUpdate::Imported(
+                instance,
+                self.state.is_importing_by_id(instance),
+            ));
         }
         let after = dependency_instances(self.state, id);
         let mut both: Vec<InstanceId> = before.iter().chain(after.iter()).copied().collect();
@@ -62,7 +66,7 @@ impl ApplyContext<'_> {
         self.set_requires(instance, both.into());
         let outlives_engine = self.state.resource(id).traits().outlives_engine;
         let effect = EffectRow {
-            host: self.call_host(item, outlives_engine),
+            host: call_host(self.state, item, outlives_engine),
             ..self.effect_for_attempt(
                 instance,
                 action,
@@ -92,30 +96,10 @@ impl ApplyContext<'_> {
     pub(crate) fn add_planned(&mut self, resource: ResourceId, definition: Digest) -> InstanceId {
         let id = self.next_instance();
         let row = InstanceRow {
-            resource,
-            origin: id,
             traits: self.state.resource(resource).traits(),
-            physical_id: None,
             definition,
-            fingerprint: None,
-            outputs: Box::default(),
-            requires: Box::default(),
-            observed: ObservedState::Absent,
-            seen_present: false,
-            delete_begun: false,
-            tainted: false,
-            had_lost_call: false,
-            on_hold: false,
-            drift: None,
-            marked_healthy: false,
-            cascade_replace: false,
-            assignment: None,
-            effect: None,
             last_change: self.index,
-            created_s: 0,
-            updated_s: 0,
-            consent: Default::default(),
-            extras: Sparse::default(),
+            ..InstanceRow::blank(resource, id)
         };
         self.add_instance(id, row);
         id
@@ -146,7 +130,7 @@ impl ApplyContext<'_> {
         chunk_position: Option<(u32, u32)>,
     ) {
         let Delete(id) = *permit.action();
-        self.grant_successor(id);
+        self.update_grants(GrantUpdate::Destroying(id));
         let row = &self.state.instance(id).row;
         let definition = row.definition;
         let first_delete = !row.delete_begun;
@@ -163,7 +147,7 @@ impl ApplyContext<'_> {
         self.emit_delete_before_create(id, &detached);
         let outlives_engine = self.state.instance(id).row.traits.outlives_engine;
         let effect = EffectRow {
-            host: self.call_host(item, outlives_engine),
+            host: call_host(self.state, item, outlives_engine),
             ..self.effect_for_attempt(id, Action::Delete, definition, None, item.not_after_ms)
         };
         let requires = self.state.instance(id).row.requires.clone();
@@ -279,12 +263,12 @@ impl ApplyContext<'_> {
             },
         }
     }
+}
 
-    /// Returns the engine's host if `outlives_engine` is set, that is, if the provider call keeps
-    /// running after the engine dies. The call's result is then available only on that host.
-    fn call_host(&self, item: &AssignItem, outlives_engine: bool) -> Option<Text> {
-        let engine = self.state.engines.get(&item.engine.member);
-        let engine = engine.filter(|_| outlives_engine);
-        engine.map(|engine| engine.row.host.clone())
-    }
+/// Returns the engine's host if `outlives_engine` is set, that is, if the provider call keeps
+/// running after the engine dies. The call's result is then available only on that host.
+fn call_host(state: &State, item: &AssignItem, outlives_engine: bool) -> Option<Text> {
+    let engine = state.engines.get(&item.engine.member);
+    let engine = engine.filter(|_| outlives_engine);
+    engine.map(|engine| engine.row.host.clone())
 }

@@ -7,7 +7,9 @@ use crate::event::EventKind;
 use crate::id::{RequestId, Revision, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
+use crate::permit::GrantUpdate;
 use crate::row::{PendingStep, RevisionRow, RowKey, RowValue, StackRow};
+use crate::rules::legacy;
 use crate::state::stack::UndoRecord;
 use crate::state::{DeclaredCounts, Stack};
 
@@ -35,7 +37,11 @@ impl ApplyContext<'_> {
         cause: RevisionCause,
         declared: DeclaredCounts,
     ) -> Revision {
-        self.begin_change(id, difference, cause != RevisionCause::Declared);
+        self.update_grants(GrantUpdate::ChangeBegins {
+            stack: id,
+            difference,
+            is_rollback: cause != RevisionCause::Declared,
+        });
         self.state.stack_mut(id).declared = declared;
         let row = &self.state.stack(id).row;
         let revision = row.revision.next();
@@ -79,7 +85,7 @@ impl ApplyContext<'_> {
         self.accept_consent(id, &difference.consent);
         self.clear_failures(id);
         if difference.is_user_submission() {
-            self.arm_all_hooks(id, difference.consent.scope());
+            self.resubmit_resources(id, difference.consent.scope());
         }
         self.start_timeout(id);
         self.wake_drifted(id);
@@ -108,8 +114,7 @@ impl ApplyContext<'_> {
     pub(crate) fn accept_consent(&mut self, id: StackId, consent: &Consent) {
         match consent {
             Consent::Permits(plan) => self.begin_plan(id, plan),
-            _ if self.state.has(Feature::Permits) => {}
-            _ => self.apply_plan_consent(id, consent),
+            _ => legacy::apply_plan_consent(self, id, consent),
         }
     }
 

@@ -4,12 +4,15 @@ use crate::command::{ErrorClass, Hook, ReportedObject, Value};
 use crate::context::ApplyContext;
 use crate::digest::fingerprint;
 use crate::event::EventKind;
+use crate::hook;
 use crate::id::{InstanceId, RetrySubject, Token};
 use crate::level::Feature;
 use crate::message::Message;
-use crate::permit::{Evidence, Permit};
+use crate::permit::{Evidence, GrantUpdate, Permit};
 use crate::row::{Action, AssignmentRow, AttributeRow, ObservedState, Output, RowKey, RowValue};
 use crate::rules::failure::FailedAttempt;
+use crate::signal;
+use crate::state::State;
 use crate::state::physical_ids::display_id;
 use bytes::Bytes;
 
@@ -35,11 +38,11 @@ impl ApplyContext<'_> {
         // An imported object may differ from the resource's definition, so an update must follow.
         // To force that update, the code below stores no fingerprint (digest of the applied inputs)
         // for an import.
-        let is_import = assignment.action == Action::Create && self.is_importing(id);
-        let is_import_by_id = is_import && self.is_importing_by_id(id);
-        let is_quiet = self.is_unchanged_reread(id, assignment, &done);
+        let is_import = assignment.action == Action::Create && self.state.is_importing(id);
+        let is_import_by_id = is_import && self.state.is_importing_by_id(id);
+        let is_quiet = is_unchanged_reread(self.state, id, assignment, &done);
         let now_s = self.wall_s();
-        let realm = self.realm_of(id, assignment.definition);
+        let realm = self.holders().realm_of(id, assignment.definition);
         // A create can wait for external signals, which are delivered to the provider in an update
         // call. Such a call is still part of the create, so it must not set the object's update
         // time.
@@ -70,15 +73,36 @@ impl ApplyContext<'_> {
         extras.edit(|extras| extras.failed_create |= is_failed_create);
         self.record_present(id, done);
         if is_failed_create {
-            self.use_create_permit(self.state.instance(id).row.resource, assignment.token.0);
+            self.update_grants(GrantUpdate::CreateFailed(
+                self.state.instance(id).row.resource,
+                assignment.token.0,
+            ));
         }
         self.set_requires(id, assignment.requires_after.clone());
         self.track_drift(id, false);
-        if let Some(signal_wait) = signal_wait {
-            return self.await_signal(id, assignment, applied_fingerprint, &signal_wait);
+        let owner = self.state.instance(id).row.resource;
+        if let Some(requested) = signal_wait {
+            let now_ms = self.stamp.state_ms;
+            let wait = signal::after_apply(
+                self.state,
+                id,
+                assignment,
+                applied_fingerprint,
+                requested,
+                now_ms,
+            );
+            let is_overdue = wait.is_overdue;
+            self.await_signal(id, wait);
+            self.clear_retry_state(RetrySubject::Instance(id));
+            if is_overdue {
+                let failure = FailedAttempt::new(ErrorClass::Transient, Message::SignalOverdue);
+                self.count_failure(RetrySubject::Resource(owner), failure);
+            } else {
+                self.clear_retry_state(RetrySubject::Resource(owner));
+            }
+            return;
         }
         let action = self.end_signal_wait(id).unwrap_or(assignment.action);
-        let owner = self.state.instance(id).row.resource;
         let (kind, hook) = match action {
             Action::Create => (EventKind::Created, Hook::PostCreate),
             _ => (EventKind::Updated, Hook::PostUpdate),
@@ -97,13 +121,13 @@ impl ApplyContext<'_> {
             }
             // An imported object may differ from the resource's definition, so an update follows
             // the import. The resource's change is not finished until that update has run.
-            if !is_import && self.state.has(Feature::Permits) {
-                self.finish_grant(owner, assignment.token.0 - 1);
-            } else if !is_import {
-                self.finish_action(id, assignment.token.0);
+            if !is_import {
+                self.update_grants(GrantUpdate::Applied(id, assignment.token.0));
             }
             self.clear_retry_state(RetrySubject::Resource(owner));
-            self.reach_hook_after(owner, hook);
+            if let Some(change) = hook::after_action(self.state, owner, hook) {
+                self.change_hooks(change);
+            }
         }
         self.clear_retry_state(RetrySubject::Instance(id));
     }
@@ -121,26 +145,10 @@ impl ApplyContext<'_> {
             row.effect = None;
         });
         self.store_attributes(id, done.values, done.private);
-        self.await_delete_signal(id, assignment, done.signal_wait.unwrap_or_default());
-    }
-
-    /// Returns whether the action reread a read-only resource, such as a data source, and found no
-    /// changes.
-    fn is_unchanged_reread(
-        &self,
-        id: InstanceId,
-        assignment: &AssignmentRow,
-        done: &ReportedObject,
-    ) -> bool {
-        let row = &self.state.instance(id).row;
-        let resource = self.state.resource(row.resource);
-        let is_same = |value: &Value| row.output(value.name.as_ref()) == Some(value.digest);
-        resource.policy().is_some_and(|policy| policy.read_only)
-            && resource.retry_state.is_none()
-            && assignment.action == Action::Update
-            && assignment.definition == row.definition
-            && done.values.len() == row.outputs.len()
-            && done.values.iter().all(is_same)
+        let requested = done.signal_wait.unwrap_or_default();
+        let wait = signal::after_delete(self.state, id, assignment, requested, self.stamp.state_ms);
+        self.await_signal(id, wait);
+        self.clear_retry_state(RetrySubject::Instance(id));
     }
 
     /// Checks whether the physical id reported for instance `id` already belongs to another
@@ -157,7 +165,10 @@ impl ApplyContext<'_> {
         let Some(physical_id) = &done.physical_id else {
             return false;
         };
-        let Some(holder) = self.holder_of_reported(id, physical_id, &done.values) else {
+        let Some(holder) = self
+            .holders()
+            .holder_of_reported(id, physical_id, &done.values)
+        else {
             return false;
         };
         let (row, held) = (
@@ -167,7 +178,7 @@ impl ApplyContext<'_> {
         if held.consent.is_missing && held.resource == row.resource && row.is_current() {
             // The new object has the id of the object that seemed to be missing. It may be the
             // original, so it must not be cleaned up as the leftover of a failed create.
-            self.set_imported(id, true);
+            self.update_grants(GrantUpdate::Imported(id, true));
             self.forget(Permit::to_forget(
                 self.state,
                 holder,
@@ -175,12 +186,12 @@ impl ApplyContext<'_> {
             ));
             return false;
         }
-        if self.state.instance(id).row.traits.id_is_name && !self.is_importing(id) {
+        if self.state.instance(id).row.traits.id_is_name && !self.state.is_importing(id) {
             return self.handle_name_conflict(id, token, holder);
         }
         let owner = self.state.instance(id).row.resource;
         let wanted = self.state.wanted(id);
-        let physical_id = display_id(self.type_name_of(id), physical_id);
+        let physical_id = display_id(self.state.type_name_of(id), physical_id);
         let message = Message::IdConflict {
             physical_id: physical_id.into(),
             instance: holder.0,
@@ -238,7 +249,7 @@ impl ApplyContext<'_> {
     pub(super) fn record_present(&mut self, id: InstanceId, done: ReportedObject) {
         let row = &self.state.instance(id).row;
         assert!(
-            !row.is_current() || self.dependents_notified(row.resource),
+            !row.is_current() || self.state.dependents_notified(row.resource),
             "nothing runs on what is still taken for settled"
         );
         self.store_attributes(id, done.values, done.private);
@@ -248,13 +259,13 @@ impl ApplyContext<'_> {
         if done.physical_id.is_some() {
             self.replace_physical_id(id, done.physical_id);
         }
-        if self.is_importing(id) {
-            self.set_imported(id, true);
+        if self.state.is_importing(id) {
+            self.update_grants(GrantUpdate::Imported(id, true));
             let owner = self.state.instance(id).row.resource;
             self.end_import(owner);
         }
         if done.may_be_adopted && !self.state.instance(id).row.seen_present {
-            self.set_imported(id, true);
+            self.update_grants(GrantUpdate::Imported(id, true));
         }
         let healthy = !done.unhealthy;
         let now_s = self.wall_s();
@@ -317,10 +328,29 @@ impl ApplyContext<'_> {
             });
         }
         if outputs != before {
-            self.record_output_change(id);
+            self.update_grants(GrantUpdate::OutputsChanged(id));
             self.state.targets.remove(id, &before);
             self.state.targets.insert(id, &outputs);
         }
         self.edit(id, |row| row.outputs = outputs);
     }
+}
+
+/// Returns whether the action reread a read-only resource, such as a data source, and found no
+/// changes.
+fn is_unchanged_reread(
+    state: &State,
+    id: InstanceId,
+    assignment: &AssignmentRow,
+    done: &ReportedObject,
+) -> bool {
+    let row = &state.instance(id).row;
+    let resource = state.resource(row.resource);
+    let is_same = |value: &Value| row.output(value.name.as_ref()) == Some(value.digest);
+    resource.policy().is_some_and(|policy| policy.read_only)
+        && resource.retry_state.is_none()
+        && assignment.action == Action::Update
+        && assignment.definition == row.definition
+        && done.values.len() == row.outputs.len()
+        && done.values.iter().all(is_same)
 }

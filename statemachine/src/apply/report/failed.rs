@@ -1,15 +1,16 @@
 //! Handles failed actions and calls with an indeterminate result.
 
+use crate::apply::report::late::unconfirmed_id;
 use crate::command::{ErrorClass, Failure};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
-use crate::id::{InstanceId, ResourceId, RetrySubject, Text};
+use crate::id::{InstanceId, RetrySubject, Text};
 use crate::level::Feature;
 use crate::message::Message;
-use crate::permit::needs_grant;
+use crate::permit::{GrantUpdate, needs_grant};
 use crate::row::{Action, AssignmentRow, ObservedState};
 use crate::rules::failure::FailedAttempt;
-use crate::rules::settle::desired_fingerprint;
+use crate::state::State;
 
 /// How long a provider call may still take effect after being aborted, in milliseconds. Requests
 /// that the call has sent may still be in transit.
@@ -26,10 +27,13 @@ impl ApplyContext<'_> {
         assignment: &AssignmentRow,
         mut failure: Failure,
     ) {
-        failure.class = self.classify(id, assignment, &failure);
+        failure.class = classify(self.state, id, assignment, &failure);
         let is_final = failure.class == ErrorClass::Final;
         if is_final && assignment.action == Action::Create {
-            self.use_create_permit(self.state.instance(id).row.resource, assignment.token.0);
+            self.update_grants(GrantUpdate::CreateFailed(
+                self.state.instance(id).row.resource,
+                assignment.token.0,
+            ));
         }
         // After a failed delete that is not retried, the next plan reads the object.
         let needs_probe = !(is_final && assignment.action == Action::Delete);
@@ -41,7 +45,7 @@ impl ApplyContext<'_> {
                 failure.physical_id,
             );
         }
-        let counts = self.targets_desired_state(id, assignment);
+        let counts = targets_desired_state(self.state, id, assignment);
         let owner = self.state.instance(id).row.resource;
         self.edit(id, |row| row.assignment = None);
         self.record_failure_id(id, failure.physical_id.as_ref());
@@ -59,7 +63,7 @@ impl ApplyContext<'_> {
         if assignment.action == Action::Delete && !self.state.wanted(id) {
             self.count_failure(RetrySubject::Instance(id), to_failed_attempt(&failure));
         } else if counts {
-            self.count_apply_failure(owner, to_failed_attempt(&failure));
+            self.count_failure(RetrySubject::Resource(owner), to_failed_attempt(&failure));
         }
     }
 
@@ -75,38 +79,6 @@ impl ApplyContext<'_> {
                 row.effect = None;
             });
             self.reattach_requirers(id, &assignment.detached);
-        }
-    }
-
-    /// Returns the class that decides whether the failed action is retried.
-    ///
-    /// A create that left an object behind is not repeated, unless the type makes repeated creates
-    /// safe. A template retries its other actions even if the provider would end them.
-    fn classify(
-        &self,
-        id: InstanceId,
-        assignment: &AssignmentRow,
-        failure: &Failure,
-    ) -> ErrorClass {
-        let row = &self.state.instance(id).row;
-        let stack = self
-            .state
-            .stack(self.state.resource(row.resource).row.stack);
-        let has_created = failure.partially_applied && !failure.before_effect;
-        match assignment.action {
-            Action::Create
-                if has_created
-                    && needs_grant(self.state, row.resource)
-                    && !row.traits.honours_keys =>
-            {
-                ErrorClass::Final
-            }
-            Action::Update | Action::Delete
-                if failure.class == ErrorClass::Final && !stack.row.is_configuration() =>
-            {
-                ErrorClass::Transient
-            }
-            _ => failure.class,
         }
     }
 
@@ -146,7 +118,7 @@ impl ApplyContext<'_> {
         failure: FailedAttempt,
         physical_id: Option<Text>,
     ) {
-        let counts = self.targets_desired_state(id, assignment);
+        let counts = targets_desired_state(self.state, id, assignment);
         let owner = self.state.instance(id).row.resource;
         self.record_failure_id(id, physical_id.as_ref());
         self.set_unknown(id, false);
@@ -154,7 +126,7 @@ impl ApplyContext<'_> {
         if assignment.action == Action::Delete {
             self.count_failure(RetrySubject::Instance(id), failure);
         } else if counts {
-            self.count_apply_failure(owner, failure);
+            self.count_failure(RetrySubject::Resource(owner), failure);
         }
     }
 
@@ -187,9 +159,10 @@ impl ApplyContext<'_> {
         message: Text,
         physical_id: Option<Text>,
     ) {
-        let counts = self.targets_desired_state(id, assignment);
+        let counts = targets_desired_state(self.state, id, assignment);
         let owner = self.state.instance(id).row.resource;
-        let holder = physical_id.and_then(|physical_id| self.conflicting_holder(id, &physical_id));
+        let holder =
+            physical_id.and_then(|physical_id| self.holders().conflicting_holder(id, &physical_id));
         self.edit(id, |row| row.assignment = None);
         self.on_create_without_effect(id);
         if counts {
@@ -197,54 +170,16 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns whose failed attempt it is if the worker that runs the instance's action is lost.
-    /// Returns `None` for a built-in type, whose actions cannot be what stopped a member.
-    pub(crate) fn subject_of_worker_call(&self, id: InstanceId) -> Option<RetrySubject> {
-        let row = &self.state.instance(id).row;
-        let assignment = row.assignment.as_deref()?;
-        if !self.state.is_worker_call(id) {
-            return None;
-        }
-        match assignment.action {
-            Action::Probe | Action::Delete => Some(RetrySubject::Instance(id)),
-            Action::Create | Action::Update => self
-                .targets_desired_state(id, assignment)
-                .then_some(RetrySubject::Resource(row.resource)),
-        }
-    }
-
-    /// Adds a failed create or update to the retry state of the resource `owner`.
-    fn count_apply_failure(&mut self, owner: ResourceId, failure: FailedAttempt) {
-        self.count_failure(RetrySubject::Resource(owner), failure);
-    }
-
-    /// Returns whether the assignment was applying the resource's current desired state. If the
-    /// desired state has changed since, a failure does not count towards the retry limit.
-    fn targets_desired_state(&self, id: InstanceId, assignment: &AssignmentRow) -> bool {
-        let row = &self.state.instance(id).row;
-        let resource = self.state.resource(row.resource);
-        if !self.state.wanted(id) || resource.definition() != Some(assignment.definition) {
-            return false;
-        }
-        let target = row
-            .effect
-            .as_ref()
-            .and_then(|effect| effect.target_fingerprint);
-        resource.unsettled > 0
-            || target.is_none()
-            || target == desired_fingerprint(self.state, row.resource)
-    }
-
     /// Stores the physical id that a provider returned along with a failure.
     ///
     /// Does nothing if another instance has that id, or if this instance already has an id whose
     /// object is known to exist.
     fn record_failure_id(&mut self, id: InstanceId, physical_id: Option<&Text>) {
-        let is_unconfirmed =
-            self.state.instance(id).row.physical_id.is_none() || self.unconfirmed_id(id).is_some();
+        let is_unconfirmed = self.state.instance(id).row.physical_id.is_none()
+            || unconfirmed_id(self.state, id).is_some();
         if let Some(physical_id) = physical_id
             && is_unconfirmed
-            && self.other_holder(id, physical_id).is_none()
+            && self.holders().other_holder(id, physical_id).is_none()
         {
             self.replace_physical_id(id, Some(physical_id.clone()));
         }
@@ -332,4 +267,62 @@ pub(super) fn to_failed_attempt(failure: &Failure) -> FailedAttempt {
         retry_after_ms: failure.retry_after_ms,
         holder: None,
     }
+}
+
+/// Returns the class that decides whether the failed action is retried.
+///
+/// A create that left an object behind is not repeated, unless the type makes repeated creates
+/// safe. A template retries its other actions even if the provider would end them.
+fn classify(
+    state: &State,
+    id: InstanceId,
+    assignment: &AssignmentRow,
+    failure: &Failure,
+) -> ErrorClass {
+    let row = &state.instance(id).row;
+    let stack = state.stack(state.resource(row.resource).row.stack);
+    let has_created = failure.partially_applied && !failure.before_effect;
+    match assignment.action {
+        Action::Create
+            if has_created && needs_grant(state, row.resource) && !row.traits.honours_keys =>
+        {
+            ErrorClass::Final
+        }
+        Action::Update | Action::Delete
+            if failure.class == ErrorClass::Final && !stack.row.is_configuration() =>
+        {
+            ErrorClass::Transient
+        }
+        _ => failure.class,
+    }
+}
+
+/// Returns whose failed attempt it is if the worker that runs the instance's action is lost.
+/// Returns `None` for a built-in type, whose actions cannot be what stopped a member.
+pub(crate) fn subject_of_worker_call(state: &State, id: InstanceId) -> Option<RetrySubject> {
+    let row = &state.instance(id).row;
+    let assignment = row.assignment.as_deref()?;
+    if !state.is_worker_call(id) {
+        return None;
+    }
+    match assignment.action {
+        Action::Probe | Action::Delete => Some(RetrySubject::Instance(id)),
+        Action::Create | Action::Update => targets_desired_state(state, id, assignment)
+            .then_some(RetrySubject::Resource(row.resource)),
+    }
+}
+
+/// Returns whether the assignment was applying the resource's current desired state. If the
+/// desired state has changed since, a failure does not count towards the retry limit.
+fn targets_desired_state(state: &State, id: InstanceId, assignment: &AssignmentRow) -> bool {
+    let row = &state.instance(id).row;
+    let resource = state.resource(row.resource);
+    if !state.wanted(id) || resource.definition() != Some(assignment.definition) {
+        return false;
+    }
+    let target = row
+        .effect
+        .as_ref()
+        .and_then(|effect| effect.target_fingerprint);
+    resource.unsettled > 0 || target.is_none() || target == state.desired_fingerprint(row.resource)
 }

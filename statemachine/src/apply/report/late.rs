@@ -8,15 +8,16 @@ use crate::command::{ActionResult, IdScope};
 use crate::context::ApplyContext;
 use crate::digest::Digest;
 use crate::event::EventKind;
+use crate::holder::holder_of_object;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::message::Message;
 use crate::outcome::ReportOutcome;
 use crate::row::{
-    Action, EffectRow, InstanceExtras, InstanceRow, ObservedState, ResourceRow, Role, Sparse,
-    StackRow, TombstoneRow,
+    Action, EffectRow, InstanceExtras, InstanceRow, ObservedState, Role, Sparse, StackRow,
+    TombstoneRow,
 };
 use crate::state::physical_ids::is_same_object;
-use crate::state::{Resource, Stack};
+use crate::state::{Stack, State};
 
 impl ApplyContext<'_> {
     pub(super) fn on_late_report(&mut self, id: InstanceId, result: ActionResult) -> ReportOutcome {
@@ -25,9 +26,13 @@ impl ApplyContext<'_> {
         };
         let row = &self.state.instance(id).row;
         let known = row.physical_id.as_ref();
-        let type_name = self.type_name_of(id);
+        let type_name = self.state.type_name_of(id);
         let known = known.is_some_and(|known| is_same_object(type_name, known, &physical_id));
-        let is_held = || self.other_holder_of_object(id, &physical_id).is_some();
+        let is_held = || {
+            self.holders()
+                .other_holder_of_object(id, &physical_id)
+                .is_some()
+        };
         if known || row.traits.derived_id || is_held() {
             return ReportOutcome::Late;
         }
@@ -85,7 +90,7 @@ impl ApplyContext<'_> {
                 row.origin,
                 row,
                 physical_id,
-                self.scope_of(beside),
+                self.holders().scope_of(beside),
                 self.index,
             )
         };
@@ -98,8 +103,8 @@ impl ApplyContext<'_> {
     /// exists. Overwriting that id could leak the object. The old id therefore moves to a new
     /// "orphan" instance, whose object is looked up and deleted.
     pub(crate) fn replace_physical_id(&mut self, id: InstanceId, physical_id: Option<Text>) {
-        let unconfirmed = self.unconfirmed_id(id).cloned();
-        let type_name = self.type_name_of(id);
+        let unconfirmed = unconfirmed_id(self.state, id).cloned();
+        let type_name = self.state.type_name_of(id);
         let is_same = |unconfirmed: &Text| {
             physical_id
                 .as_ref()
@@ -110,17 +115,6 @@ impl ApplyContext<'_> {
         if let Some(other) = other {
             self.add_orphan(id, other, false);
         }
-    }
-
-    /// Returns the instance's physical id if a provider reported the id but never confirmed that
-    /// the object exists. Overwriting such an id could leak an object.
-    ///
-    /// Returns `None` for an orphan (an instance that tracks a stray object), whose id is safe to
-    /// overwrite. An orphan gets a new id only after the provider has looked up the old id.
-    pub(super) fn unconfirmed_id(&self, id: InstanceId) -> Option<&Text> {
-        let row = &self.state.instance(id).row;
-        let unconfirmed = row.physical_id.as_ref();
-        unconfirmed.filter(|_| !row.seen_present && row.origin == id)
     }
 
     pub(super) fn on_late_report_for_tombstone(
@@ -135,18 +129,14 @@ impl ApplyContext<'_> {
         let Some(physical_id) = reported_id.filter(|_| !tombstone.traits.derived_id) else {
             return ReportOutcome::Late;
         };
-        let type_name = &self
-            .state
-            .catalogue
-            .definition(tombstone.definition)
-            .type_name;
+        let type_name = self.state.type_name(tombstone.definition);
         let retained = tombstone.retained.as_ref();
         if retained.is_some_and(|retained| is_same_object(type_name, retained, &physical_id)) {
             return ReportOutcome::Late;
         }
         let host = tombstone.host.as_deref();
         let unscoped_holder =
-            self.holder_of_object(type_name, host, tombstone.traits, &physical_id);
+            holder_of_object(self.state, type_name, host, tombstone.traits, &physical_id);
         let scope = self.reported.scope;
         let in_scope = self
             .state
@@ -156,7 +146,7 @@ impl ApplyContext<'_> {
             return ReportOutcome::Late;
         }
         let stack = self.stack_for_orphan(&tombstone);
-        let resource = self.resource_for_orphan(stack, &tombstone);
+        let resource = self.resource_or_placeholder(stack, &tombstone.resource);
         let template = InstanceRow {
             traits: tombstone.traits,
             definition: tombstone.definition,
@@ -164,7 +154,7 @@ impl ApplyContext<'_> {
                 host: tombstone.host.clone(),
                 ..InstanceExtras::default()
             }),
-            ..blank_instance_row(resource, id)
+            ..InstanceRow::blank(resource, id)
         };
         let orphan = InstanceRow {
             seen_present: confirms_existence(&result),
@@ -216,28 +206,6 @@ impl ApplyContext<'_> {
         }
         id
     }
-
-    fn resource_for_orphan(&mut self, stack: StackId, tombstone: &TombstoneRow) -> ResourceId {
-        if let Some(id) = self.state.stack(stack).names.get(&tombstone.resource) {
-            return *id;
-        }
-        let id = self.next_resource();
-        let row = ResourceRow {
-            stack,
-            name: tombstone.resource.clone(),
-            desired: None,
-            last_policy: None,
-            requires: Box::default(),
-            grant: None,
-            cause: None,
-            extras: Sparse::default(),
-        };
-        self.state.resources.insert(id, Resource::new(row));
-        let names = &mut self.state.stack_mut(stack).names;
-        names.insert(tombstone.resource.clone(), id);
-        self.touch_resource(id);
-        id
-    }
 }
 
 /// Returns whether the result confirms that the object exists.
@@ -273,35 +241,17 @@ fn orphan_row(
             id_scope,
             signal_wait: None,
         }),
-        ..blank_instance_row(resource, origin)
+        ..InstanceRow::blank(resource, origin)
     }
 }
 
-fn blank_instance_row(resource: ResourceId, origin: InstanceId) -> InstanceRow {
-    InstanceRow {
-        resource,
-        origin,
-        traits: Default::default(),
-        physical_id: None,
-        definition: Default::default(),
-        fingerprint: None,
-        outputs: Box::default(),
-        requires: Box::default(),
-        observed: ObservedState::Absent,
-        seen_present: false,
-        delete_begun: false,
-        tainted: false,
-        had_lost_call: false,
-        on_hold: false,
-        marked_healthy: false,
-        cascade_replace: false,
-        drift: None,
-        assignment: None,
-        effect: None,
-        last_change: 0,
-        created_s: 0,
-        updated_s: 0,
-        consent: Default::default(),
-        extras: Sparse::default(),
-    }
+/// Returns the instance's physical id if a provider reported the id but never confirmed that
+/// the object exists. Overwriting such an id could leak an object.
+///
+/// Returns `None` for an orphan (an instance that tracks a stray object), whose id is safe to
+/// overwrite. An orphan gets a new id only after the provider has looked up the old id.
+pub(super) fn unconfirmed_id(state: &State, id: InstanceId) -> Option<&Text> {
+    let row = &state.instance(id).row;
+    let unconfirmed = row.physical_id.as_ref();
+    unconfirmed.filter(|_| !row.seen_present && row.origin == id)
 }

@@ -10,8 +10,9 @@ use crate::event::EventKind;
 use crate::id::{InstanceId, RetrySubject, Text};
 use crate::level::Feature;
 use crate::message::Message;
-use crate::permit::{Evidence, Permit, must_keep_missing};
+use crate::permit::{Evidence, GrantUpdate, Permit, must_keep_missing};
 use crate::row::{Action, AssignmentRow, ObservedState};
+use crate::state::State;
 
 impl ApplyContext<'_> {
     pub(super) fn on_probed(
@@ -50,7 +51,7 @@ impl ApplyContext<'_> {
             }
             return self.forget(Permit::to_forget(self.state, id, Evidence::Missing));
         }
-        if self.is_absence_certain(id, assignment) {
+        if is_absence_certain(self.state, id, assignment) {
             self.emit_instance(id, EventKind::Looked, Message::RefreshedAbsent);
             self.mark_followers_not_called(id);
             self.set_absent(id);
@@ -102,19 +103,6 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns whether a probe that found no object proves that the object does not exist.
-    fn is_absence_certain(&self, id: InstanceId, assignment: &AssignmentRow) -> bool {
-        let row = &self.state.instance(id).row;
-        let (Some(effect), Some(quiet_from_ms)) = (&row.effect, row.effect_visible_from_ms())
-        else {
-            return true;
-        };
-        if row.traits.fences && row.traits.lag_ms == 0 {
-            return true;
-        }
-        effect.seen_absent && assignment.since_ms >= quiet_from_ms
-    }
-
     /// Records that the instance definitely has no object.
     pub(crate) fn set_absent(&mut self, id: InstanceId) {
         self.set_physical_id(id, None);
@@ -141,7 +129,7 @@ impl ApplyContext<'_> {
         let apply_effect = effect.filter(|effect| effect.action != Action::Delete);
         let realm = apply_effect
             .as_ref()
-            .map(|effect| self.realm_of(id, effect.definition));
+            .map(|effect| self.holders().realm_of(id, effect.definition));
         let create = apply_effect
             .as_ref()
             .filter(|effect| effect.action == Action::Create);
@@ -163,7 +151,10 @@ impl ApplyContext<'_> {
         });
         self.record_present(id, done);
         if let Some(assigned_at) = created_at {
-            self.use_create_permit(self.state.instance(id).row.resource, assigned_at);
+            self.update_grants(GrantUpdate::CreateFailed(
+                self.state.instance(id).row.resource,
+                assigned_at,
+            ));
         }
         let message = if matches_target {
             Message::RefreshedMatching
@@ -199,4 +190,16 @@ impl ApplyContext<'_> {
         self.wake_unknown_requirers(id);
         self.emit_instance(id, EventKind::OnHold, Message::external(message));
     }
+}
+
+/// Returns whether a probe that found no object proves that the object does not exist.
+fn is_absence_certain(state: &State, id: InstanceId, assignment: &AssignmentRow) -> bool {
+    let row = &state.instance(id).row;
+    let (Some(effect), Some(quiet_from_ms)) = (&row.effect, row.effect_visible_from_ms()) else {
+        return true;
+    };
+    if row.traits.fences && row.traits.lag_ms == 0 {
+        return true;
+    }
+    effect.seen_absent && assignment.since_ms >= quiet_from_ms
 }

@@ -9,10 +9,9 @@
 //! that the composite is new: an update may just have added the hook.
 
 use crate::command::Hook;
-use crate::id::{ResourceId, StackId, Text};
+use crate::id::{ResourceId, StackId};
 use crate::level::Feature;
 use crate::state::State;
-use std::ops::Bound::Included;
 
 /// The name suffix of a gate, as in `web//hooks`. A gate is an internal resource on which every
 /// resource in a group or nested template depends. Pausing the gate at a hook thus pauses the whole
@@ -51,13 +50,22 @@ fn gate_of(state: &State, stack: StackId, name: &str) -> Option<ResourceId> {
 pub(super) fn contents(state: &State, placeholder: ResourceId) -> impl Iterator<Item = ResourceId> {
     let row = &state.resource(placeholder).row;
     let composite = row.name.strip_suffix(GATE_SUFFIX).unwrap_or(&row.name);
-    let prefix = Text::from(format!("{composite}/"));
     let is_enabled = state.has(Feature::CompositeHooks);
-    let names = state.stack(row.stack).names.iter_from(Included(&prefix));
-    names
-        .take_while(move |(name, _)| is_enabled && name.starts_with(&*prefix))
+    state
+        .resources_inside(row.stack, composite)
+        .take_while(move |_| is_enabled)
         .filter(|(name, _)| !name.contains("//"))
-        .map(|(_, id)| *id)
+        .map(|(_, id)| id)
+}
+
+/// Returns the removed resources whose deletion waits for the `pre-update` hook of `id`. The result
+/// is empty unless `id` is a gate.
+pub(super) fn removed_contents(state: &State, id: ResourceId) -> Vec<ResourceId> {
+    if !is_gate(state, id) {
+        return Vec::new();
+    }
+    let is_removed = |id: &ResourceId| state.resource(*id).definition().is_none();
+    contents(state, id).filter(is_removed).collect()
 }
 
 /// Returns whether the resource is inside a nested template or group whose `pre-update` hook has

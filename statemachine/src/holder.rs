@@ -4,19 +4,20 @@
 //! suffix to form the *physical id*. Two stacks could then track the same object under different
 //! suffixes. Looking up the display id detects this case.
 
-use crate::command::{IdScope, TypeTraits, Value};
-use crate::context::ApplyContext;
+use crate::command::{IdScope, ReportedScope, TypeTraits, Value};
 use crate::digest::{Digest, value_digest};
-use crate::id::{InstanceId, Text};
+use crate::id::InstanceId;
 use crate::row::{Action, ID_SUFFIX_SEPARATOR, ObservedState};
+use crate::state::State;
 use crate::state::physical_ids::display_id;
 
-impl ApplyContext<'_> {
-    pub(crate) fn type_name_of(&self, id: InstanceId) -> &Text {
-        let definition = self.state.instance(id).row.definition;
-        &self.state.catalogue.definition(definition).type_name
-    }
+/// A view of the state that also knows the id scope of the report that is being applied.
+pub(crate) struct Holders<'s> {
+    pub(crate) state: &'s State,
+    pub(crate) reported: &'s ReportedScope,
+}
 
+impl Holders<'_> {
     /// Returns the instance's realm, such as a region. If `definition` is the resource's desired
     /// definition, returns that definition's realm instead. Realms are not stored for other
     /// definitions.
@@ -83,7 +84,7 @@ impl ApplyContext<'_> {
             // the recorded location or account.
             return None;
         }
-        if self.is_importing_by_id(id) {
+        if self.state.is_importing_by_id(id) {
             // Look for an owner in all accounts, because different credentials may reach the same
             // object. A false match is safe here: unlike a create, a rejected import leaves no new
             // object behind.
@@ -97,28 +98,6 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the instance that owns `physical_id` in `traits.realm` (the provider's target, such
-    /// as a region).
-    ///
-    /// Instances that have an `IdScope` (a location and account) are not searched. Only an engine
-    /// can compute the scope of `physical_id`, so a conflict with those instances is detected
-    /// later, from the engine's report.
-    pub(crate) fn holder_of_object(
-        &self,
-        type_name: &str,
-        host: Option<&str>,
-        traits: TypeTraits,
-        physical_id: &str,
-    ) -> Option<InstanceId> {
-        let held = &self.state.physical_ids;
-        let exact = held.holder(type_name, host, physical_id);
-        let mut by_display_id = held.with_display_id(type_name, display_id(type_name, physical_id));
-        exact.or_else(|| {
-            by_display_id
-                .find(|holder| self.state.instance(*holder).row.traits.realm == traits.realm)
-        })
-    }
-
     /// Returns the other instances that have the same provider-assigned id as `physical_id`. The
     /// suffix that Anneal adds to make ids unique is ignored. Only the region, project or account
     /// of instance `id` is searched.
@@ -127,7 +106,7 @@ impl ApplyContext<'_> {
         id: InstanceId,
         physical_id: &str,
     ) -> impl Iterator<Item = InstanceId> {
-        let type_name = self.type_name_of(id);
+        let type_name = self.state.type_name_of(id);
         let realm = self.state.instance(id).row.traits.realm;
         let by_display_id = self
             .state
@@ -167,8 +146,8 @@ impl ApplyContext<'_> {
         }
         let row = &self.state.instance(id).row;
         let import = self.state.resource(row.resource).row.import.as_ref();
-        let may_be_adopted = row.traits.outlives_engine && self.is_importing(id);
-        let import = import.filter(|_| self.is_importing_by_id(id) || may_be_adopted);
+        let may_be_adopted = row.traits.outlives_engine && self.state.is_importing(id);
+        let import = import.filter(|_| self.state.is_importing_by_id(id) || may_be_adopted);
         let effect = row.effect.as_ref().filter(|_| row.traits.outlives_engine);
         let is_untracked_create = row.observed == ObservedState::Unknown
             && !row.seen_present
@@ -176,7 +155,7 @@ impl ApplyContext<'_> {
             && effect.is_some_and(|lost_effect| {
                 lost_effect.action == Action::Create && lost_effect.host.is_none()
             });
-        let display = display_id(self.type_name_of(id), physical_id);
+        let display = display_id(self.state.type_name_of(id), physical_id);
         match import {
             // The imported id already has the suffix that Anneal adds to distinguish objects with
             // the same provider id. The id is therefore unique, and only an exact match is a
@@ -211,4 +190,25 @@ impl ApplyContext<'_> {
             })
         })
     }
+}
+
+/// Returns the instance that owns `physical_id` in `traits.realm` (the provider's target, such
+/// as a region).
+///
+/// Instances that have an `IdScope` (a location and account) are not searched. Only an engine
+/// can compute the scope of `physical_id`, so a conflict with those instances is detected
+/// later, from the engine's report.
+pub(crate) fn holder_of_object(
+    state: &State,
+    type_name: &str,
+    host: Option<&str>,
+    traits: TypeTraits,
+    physical_id: &str,
+) -> Option<InstanceId> {
+    let held = &state.physical_ids;
+    let exact = held.holder(type_name, host, physical_id);
+    let mut by_display_id = held.with_display_id(type_name, display_id(type_name, physical_id));
+    exact.or_else(|| {
+        by_display_id.find(|holder| state.instance(*holder).row.traits.realm == traits.realm)
+    })
 }
