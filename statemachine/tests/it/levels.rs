@@ -1,11 +1,13 @@
-//! Tests how commands are reduced to what an earlier feature level supports.
+//! Tests how commands and events are reduced to what an earlier feature level supports.
 
+use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{
-    Blob, Change, ChangeStack, CommandKind, Definition, Difference, Policy, ReplacementPolicy,
-    SetResource, TypeTraits,
+    Blob, Change, ChangeStack, Command, CommandKind, Definition, Difference, Policy,
+    ReplacementPolicy, SetResource, TypeTraits,
 };
 use anneal_statemachine::digest::Digest;
 use anneal_statemachine::id::RequestId;
+use anneal_statemachine::message::{Message, stored::StoredMessage};
 
 fn create(replacement: ReplacementPolicy, replace_only: bool) -> CommandKind {
     let definition = Definition {
@@ -61,4 +63,24 @@ fn create_first_policy_is_downgraded_at_level_0() {
     assert_eq!(chosen.at_level(0), create(ReplacementPolicy::ByType, false));
     let other = create(ReplacementPolicy::DeleteFirst, false);
     assert_eq!(other.clone().at_level(0), other);
+}
+
+#[test]
+fn events_store_a_code_from_level_3_and_a_sentence_before() {
+    let message = Message::Revised {
+        revision: 1,
+        author: None,
+    };
+    for (level, stored) in [
+        (2, StoredMessage::Sentence("revision 1".into())),
+        (3, StoredMessage::Coded(message.clone())),
+    ] {
+        let mut machine = StateMachine::new();
+        let stamp = Default::default();
+        let mut apply = |index, kind| machine.apply(index, Command { stamp, kind });
+        apply(1, CommandKind::FeatureLevel { level });
+        let events = apply(2, create(ReplacementPolicy::ByType, false)).events;
+        assert_eq!(events[0].message, stored);
+        assert_eq!(events[0].message(), message);
+    }
 }
