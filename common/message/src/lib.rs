@@ -1,13 +1,12 @@
 //! Structured messages that describe events, failures, wait reasons and stack statuses.
 //!
 //! A [`Message`] is a stable code with named arguments. Programs should match on the code, because
-//! the text rendered by `Display` may change in any release. [`stored`] defines how messages are
-//! persisted. This crate must not depend on the state machine.
+//! the text rendered by `Display` may change in any release. Messages are persisted in a separate,
+//! frozen encoding, which [`stored`] defines. This crate must not depend on the state machine.
 
 mod catalog;
 mod differences;
 mod event_kind;
-pub mod legacy;
 mod render;
 pub mod stored;
 

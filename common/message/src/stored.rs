@@ -1,7 +1,9 @@
 //! The forms in which messages are stored.
 
-use crate::legacy::{self, decode, encode};
+pub mod legacy;
+
 use crate::{EventKind, Message};
+use legacy::{decode, encode};
 
 /// The message of an event.
 #[derive(Clone, Debug, PartialEq, Eq)]

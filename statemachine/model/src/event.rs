@@ -6,8 +6,8 @@
 use crate::command::StackAction;
 use crate::id::{InstanceId, ResourceId, Revision, StackId, Text};
 pub use crate::message::EventKind;
-use crate::message::stored::StoredMessage;
-use crate::message::{Message, legacy};
+use crate::message::Message;
+use crate::message::stored::{StoredMessage, legacy};
 use crate::row::StackActionResult;
 
 /// An event in the history of a stack or of the cluster.

@@ -4,8 +4,8 @@ use crate::event::{Event, EventKind};
 use crate::id::Text;
 use crate::level::Feature;
 use crate::message::Message;
-use crate::message::legacy::encode;
 use crate::message::stored::StoredMessage;
+use crate::message::stored::legacy::encode;
 use crate::state::State;
 
 pub(super) fn stored_message(state: &State, kind: EventKind, message: Message) -> StoredMessage {

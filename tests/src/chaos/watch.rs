@@ -6,7 +6,7 @@
 
 use anneal_statemachine::{
     event::EventKind,
-    message::{Message, legacy},
+    message::{Message, stored::legacy},
 };
 use std::time::Duration;
 

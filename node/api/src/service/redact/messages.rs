@@ -30,7 +30,7 @@ pub(super) fn redact(wire: &mut v1::CodedMessage, scrub: impl Fn(&mut String)) {
 
 #[cfg(test)]
 mod tests {
-    use anneal_statemachine::{event::EventKind, message::legacy::decode};
+    use anneal_statemachine::{event::EventKind, message::stored::legacy::decode};
 
     use super::*;
 

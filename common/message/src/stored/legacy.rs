@@ -173,7 +173,7 @@ mod tests {
             format!("{kind}\t{}\t{stored}", message.code())
         };
         // This file is append-only. Never change an existing line.
-        let golden = include_str!("../tests/stored_messages.txt");
+        let golden = include_str!("../../tests/stored_messages.txt");
         let lines: Vec<String> = samples("x").map(line).collect();
         assert_eq!(lines, Vec::from_iter(golden.lines()));
     }
