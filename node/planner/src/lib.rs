@@ -7,5 +7,3 @@
 pub mod configuration;
 pub mod preview;
 pub mod submitter;
-
-pub use anneal_submission as submit;
