@@ -1,12 +1,13 @@
 //! Runs the tutorial and compares the output of its commands with the page.
 //!
-//! A `yaml` block that starts with `# FILE` is saved under that name. In a `console` block, each
-//! line that starts with `$ ` is run, and the lines below it are the expected output.
+//! A `yaml` or `hcl` block that starts with `# FILE` is saved under that name. In a `console`
+//! block, each line that starts with `$ ` is run, and the lines below it are the expected output.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
-use anneal_test_support::isolated_command;
+use anneal_test_support::{Daemon, TEST_TIMEOUT, eventually, free_address, isolated_command};
 use regex::Regex;
 
 use super::{BINARY, is_blessing, repository};
@@ -14,33 +15,103 @@ use super::{BINARY, is_blessing, repository};
 /// The working directory that the page shows in place of the temporary one.
 const SHOWN_DIRECTORY: &str = "/home/you/tutorial";
 
-/// Runs a command line and returns its standard output and standard error.
-fn run(command: &str, directory: &Path) -> String {
-    let binaries = Path::new(BINARY).parent().unwrap().display();
-    let output = isolated_command("bash")
-        .args(["-c", &format!("exec 2>&1; {command}")])
-        .current_dir(directory)
-        .env("PATH", format!("{binaries}:/usr/bin:/bin"))
-        .env("ANNEAL_HOST_DIR", directory.join(".host"))
-        .env("USER", "you")
-        .output()
-        .unwrap();
-    let text = String::from_utf8(output.stdout).unwrap();
-    assert!(output.status.success(), "`{command}` failed:\n{text}");
-    // Drop the note about another running member, which depends on what else runs on this machine.
-    let lines = text
-        .lines()
-        .filter(|line| !line.starts_with(crate::program::LOCAL_MEMBER_NOTE));
-    let text: String = lines.flat_map(|line| [line.trim_end(), "\n"]).collect();
-    text.replace(directory.to_str().unwrap(), SHOWN_DIRECTORY)
+/// The member addresses that the page shows in place of free ones.
+const SHOWN_ADDRESSES: [&str; 3] = ["127.0.0.1:7401", "127.0.0.1:7402", "127.0.0.1:7403"];
+
+/// The state that the reader's shell keeps between commands.
+struct Shell {
+    directory: PathBuf,
+    addresses: [String; 3],
+    /// The `export` commands so far.
+    exports: String,
+    /// The background jobs, `%1` first. Every job is a member.
+    jobs: Vec<Daemon>,
+}
+
+impl Shell {
+    fn command(&self, line: &str) -> Command {
+        let mut script = format!("exec 2>&1; {}{line}", self.exports);
+        for (shown, address) in SHOWN_ADDRESSES.iter().zip(&self.addresses) {
+            script = script.replace(shown, address);
+        }
+        for (number, job) in (1..).zip(&self.jobs) {
+            script = script.replace(&format!("%{number}"), &job.pid().to_string());
+        }
+        let binaries = Path::new(BINARY).parent().unwrap().display();
+        let mut command = isolated_command("bash");
+        command
+            .args(["-c", &script])
+            .current_dir(&self.directory)
+            .env("PATH", format!("{binaries}:/usr/bin:/bin"))
+            .env("ANNEAL_HOST_DIR", self.directory.join(".host"))
+            .env("USER", "you")
+            .env_remove("TF_CLI_CONFIG_FILE");
+        command
+    }
+
+    /// Repeats a command line until it succeeds.
+    fn repeat(&self, line: &str) {
+        eventually(line, TEST_TIMEOUT, || {
+            let output = self.command(line).output().unwrap();
+            let text = String::from_utf8_lossy(&output.stdout).into_owned();
+            output.status.success().then_some(()).ok_or(text)
+        });
+    }
+
+    /// Starts a member as a background job, and waits until the member votes.
+    fn start_member(&mut self, line: &str) {
+        let command = self.command(&format!("exec {line}"));
+        let log = self.directory.join("jobs.log");
+        self.jobs.push(Daemon::spawn(&command, &log));
+        let (first, voters) = (SHOWN_ADDRESSES[0], self.jobs.len());
+        self.repeat(&format!(
+            "anneal cluster members --endpoints {first} | grep -cE 'leader|voter' | grep {voters}"
+        ));
+    }
+
+    /// Runs a command line and returns its standard output and standard error.
+    fn run(&mut self, line: &str) -> String {
+        if let Some(line) = line.strip_suffix(" &") {
+            self.start_member(line);
+            return String::new();
+        }
+        if line.starts_with("export ") {
+            self.exports += &format!("{line}; ");
+        }
+        if line == "kill -9 %1" {
+            // On a busy machine, another member may have been elected.
+            self.repeat("anneal cluster transfer-leader 1");
+        }
+        let output = self.command(line).output().unwrap();
+        let text = String::from_utf8(output.stdout).unwrap();
+        assert!(output.status.success(), "`{line}` failed:\n{text}");
+        // The note about another running member depends on what else runs on this machine.
+        let lines = text
+            .lines()
+            .filter(|line| !line.starts_with(crate::program::LOCAL_MEMBER_NOTE));
+        let mut text: String = lines.flat_map(|line| [line.trim_end(), "\n"]).collect();
+        for (shown, address) in SHOWN_ADDRESSES.iter().zip(&self.addresses) {
+            let width = address.len();
+            text = text.replace(address, &format!("{shown:width$}"));
+        }
+        text.replace(self.directory.to_str().unwrap(), SHOWN_DIRECTORY)
+    }
 }
 
 /// Runs the page's commands and returns the page with their current output.
 fn execute(page: &str, directory: &Path) -> String {
+    let mut shell = Shell {
+        directory: directory.to_owned(),
+        addresses: SHOWN_ADDRESSES.map(|_| free_address()),
+        exports: String::new(),
+        jobs: Vec::new(),
+    };
     let execute_block = |block: &str| {
-        if let Some(file) = block.strip_prefix("yaml\n# ") {
+        if let Some(("yaml" | "hcl", file)) = block.split_once("\n# ") {
             let (name, content) = file.split_once('\n').unwrap();
-            fs::write(directory.join(name), content).unwrap();
+            let path = directory.join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, content).unwrap();
         }
         let Some(transcript) = block.strip_prefix("console\n") else {
             return block.to_owned();
@@ -50,7 +121,7 @@ fn execute(page: &str, directory: &Path) -> String {
             .lines()
             .filter_map(|line| line.strip_prefix("$ "))
         {
-            executed += &format!("$ {command}\n{}", run(command, directory));
+            executed += &format!("$ {command}\n{}", shell.run(command));
         }
         executed
     };
@@ -59,10 +130,12 @@ fn execute(page: &str, directory: &Path) -> String {
 }
 
 /// Removes the parts that depend on timing or on the machine: events and progress notes, plan ids,
-/// and column widths.
+/// the roles and log positions of members, and column widths.
 fn normalize(page: &str) -> Vec<String> {
     let progress = Regex::new(r"^(\d{4}-\d\d-\d\dT|\d+ of \d+ settled|note: refreshing)").unwrap();
     let page = Regex::new("[0-9a-f]{32}").unwrap().replace_all(page, "ID");
+    let member = Regex::new(r"(?m)^(\d +127\.0\.0\.1:\d+) .*$").unwrap();
+    let page = member.replace_all(&page, "$1");
     let squeeze = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
     let lines = page.lines().filter(|line| !progress.is_match(line));
     lines.map(squeeze).collect()
