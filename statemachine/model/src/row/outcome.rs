@@ -136,7 +136,7 @@ pub enum Rejection {
     #[error("stack {name} already exists")]
     AlreadyExists { name: Text },
     // Do not reword this message or the word "exists" above. The Python package of release
-    // `4b966fbe` matches on both.
+    // 0.1.1 matches on both.
     #[error("there is no stack {name}")]
     StackNotFound {
         /// The stack's name or id.
