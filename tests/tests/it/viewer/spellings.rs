@@ -84,11 +84,11 @@ async fn no_output_shows_a_spelling_of_a_secret() {
         "resources app",
         "events app",
         "history app",
+        "outputs app",
         "explain app",
     ]
     .map(|command| format!("stack {command}"))
     .to_vec();
-    commands.push("output app".to_owned());
     for number in 0..secrets.len() {
         for (verb, kind) in [
             ("show", "echo"),
@@ -105,18 +105,25 @@ async fn no_output_shows_a_spelling_of_a_secret() {
         ("admin", &admin),
         ("viewer", &fixture.cli_with(&fixture.viewer)),
     ] {
+        // As in Terraform, the JSON form of `output` is a request for the secrets.
+        check(&format!("{role}: output"), &cli.ok(&["output", "app"]).out);
         for command in &commands {
             let arguments: Vec<_> = command.split(' ').chain(["-o", "json"]).collect();
             check(&format!("{role}: {command}"), &cli.ok(&arguments).out);
         }
     }
 
-    let id = admin.json(&["stack", "show", "app"]).expect("a stack")["id"].take();
+    let stacks = "/v1/default/stacks";
+    let listed = fixture.http(&fixture.operator, "GET", stacks, &Value::Null);
+    let (_, listed) = listed.await;
+    check(stacks, &listed);
+    let listed: Value = serde_json::from_str(&listed).expect("JSON");
+    let id = listed["stacks"][0]["id"].as_str().expect("an id");
     // As in Heat, an operator may read attributes and outputs.
     let for_viewer = ["", "/outputs/echo0", "/resources/echo0", "/environment"];
     for (token, more) in [(&fixture.operator, &[][..]), (&fixture.viewer, &for_viewer)] {
         for route in ["/events", "/resources", "/template"].iter().chain(more) {
-            let path = format!("/v1/default/stacks/app/{id}{route}");
+            let path = format!("{stacks}/app/{id}{route}");
             let (status, body) = fixture.http(token, "GET", &path, &Value::Null).await;
             assert_eq!(status, 200, "{path}: {body}");
             check(&path, &body);
