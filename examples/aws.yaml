@@ -1,6 +1,6 @@
 heat_template_version: 2021-04-16
 description: >
-  An S3 bucket and a server in its own VPC, managed with the Terraform AWS provider. `anneal up examples/aws.yaml` creates them in
+  An S3 bucket and a server in its own VPC, managed with the Terraform AWS provider. `anneal apply examples/aws.yaml` creates them in
   the account selected by AWS_PROFILE, or by AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 
 parameters:

@@ -3,7 +3,7 @@ heat_template_version: 2021-04-16
 description: >
   A small website: a directory, a secret, a configuration file containing the secret, pages, a web server with a health
   check, a request to the server's status API, and a slow command that runs whenever a page changes.
-  To try it, run: anneal up -f examples/web.yaml
+  To try it, run: anneal apply examples/web.yaml
 
 parameters:
   root:

@@ -42,10 +42,9 @@ A three-member cluster is running. Try these commands in another terminal:
   export ANNEAL_ENDPOINTS=$endpoints
   export PATH=\$PATH:$(dirname "$anneal")
   anneal cluster members
-  anneal stack create work -f examples/slow.yaml
-  anneal stack watch work
+  anneal apply examples/slow.yaml --yes &
   kill -9 ${pids[0]}              # kill a member during the rollout; the others take over
-  anneal stack delete work --wait
+  anneal destroy slow
 
 Press Ctrl-C to stop the cluster. Its data remains in $dir.
 TRY

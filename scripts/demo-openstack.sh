@@ -36,7 +36,7 @@ finish() {
   trap 'echo "    still deleting the stack"' INT TERM
   if [ -n "$made" ]; then
     [ "$status" = 0 ] || say "Delete the stack"
-    setsid --wait "$bin/anneal" stack delete "$stack" --wait=5m >"$work/deletion" 2>&1 || {
+    setsid --wait "$bin/anneal" destroy --stack "$stack" --yes --wait=5m >"$work/deletion" 2>&1 || {
       status=1
       echo "demo: cleanup failed; resources whose names start with $stack may remain in the cloud:" >&2
       cat "$work/deletion" >&2
@@ -54,7 +54,7 @@ trap 'exit 130' INT TERM
 
 export ANNEAL_ENDPOINTS=127.0.0.1:$(free_port) ANNEAL_HOST_DIR=$work/host
 cp "$example" "$work/web-server.yaml"
-flags=(-f "$work/web-server.yaml")
+flags=("$work/web-server.yaml" --stack "$stack" --yes)
 for given in "image=${IMAGE:-}" "flavor=${FLAVOR:-}" "public_network=${PUBLIC_NETWORK:-}"; do
   [ -z "${given#*=}" ] || flags+=(-p "$given")
 done
@@ -79,11 +79,11 @@ echo "pid $member"
 
 say "Create a network, a router, a port, a security group, a key pair, a server and a floating IP"
 made=yes
-run up "$stack" "${flags[@]}" --observe-interval 2s
+run apply "${flags[@]}" --observe-interval 2s
 list server
 
 say "Apply the same template again: no changes and no cloud API calls are needed"
-run up "$stack" "${flags[@]}"
+run apply "${flags[@]}"
 
 if command -v openstack >/dev/null; then
   say "Delete the server outside Anneal: the drift is detected and the server is recreated"
@@ -97,10 +97,10 @@ fi
 
 say "Open port 443: only the security group is updated"
 sed -i 's/^\( *\)- { protocol: icmp }/&\n\1- { protocol: tcp, port_range_min: 443, port_range_max: 443 }/' "$work/web-server.yaml"
-run up "$stack" "${flags[@]}"
+run apply "${flags[@]}"
 
 say "Delete the stack"
-run down "$stack"
+run destroy --stack "$stack" --yes
 made=
 list server
 echo "    all resources were deleted"

@@ -23,7 +23,7 @@ finish() {
   status=$?
   trap - EXIT INT TERM
   if [ -n "$member" ]; then
-    "$bin/anneal" stack delete web --wait=30s >/dev/null 2>&1 || true
+    "$bin/anneal" destroy --stack web --yes --wait=30s >/dev/null 2>&1 || true
     kill "$member" 2>/dev/null || true
     wait "$member" 2>/dev/null || true
   fi
@@ -36,7 +36,7 @@ address=127.0.0.1:$(free_port)
 port=$(free_port)
 export ANNEAL_ENDPOINTS=$address ANNEAL_HOST_DIR=$work/host
 cp -r "$examples/web.yaml" "$examples/webserver.pl" "$examples/pages" "$work/"
-flags=(-f "$work/web.yaml" -p "root=$work/world" -p "port=$port")
+flags=("$work/web.yaml" --yes -p "root=$work/world" -p "port=$port")
 options=(--observe-interval 1s)
 
 start_member() {
@@ -53,15 +53,15 @@ start_member
 echo "pid $member"
 
 say "Create a stack: a directory, a secret, a config file, pages, a web server and an API check"
-run up web "${flags[@]}" "${options[@]}"
+run apply "${flags[@]}" "${options[@]}"
 read_page "http://127.0.0.1:$port/" | sed 's/^/    /'
 
 say "Apply the same template again: no changes are needed"
-run up web "${flags[@]}"
+run apply "${flags[@]}"
 
 say "Edit a page: Anneal updates the page and the announcement without restarting the server"
 sed -i 's/The world matches/The world still matches/' "$work/pages/index.html"
-run up web "${flags[@]}"
+run apply "${flags[@]}"
 read_page "http://127.0.0.1:$port/" | grep h1 | sed 's/^/    /'
 
 say "Overwrite the page and kill the web server: Anneal detects and repairs the drift"
@@ -74,7 +74,7 @@ echo "    the page and the server match the template again"
 
 say "Kill the engine (kill -9) during an update"
 sed -i 's/still matches/matches again/' "$work/pages/index.html"
-run stack update web "${flags[@]}"
+run apply "${flags[@]}" --wait=0 || [ $? = 4 ] # exit code 4: the change continues in the cluster
 until_true "the announcement to start" announcing
 kill -9 "$member"; wait "$member" 2>/dev/null || true
 echo "    killed pid $member while the announcement was in progress"
@@ -90,11 +90,11 @@ run stack show web
 read_page "http://127.0.0.1:$port/" | grep h1 | sed 's/^/    /'
 
 say "Delete the stack"
-run down web
+run destroy "$work/web.yaml" --yes
 [ ! -e "$work/world" ] && echo "    all resources were deleted"
 
 say "Next steps"
 cat <<TRY
     export PATH="$bin:\$PATH"     # use the demo's binary in this shell, or run \`make install\`
-    anneal up -f examples/web.yaml   # then follow docs/getting-started/tutorial.md
+    anneal apply examples/web.yaml   # then follow docs/getting-started/tutorial.md
 TRY

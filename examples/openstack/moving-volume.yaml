@@ -1,6 +1,6 @@
 heat_template_version: 2021-04-16
 description: >
-  A volume that moves between two servers: change `at` and run `anneal up` again. The volume is detached from one server before
+  A volume that moves between two servers: change `at` and run `anneal apply` again. The volume is detached from one server before
   it is attached to the other. Neither server is modified.
 
 parameters:

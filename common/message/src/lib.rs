@@ -9,10 +9,12 @@ mod differences;
 mod event_kind;
 mod render;
 pub mod stored;
+mod totals;
 
 pub use catalog::Message;
 pub use differences::{PropertyDifference, decode_differences, encode_differences};
 pub use event_kind::EventKind;
+pub use totals::Totals;
 
 /// A shared, immutable string.
 type Text = std::sync::Arc<str>;

@@ -5,9 +5,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, ValueEnum};
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, ValueEnum};
 
 use crate::duration::{self, FOREVER};
+use crate::exit::{Failure, Outcome};
 use crate::limits::TemplateLimits;
 pub(crate) use crate::output::OutputFormat;
 
@@ -227,22 +228,64 @@ pub(crate) fn parse_endpoint(text: &str) -> Result<String, String> {
 /// Environments, parameters and limits that accompany a template.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct TemplateInputs {
-    /// Environment file. May be repeated; later files take precedence
+    /// Environment file of a template. May be repeated; later files and -p take precedence
     #[arg(short, long = "environment", value_name = "FILE")]
     pub(crate) environments: Vec<PathBuf>,
 
-    /// Set a template parameter, overriding environment files. May be repeated
-    #[arg(short, long = "parameter", value_name = "KEY=VALUE", value_parser = parse_key_value)]
-    pub(crate) parameters: Vec<(String, String)>,
+    #[command(flatten)]
+    pub(crate) parameters: Parameters,
 
     #[command(flatten)]
     pub(crate) limits: TemplateLimits,
 }
 
-impl TemplateInputs {
-    /// Returns `true` if no environment and no parameter was given.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.environments.is_empty() && self.parameters.is_empty()
+/// The values of `-p`, also spelled `--var`: the parameters of a template, or the variables of `.tf`
+/// files. Clap does not parse the values, because its errors would quote a secret.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Parameters(pub(crate) Vec<String>);
+
+impl Parameters {
+    pub(crate) const ID: &str = "parameters";
+
+    /// Splits each value into a name and a value.
+    pub(crate) fn pairs(&self) -> Outcome<Vec<(String, String)>> {
+        let pairs: Result<_, _> = self.0.iter().map(|text| parse_key_value(text)).collect();
+        pairs.map_err(|_| Failure::Usage("-p and --var require NAME=VALUE".into()))
+    }
+}
+
+impl FromArgMatches for Parameters {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let values = matches.get_many::<String>(Self::ID).into_iter().flatten();
+        Ok(Self(values.cloned().collect()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+impl Args for Parameters {
+    /// Adds the flag only once, although the inputs of both languages include it.
+    fn augment_args(command: Command) -> Command {
+        if command
+            .get_arguments()
+            .any(|flag| flag.get_id() == Self::ID)
+        {
+            return command;
+        }
+        let flag = Arg::new(Self::ID).short('p').long("parameter");
+        command.arg(
+            flag.visible_alias("var")
+                .value_name("NAME=VALUE")
+                .action(ArgAction::Append)
+                .help("Set a parameter or a variable. May be repeated"),
+        )
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
     }
 }
 

@@ -146,7 +146,7 @@ pub(crate) fn no_cluster(attempts: &[Attempt]) -> Failure {
              machine{}",
             format_attempts(attempts)
         ),
-        "change to the directory where you ran `anneal up`, specify members with --endpoints \
+        "change to the directory where you ran `anneal apply`, specify members with --endpoints \
          or ANNEAL_ENDPOINTS, or start a member with `anneal serve --data-dir DIR`",
     )
 }
@@ -195,11 +195,7 @@ fn hint_for(error: &Error) -> String {
     let rejection = error.refusal();
     let reason = rejection.map_or("", |rejection| rejection.reason.as_str());
     match (error, reason) {
-        (Error::AlreadyExists(_), _) => {
-            "use `anneal stack update` to update the stack, or `anneal up` to create or \
-             update as needed"
-                .into()
-        }
+        (Error::AlreadyExists(_), _) => "to update the stack, use `anneal apply`".into(),
         (Error::NotFound(_), "stack_not_found") => {
             "to list all stacks, run `anneal stack list --all-namespaces`".into()
         }

@@ -29,8 +29,8 @@ const DEFAULT_ENDPOINT: &str = "127.0.0.1:7400";
 
 /// Notice printed when the embedded cluster is created. Without it, a user who also runs `anneal
 /// serve` might assume that the running member manages the stack.
-const LOCAL_STATE_NOTICE: &str = "Using local state in ./.anneal. Drift is repaired only while a command is running. To use a \
- running cluster instead, pass --endpoints HOST:PORT.";
+const LOCAL_STATE_NOTICE: &str =
+    "Using local state in ./.anneal. To use a cluster, pass --endpoints HOST:PORT.";
 
 /// Tells the user that a running `anneal ui` process will execute this command's actions. That
 /// process has its own environment variables, and may therefore use different credentials.
@@ -125,6 +125,13 @@ impl CliContext {
     /// Returns `true` if `--endpoints` or `ANNEAL_ENDPOINTS` is set.
     pub(crate) fn has_endpoints(&self) -> bool {
         !self.common.endpoints.is_empty()
+    }
+
+    /// Returns `true` if [`CliContext::open`] has a cluster or local state to connect to.
+    pub(crate) async fn has_cluster(&self) -> bool {
+        self.has_endpoints()
+            || Embedded::exists()
+            || TcpStream::connect(DEFAULT_ENDPOINT).await.is_ok()
     }
 
     /// Connects to the configured endpoints. Without endpoints, falls back to the embedded cluster

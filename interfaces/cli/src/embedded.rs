@@ -1,4 +1,4 @@
-//! The embedded single-member cluster in `./.anneal`. `anneal up` creates this cluster when no
+//! The embedded single-member cluster in `./.anneal`. `anneal apply` creates this cluster when no
 //! endpoints are configured, and other commands then use it by default.
 //!
 //! The member runs only for the duration of one command, and other commands can connect to the

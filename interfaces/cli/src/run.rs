@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{CommandFactory, FromArgMatches};
 
 use crate::cli::OutputChoice;
-use crate::command::{Cli, Command, settings};
+use crate::command::{Cli, Command, help, settings};
 use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
 use crate::{exit, log, suggestions, terraform_arguments};
@@ -73,6 +73,11 @@ const TERRAFORM_COMMANDS: [&str; 7] = [
 /// Parses `arguments`, runs the selected command and returns its exit code.
 pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     let arguments = suggestions::rewrite_help(arguments.into_iter().collect());
+    if matches!(&arguments[..], [_, topic, flag] if topic == "all" && flag == "--help") {
+        // Ignore a closed pipe, as in `anneal help all | head -1`.
+        let _ = Cli::command().print_long_help();
+        return 0;
+    }
     let (arguments, variables) = match add_environment_arguments(arguments.clone()) {
         Ok(added) => added,
         Err(failure) => {
@@ -141,7 +146,12 @@ fn add_environment_arguments(
 
 /// With `allows_repeats`, a flag on the command line overrides the same flag in `TF_CLI_ARGS*`.
 fn parse(arguments: &[OsString], allows_repeats: bool) -> Result<Cli, clap::Error> {
-    let mut root = Cli::command().args_override_self(allows_repeats);
+    let mut root = help::with_overview(Cli::command()).args_override_self(allows_repeats);
+    if arguments.iter().any(|word| word == "-h")
+        && let Some(name @ ("plan" | "apply" | "destroy")) = subcommand_name(arguments).as_deref()
+    {
+        root = help::with_common_flags(root, name);
+    }
     let mut matches = root.try_get_matches_from_mut(arguments)?;
     Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut root))
 }
@@ -161,12 +171,12 @@ fn rewrite_terraform_flags(mut arguments: Vec<OsString>) -> Vec<OsString> {
     ) {
         arguments = rewrite_switches(arguments);
     }
-    if command.is_some_and(|command| TERRAFORM_COMMANDS.contains(&command.as_str())) {
-        for word in arguments.iter_mut().take_while(|word| *word != "--") {
-            let text = word.to_str().unwrap_or_default();
-            if is_terraform_flag(text.split('=').next().unwrap_or_default()) {
-                *word = format!("-{text}").into();
-            }
+    let is_shared = command.is_some_and(|command| TERRAFORM_COMMANDS.contains(&command.as_str()));
+    for word in arguments.iter_mut().take_while(|word| *word != "--") {
+        let text = word.to_str().unwrap_or_default();
+        let flag = text.split('=').next().unwrap_or_default();
+        if flag == "-var" || (is_shared && is_terraform_flag(flag)) {
+            *word = format!("-{text}").into();
         }
     }
     arguments

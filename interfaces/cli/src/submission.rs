@@ -103,12 +103,13 @@ impl TemplateBundle {
         if !has_invalid_encoding {
             problems = found;
         }
-        problems.extend(duplicate_parameter_warnings(&inputs.parameters));
+        let parameters = inputs.parameters.pairs()?;
+        problems.extend(duplicate_parameter_warnings(&parameters));
         let bundle = Self {
             document,
             environments,
             files,
-            parameters: inputs.parameters.clone(),
+            parameters,
         };
         Ok(LoadedInputs {
             bundle,
@@ -296,6 +297,7 @@ fn read_bounded(source: impl Read, limit: usize) -> io::Result<Option<Bytes>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::Parameters;
     use crate::limits::TemplateLimits;
 
     fn load_template(template: &str, files: &[(&str, &[u8])]) -> LoadedInputs {
@@ -316,9 +318,11 @@ mod tests {
         let parameters = parameters.iter();
         let inputs = TemplateInputs {
             environments: Vec::new(),
-            parameters: parameters
-                .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
-                .collect(),
+            parameters: Parameters(
+                parameters
+                    .map(|(name, value)| format!("{name}={value}"))
+                    .collect(),
+            ),
             limits: TemplateLimits::default(),
         };
         TemplateBundle::load(&document, &inputs).expect("the template should be readable")
@@ -352,7 +356,7 @@ mod tests {
         write("c.yaml", "c: { type: lib/a.yaml }\n");
         let inputs = TemplateInputs {
             environments: Vec::new(),
-            parameters: Vec::new(),
+            parameters: Parameters::default(),
             limits: TemplateLimits::default(),
         };
         let found = TemplateBundle::load(&directory.path().join("web.yaml"), &inputs);

@@ -14,11 +14,11 @@ use crate::command::Cli;
 /// words with the tip to print.
 const TIPS: &[(&[&str], &str)] = &[
     (
-        &["diff", "--dry-run"],
+        &["diff", "preview", "--dry-run"],
         "to preview changes, run: anneal plan",
     ),
     (
-        &["deploy"],
+        &["deploy", "create", "update"],
         "to create or update a stack, run: anneal apply",
     ),
     (
@@ -29,7 +29,10 @@ const TIPS: &[(&[&str], &str)] = &[
         &["refresh", "drift", "--refresh-only"],
         "to detect drift, run: anneal stack check STACK --report-only",
     ),
-    (&["--var"], "to set a parameter, pass -p NAME=VALUE"),
+    (
+        &["import"],
+        "to import an object, run: anneal apply --import RESOURCE=ID, or write an `import` block",
+    ),
     (
         &["--var-file"],
         "to read parameters from an environment file, pass -e FILE",
@@ -215,7 +218,11 @@ fn subcommand_tip(tree: &Command, path: &[OsString], word: &str) -> Option<Strin
 /// Suggests the full command if `word` exists elsewhere in the command tree, such as `anneal stack
 /// list` for `anneal list`. Searches the top level and the [`STACK_GROUPS`].
 fn misplaced(tree: &Command, word: &str) -> Option<String> {
-    let has_word = |group: &Command| group.find_subcommand(word).is_some();
+    let has_word = |group: &Command| {
+        group
+            .find_subcommand(word)
+            .is_some_and(|found| !found.is_hide_set())
+    };
     if has_word(tree) {
         return Some(format!("did you mean: anneal {word}"));
     }
@@ -282,12 +289,13 @@ mod tests {
     #[test]
     fn suggestions_name_the_command_with_the_same_meaning() {
         for (arguments, command) in [
-            ("outputs", "anneal stack outputs"),
+            ("outputs", "anneal output"),
             ("explain", "anneal stack explain"),
             ("refresh", "anneal stack check"),
             ("state", "anneal stack resources"),
             ("taint", "--replace"),
-            ("stack up", "anneal up"),
+            ("stack apply", "anneal apply"),
+            ("create", "anneal apply"),
             ("stack ls", "anneal stack list"),
             ("stack lsit", "anneal stack list"),
             ("stacks", "anneal stack"),
@@ -302,7 +310,7 @@ mod tests {
 
     #[test]
     fn unrelated_commands_are_not_suggested() {
-        for arguments in ["upload", "fmt", "engine delete", "tls logs"] {
+        for arguments in ["upload", "stack up", "fmt", "engine delete", "tls logs"] {
             assert_eq!(tip_for(arguments), "", "{arguments}");
         }
     }

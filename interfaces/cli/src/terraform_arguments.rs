@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anneal_tfconfig::run::is_configuration;
 use clap::CommandFactory as _;
 
-use crate::command::{Cli, DEFAULT_TEMPLATE, is_configuration_plan};
+use crate::command::{Cli, Target, is_configuration_plan};
 use crate::exit::{Failure, Outcome};
 
 /// Returns the variables that are set for `command`, in the order in which OpenTofu inserts their
@@ -47,9 +47,7 @@ pub(crate) fn selects_configuration(arguments: &[OsString]) -> bool {
         ids.find_map(|id| matches.try_get_raw(id).ok()??.next()),
     ) {
         ("init" | "console", _) => true,
-        ("output", _) | (_, None) => {
-            !base.join(DEFAULT_TEMPLATE).exists() && is_configuration(base)
-        }
+        ("output", _) | (_, None) => matches!(Target::default_in(base), Target::Directory(_)),
         (_, Some(path)) => {
             let path = base.join(path);
             is_configuration(&path) || is_configuration_plan(&path)

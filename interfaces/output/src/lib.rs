@@ -10,6 +10,7 @@ pub mod columns;
 mod difference;
 pub mod dot;
 pub mod duration;
+pub mod events;
 pub mod exit;
 pub mod held;
 pub mod history;

@@ -82,7 +82,7 @@ pub fn render(
         };
         let origin = name_origin.map(|it| format!(", named after {}", text::one_line(it)));
         let origin = origin.unwrap_or_default();
-        sections.extend([format!("Stack {stack} ({base}{origin}):\n"), listed]);
+        sections.extend([format!("Changes to {stack} ({base}{origin}):\n"), listed]);
     }
     sections.push(notes(summary, resources));
     sections.push(destruction_warnings(resources));
@@ -248,33 +248,7 @@ fn conclusion(summary: &v1::PreviewSummary, resources: &[v1::PreviewResource]) -
     }
 }
 
-/// Formats a plan's totals, such as `2 to create`. Uncommon categories, such as imports, are
-/// omitted if their count is zero.
+/// Formats the last line of a plan, which has its totals.
 pub fn summary_line(resources: &[v1::PreviewResource]) -> String {
-    let count = |effect| {
-        resources
-            .iter()
-            .filter(|it| Effect::of(it) == effect)
-            .count()
-    };
-    let replaced: u64 = resources.iter().map(|it| it.delete_replaced).sum();
-    let deleted = count(Effect::Delete) + usize::try_from(replaced).unwrap_or_default();
-    let parts = [
-        (count(Effect::Import), "to import", false),
-        (count(Effect::NotImportable), "not importable", false),
-        (count(Effect::Create), "to create", true),
-        (count(Effect::Update), "to update", true),
-        (count(Effect::Replace), "to replace", true),
-        (deleted, "to delete", true),
-        (count(Effect::Reuse), "to reuse", false),
-        (count(Effect::MayReplace), "may be replaced", false),
-        (count(Effect::MayDelete), "may be deleted", false),
-        (count(Effect::Unchanged), "unchanged", false),
-    ];
-    let parts: Vec<String> = parts
-        .into_iter()
-        .filter(|(number, _, is_common)| *number > 0 || *is_common)
-        .map(|(number, label, _)| format!("{number} {label}"))
-        .collect();
-    format!("Plan: {}.", parts.join(", "))
+    format!("Plan: {}.", anneal_plan::totals(resources))
 }

@@ -12,9 +12,10 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::time::timeout;
 
 use super::running::RunningActions;
-use super::{is_interactive, note, table, text};
+use super::{is_interactive, note, text};
 use crate::address::with_addresses;
 use crate::duration::FOREVER;
+use crate::events::EventColumns;
 use crate::exit::Outcome;
 
 /// Redraw interval that keeps the bar's elapsed time current when no events arrive.
@@ -41,11 +42,21 @@ pub enum Progress {
 impl Progress {
     /// Creates a display on standard output. Without a terminal, a status line is printed every
     /// `interval`, because CI systems may kill silent jobs.
-    pub fn on_stdout(interval: Option<Duration>) -> Self {
+    pub fn on_stdout(interval: Option<Duration>, columns: EventColumns) -> Self {
+        let events = EventLines {
+            columns,
+            ..EventLines::default()
+        };
         if is_interactive() {
-            Self::Bar(Box::new(BarDisplay::new()))
+            Self::Bar(Box::new(BarDisplay {
+                events,
+                ..BarDisplay::new()
+            }))
         } else {
-            Self::Lines(Box::new(LineDisplay::new(interval)))
+            Self::Lines(Box::new(LineDisplay {
+                events,
+                ..LineDisplay::new(interval)
+            }))
         }
     }
 
@@ -100,7 +111,7 @@ impl Progress {
         }
     }
 
-    /// Disables progress output if the pipe was closed, as in `anneal up | head -1`. The wait
+    /// Disables progress output if the pipe was closed, as in `anneal apply | head -1`. The wait
     /// continues.
     fn silence_on_broken_pipe(&mut self, result: Outcome) -> Outcome {
         match result {
@@ -185,7 +196,7 @@ impl Progress {
 pub struct BarDisplay {
     bar: ProgressBar,
     running: RunningActions,
-    reasons: LastErrors,
+    events: EventLines,
     counts: v1::Counts,
 }
 
@@ -198,14 +209,15 @@ impl BarDisplay {
         Self {
             bar,
             running: RunningActions::default(),
-            reasons: LastErrors::default(),
+            events: EventLines::default(),
             counts: v1::Counts::default(),
         }
     }
 
     fn event(&mut self, event: &v1::Event) {
-        if is_notable(event) {
-            let line = self.reasons.line(event);
+        if is_notable(event)
+            && let Some(line) = self.events.line(event)
+        {
             self.bar.suspend(|| println_quietly(&line));
         }
         self.draw();
@@ -258,7 +270,7 @@ pub struct LineDisplay {
     /// Time of the last status line.
     last_status_at: Instant,
     running: RunningActions,
-    reasons: LastErrors,
+    events: EventLines,
 }
 
 impl LineDisplay {
@@ -271,7 +283,7 @@ impl LineDisplay {
             interval,
             last_status_at: Instant::now(),
             running: RunningActions::default(),
-            reasons: LastErrors::default(),
+            events: EventLines::default(),
         }
     }
 
@@ -309,8 +321,11 @@ impl LineDisplay {
         // For a large stack, print only notable events. `self.total` is 0 until the stack's size is
         // known, so the first events, which announce the change, are always printed.
         let should_print = self.total <= MAX_RESOURCES_FOR_EVENTS || is_notable(event);
-        if should_print && !self.status_only {
-            print(&self.reasons.line(event))?;
+        if should_print
+            && !self.status_only
+            && let Some(line) = self.events.line(event)
+        {
+            print(&line)?;
         }
         Ok(())
     }
@@ -366,28 +381,40 @@ fn is_notable(event: &v1::Event) -> bool {
     }
 }
 
-/// The last error printed for each resource, used to avoid repeating the same error on every retry.
+/// Formats the events of a change, and omits those that would say something twice.
 #[derive(Default)]
-struct LastErrors(HashMap<String, String>);
+struct EventLines {
+    columns: EventColumns,
+    /// The last error printed for each resource.
+    errors: HashMap<String, String>,
+}
 
-impl LastErrors {
-    fn line(&mut self, event: &v1::Event) -> String {
-        let is_error = matches!(event.kind.as_str(), "failed" | "retrying" | "unknown");
-        if !is_error || event.text.is_empty() {
-            return table::event_without_stack(event);
+impl EventLines {
+    fn line(&mut self, event: &v1::Event) -> Option<String> {
+        match event.kind.as_str() {
+            // The command's result says how the change ended, and a refresh is only a step towards
+            // the next event of its resource.
+            "converged" | "stuck" | "deleted" | "looked" => return None,
+            "failed" | "retrying" | "unknown" if !event.text.is_empty() => {}
+            _ => return Some(self.columns.line(event)),
         }
-        let last = self.0.get(&event.resource);
+        let last = self.errors.get(&event.resource);
         let added = last.and_then(|last| event.text.strip_prefix(last));
         if let Some(added) = added.filter(|added| added.is_empty() || added.starts_with('\n')) {
-            return table::event_without_stack(&v1::Event {
-                text: format!("same error as before{added}"),
-                ..event.clone()
+            let text = added.trim_start().to_owned();
+            let is_new = event.kind == "failed" || !text.is_empty();
+            return is_new.then(|| {
+                self.columns.line(&v1::Event {
+                    text,
+                    ..event.clone()
+                })
             });
         }
-        if self.0.len() < MAX_CACHED_ERRORS {
-            self.0.insert(event.resource.clone(), event.text.clone());
+        if self.errors.len() < MAX_CACHED_ERRORS {
+            self.errors
+                .insert(event.resource.clone(), event.text.clone());
         }
-        table::event_without_stack(event)
+        Some(self.columns.line(event))
     }
 }
 
@@ -402,21 +429,26 @@ mod tests {
 
     #[test]
     fn repeated_error_is_printed_only_once() {
-        let mut reasons = LastErrors::default();
-        let mut line = |kind: &str, text: &str| {
-            reasons.line(&v1::Event {
+        let mut lines = EventLines::default();
+        for (kind, text, expected) in [
+            ("unknown", "exit code 7", Some("unknown    exit code 7")),
+            ("retrying", "exit code 7", None),
+            ("looked", "refreshed: does not exist", None),
+            ("failed", "exit code 7", Some("failed")),
+            ("retrying", "exit code 71", Some("retrying   exit code 71")),
+            ("failed", "exit code 71\nhint", Some("failed     hint")),
+            ("created", "exit code 71", Some("created    exit code 71")),
+        ] {
+            let line = lines.line(&v1::Event {
                 resource: "db".into(),
                 kind: kind.into(),
                 text: text.into(),
                 ..Default::default()
-            })
-        };
-        assert!(line("retrying", "exit code 7").ends_with("db  retrying  exit code 7"));
-        assert!(line("failed", "exit code 7").ends_with("db  failed  same error as before"));
-        assert!(line("retrying", "exit code 8").ends_with("exit code 8"));
-        assert!(line("retrying", "exit code 81").ends_with("exit code 81"));
-        assert!(line("unknown", "lost").ends_with("lost"));
-        assert!(line("failed", "lost\nhint").ends_with("same error as before\n    hint"));
-        assert!(line("created", "exit code 8").ends_with("exit code 8"));
+            });
+            let shown = line
+                .as_deref()
+                .map(|line| line.split_once("db  ").unwrap().1);
+            assert_eq!(shown, expected, "{kind} {text}");
+        }
     }
 }

@@ -338,48 +338,6 @@ fn desired(revision: u64) -> String {
     }
 }
 
-/// Formats an event as a log line.
-pub fn event(event: &v1::Event) -> String {
-    let subject = if event.resource.is_empty() {
-        event.stack.clone()
-    } else {
-        format!("{}/{}", event.stack, with_addresses(&event.resource))
-    };
-    event_about(event, &subject)
-}
-
-/// Formats an event without the stack prefix, for output that concerns a single stack.
-pub fn event_without_stack(event: &v1::Event) -> String {
-    let subject = if event.resource.is_empty() {
-        &event.stack
-    } else {
-        &event.resource
-    };
-    event_about(event, &with_addresses(subject))
-}
-
-fn event_about(event: &v1::Event, subject: &str) -> String {
-    let kind = text::display_name(&event.kind);
-    let line = format!(
-        "{}  {subject}  {kind}  {}",
-        text::time(event.time_ms),
-        text::indented(
-            &with_addresses(without_repeated_kind(&kind, &event.text)),
-            4
-        )
-    );
-    line.trim_end().to_string()
-}
-
-/// Removes the part of an event's message that only repeats the event's kind.
-fn without_repeated_kind<'a>(kind: &str, message: &'a str) -> &'a str {
-    match message.split_once(": ") {
-        Some((label, detail)) if label == kind => detail,
-        None if kind.rsplit(' ').next() == Some(message) => "",
-        _ => message,
-    }
-}
-
 /// Column headers of the member table.
 pub const MEMBER_COLUMNS: &[&str] = &["id", "address", "role", "last log", "applied", "reachable"];
 
@@ -592,17 +550,6 @@ mod tests {
             json: "\"hunter2\"".into(),
             sensitive: true,
             ..Default::default()
-        }
-    }
-
-    #[test]
-    fn event_message_does_not_repeat_its_kind() {
-        for (kind, message, expected) in [
-            ("refreshed", "refreshed: does not exist", "does not exist"),
-            ("instance deleted", "deleted", ""),
-            ("failed", "create: disk full", "create: disk full"),
-        ] {
-            assert_eq!(without_repeated_kind(kind, message), expected);
         }
     }
 

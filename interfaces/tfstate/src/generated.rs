@@ -52,7 +52,7 @@ impl GeneratedTemplate {
     }
 
     /// Writes the template to `path` and its secrets next to it, and returns the created files. A
-    /// comment at the top of the template shows the `anneal up` command for `stack` and
+    /// comment at the top of the template shows the `anneal apply` command for `stack` and
     /// `environments`.
     ///
     /// # Errors
@@ -65,12 +65,12 @@ impl GeneratedTemplate {
         environments: &[PathBuf],
     ) -> Result<Vec<PathBuf>, Error> {
         let secrets = (!self.secrets.0.is_empty()).then(|| path.with_extension("secrets.yaml"));
-        let mut command = "anneal up".to_owned();
+        let mut command = "anneal apply".to_owned();
         for file in environments.iter().chain(&secrets) {
             command += &format!(" -e {}", file.display());
         }
         if path.file_stem().is_none_or(|stem| stem != stack) {
-            command += &format!(" {stack} -f");
+            command += &format!(" --stack {stack} -f");
         }
         let command = printable(&format!("{command} {}", path.display()));
         let text = format!(

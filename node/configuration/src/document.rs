@@ -39,8 +39,10 @@ pub(crate) fn counts(plan: &Plan, instances: &[PlannedInstance]) -> v1::PreviewS
         update: count(|action| action == Action::Update),
         replace: count(Action::is_replace),
         delete: count(|action| action == Action::Delete),
+        forget: count(|action| action == Action::Forget),
         unchanged: count(|action| action == Action::NoOp),
         import: instances.iter().filter(|it| it.import.is_some()).count() as u64,
+        changes: render::totals(plan).to_string(),
         drifted: plan.drift.len() as u64,
         deferred: plan.deferred.keys().map(ToString::to_string).collect(),
         ..v1::PreviewSummary::default()

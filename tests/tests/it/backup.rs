@@ -138,7 +138,7 @@ fn restored_cluster_stays_paused_until_resumed() {
     let rejected = cluster.anneal().run(&["up", "later", "-f", template]);
     assert_eq!(rejected.code, 3, "{}{}", rejected.out, rejected.err);
     assert!(
-        rejected.out.contains("anneal up --adopt"),
+        rejected.out.contains("anneal apply --adopt"),
         "{}",
         rejected.out
     );

@@ -122,6 +122,18 @@ pub(crate) struct BaseRevision {
     pub(crate) base_revision: Option<u64>,
 }
 
+/// Flags that keep the inputs of a stack's current template.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
+pub(crate) struct KeptInputs {
+    /// Keep the current value of any template input that is not specified
+    #[arg(long)]
+    pub(crate) keep: bool,
+
+    /// With --keep, reset a parameter to its default. May be repeated
+    #[arg(long = "clear-parameter", value_name = "KEY", requires = "keep")]
+    pub(crate) clear_parameters: Vec<String>,
+}
+
 /// Options for importing existing objects.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub(crate) struct Imports {

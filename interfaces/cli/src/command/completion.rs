@@ -205,7 +205,7 @@ fn next(words: &[String]) -> Option<ExpectedName> {
     }
     let next = command.get_positionals().nth(positionals.len())?;
     match next.get_id().as_str() {
-        "stack" | "name" => Some(ExpectedName::Stack),
+        "stack" | "name" | "source" => Some(ExpectedName::Stack),
         "resource" => positionals
             .first()
             .map(|stack| ExpectedName::ResourceOf((*stack).clone())),

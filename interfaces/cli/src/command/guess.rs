@@ -43,7 +43,7 @@ pub(super) async fn confirm_only_stack(
     }
     output::note(&format!(
         "warning: no stack was specified, and {stack} is the only stack in the cluster\n  \
-         to delete it explicitly, run `anneal down {}`",
+         to delete it explicitly, run `anneal destroy {}`",
         stack.name
     ));
     if confirm::is_attended() {
@@ -65,7 +65,8 @@ pub(super) async fn confirm_template(
     confirmation: Confirmation,
     request: &mut PlanRequest,
 ) -> Outcome {
-    if confirmation.yes || request.submission.plan_id.is_some() {
+    let submission = &request.submission;
+    if confirmation.yes || submission.plan_id.is_some() || submission.verb != v1::Verb::Up {
         return Ok(());
     }
     let Some(mismatch) = find_mismatch(&session.client, request, &ctx.template_limits()).await
@@ -82,7 +83,7 @@ pub(super) async fn confirm_template(
         }
         _ => return Ok(()),
     };
-    let warning = warning(mismatch, request, plan.summary.delete, "up");
+    let warning = warning(mismatch, request, plan.summary.delete);
     if !confirm::is_attended() {
         output::note(&format!(
             "{warning}\n  continuing, because there is no terminal to ask on; to review a change \
@@ -114,16 +115,14 @@ pub(super) async fn warn_about_template(
         && let Some(mismatch) =
             find_mismatch(&session.client, request, &ctx.template_limits()).await
     {
-        output::note(&warning(mismatch, request, deleted, "apply"));
+        output::note(&warning(mismatch, request, deleted));
     }
 }
 
-/// Formats the warning that a template may be meant for another stack. `verb` is the subcommand
-/// being run, such as `up`, and determines which flags the warning suggests.
-fn warning(mismatch: Mismatch, request: &PlanRequest, deleted: u64, verb: &str) -> String {
+/// Formats the warning that a template may be meant for another stack.
+fn warning(mismatch: Mismatch, request: &PlanRequest, deleted: u64) -> String {
     let (file, stack) = (&request.submission.document.name, request.stack());
     let deleted = text::pluralize(deleted, "resource");
-    let name = if verb == "up" { "NAME" } else { "--stack NAME" };
     match mismatch {
         Mismatch::Empty => format!(
             "warning: {file} declares no resources\n  \
@@ -132,7 +131,7 @@ fn warning(mismatch: Mismatch, request: &PlanRequest, deleted: u64, verb: &str) 
         Mismatch::Unrelated => format!(
             "warning: stack {stack} already exists, and may belong to another project\n  \
              applying {file} deletes {deleted} from the existing stack\n  \
-             to create a separate stack, run `anneal {verb} {name} -f {file}`"
+             to create a separate stack, run `anneal apply --stack NAME -f {file}`"
         ),
     }
 }

@@ -12,8 +12,10 @@ pub(crate) mod failpoints;
 mod guess;
 #[cfg(feature = "openstack")]
 mod heat;
+pub(crate) mod help;
 mod login;
 pub(crate) mod manual;
+mod mistakes;
 mod namespaces;
 mod plan;
 mod policy;
@@ -24,6 +26,7 @@ mod secret;
 pub(crate) mod serve;
 pub(crate) mod settings;
 pub(crate) mod stack;
+mod stack_name;
 mod target;
 pub(crate) mod tls;
 pub(crate) mod token;
@@ -43,25 +46,27 @@ use crate::limits::TemplateLimits;
 
 pub(crate) use plan::is_configuration_plan;
 pub(crate) use root::Cli;
-pub(crate) use target::DEFAULT_TEMPLATE;
+pub(crate) use target::Target;
 
 /// Top-level subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Show the changes that a template or a directory of .tf files requires, without applying them
+    /// Show the changes that a template or .tf files require
     Plan(plan::Plan),
     /// Show a plan, ask for confirmation, and apply exactly that plan
     Apply(plan::apply::Apply),
-    /// Show the plan to delete a stack, ask for confirmation, and delete the stack
+    /// Show the plan to delete a stack, ask for confirmation, and apply it
     Destroy(plan::apply::Destroy),
     /// List, approve, reject and apply the plans that await a review
     #[command(subcommand)]
     Review(plan::review::Review),
-    /// Print the outputs of a directory's stack, as Terraform does
+    /// Print the outputs of a stack
     Output(configuration::Output),
-    /// Create or update a stack and wait for it to converge
+    /// Create or update a stack and wait for it to converge. Use `anneal apply --yes` instead
+    #[command(hide = true)]
     Up(up::Up),
-    /// Delete a stack and wait for the deletion to complete
+    /// Delete a stack and wait for the deletion to complete. Use `anneal destroy --yes` instead
+    #[command(hide = true)]
     Down(down::Down),
     /// Run a cluster member
     Serve(Box<serve::Serve>),
@@ -75,10 +80,10 @@ pub(crate) enum Command {
     Init(configuration::Init),
     /// Evaluate expressions of the Terraform language
     Console(configuration::Console),
-    /// Manage stacks
+    /// List, inspect, check, pause and roll back stacks
     #[command(subcommand)]
     Stack(stack::Stack),
-    /// Manage individual resources in a stack
+    /// Inspect, retry and signal the resources of a stack
     #[command(subcommand)]
     Resource(resource::Resource),
     /// Manage the cluster and its members

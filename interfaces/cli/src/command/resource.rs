@@ -10,6 +10,7 @@ use anneal_client::{Client, Error, Read, RequestId, ResourceName, v1};
 use clap::{Args, Subcommand};
 
 use super::stack::{ReadArgs, show};
+use super::target::resolve_name;
 use crate::address;
 use crate::cli::{OutputFormat, RequestTimeout, WaitArgs};
 use crate::client_error::failure;
@@ -50,7 +51,7 @@ pub(crate) enum Resource {
 /// Positional arguments that select a resource.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ResourceArgs {
-    /// Name of the stack
+    /// Name of the stack, its template file or its directory
     stack: String,
 
     /// Name or Terraform address of the resource
@@ -197,7 +198,18 @@ impl Resource {
         }
     }
 
-    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+    pub(crate) async fn run(mut self, ctx: &CliContext) -> Outcome {
+        let (Self::Show(Show { target, .. })
+        | Self::Explain(Explain { target, .. })
+        | Self::Logs(logs::Logs { target, .. })
+        | Self::Retry(Retry { target, .. })
+        | Self::Restart(Restart { target, .. })
+        | Self::Resolve(Resolve { target, .. })
+        | Self::Signal(signal::Signal { target, .. })
+        | Self::Metadata(signal::Metadata { target, .. })
+        | Self::ClearHook(signal::ClearHook { target, .. })
+        | Self::Mark(Mark { target, .. })) = &mut self;
+        resolve_name(ctx, &mut target.stack).await?;
         match self {
             Self::Show(show) => show.run(ctx).await,
             Self::Explain(explain) => explain.run(ctx).await,

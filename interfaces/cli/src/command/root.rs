@@ -9,11 +9,11 @@ use crate::cli::GlobalArgs;
 use crate::command::Command;
 use crate::duration;
 
-/// Deploy infrastructure from a template and keep it in the declared state.
+/// Deploy a template or .tf files, and keep the infrastructure as declared
 ///
-/// Without --endpoints, commands use the embedded single-member cluster in ./.anneal, which `anneal
-/// plan`, `apply` or `up` creates. If ./.anneal does not exist, commands connect to the member at
-/// 127.0.0.1:7400. A directory of .tf files uses a member only with --endpoints.
+/// Without --endpoints, commands use the local state in ./.anneal, which `anneal plan` or `apply`
+/// creates. If ./.anneal does not exist, commands connect to the member at 127.0.0.1:7400. A
+/// directory of .tf files has its own local state, and uses a member only with --endpoints.
 #[derive(Debug, Parser)]
 #[command(
     name = "anneal",
@@ -26,8 +26,8 @@ use crate::duration;
     after_help = EXIT_CODES
 )]
 pub(crate) struct Cli {
-    /// Timeout for each request, such as 10s. Note that `plan`, `apply`, `up`, `stack create` and
-    /// `stack update` have their own --timeout, which limits how long the stack may take to converge
+    /// Timeout for each request, such as 10s. Note that `plan` and `apply` have their own --timeout,
+    /// which limits how long the stack may take to converge
     #[arg(long = "timeout", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) call_timeout: Option<Duration>,
 

@@ -1,277 +1,305 @@
-//! Determines the template and the stack that the arguments of a command refer to.
+//! Resolves the arguments of every command to a template file, a directory of `.tf` files or a
+//! stack name.
+//!
+//! A word such as `site` or `web.yaml` can be both a path and a stack name, and [`resolve`] decides
+//! which. `./site` is always a path, and `--stack site` is always a name.
 
 use std::path::{Path, PathBuf};
 
-use anneal_client::{Client, Error, Read, StackName, v1};
+use anneal_client::{Client, StackName};
 use anneal_node::submit::check_name;
+use anneal_tfconfig::run::is_configuration;
 
+use super::configuration::{self, Variables, find_stack};
+use super::mistakes::mistaken_path;
+pub(crate) use super::mistakes::{
+    ambiguous_directory, did_you_mean, no_configuration, no_template, wrong_path,
+};
+pub(crate) use super::stack_name::{default_stack_name, name_origin};
 use crate::client_error::failure;
-use crate::context::CliContext;
+use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
 
 /// Template file used when no file is specified.
 pub(crate) const DEFAULT_TEMPLATE: &str = "anneal.yaml";
-/// Maximum edit distance at which an existing file is suggested for a missing file.
-const MAX_TYPO_DISTANCE: usize = 2;
 
-/// A template file and the stack to which it is submitted.
+/// What the arguments of a command refer to.
 #[derive(Debug)]
-pub(super) struct Target {
-    pub(super) file: PathBuf,
-    pub(super) stack: StackName,
-    /// Whether the stack name was derived from the template's path.
-    is_derived: bool,
+pub(crate) enum Target {
+    /// A template file. Without `stack`, the stack is named after the file.
+    Template {
+        file: PathBuf,
+        stack: Option<String>,
+    },
+    /// A directory of `.tf` files.
+    Directory(PathBuf),
+    /// A stack, with the template that the cluster stores.
+    Stack(String),
+    /// No argument was given, and the working directory has no default.
+    Unspecified,
+}
+
+/// What a command does with its target.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Intent {
+    /// Plans or applies the target's files.
+    Submit,
+    /// Plans the deletion of the target's stack.
+    Destroy,
+    /// Only needs the name of an existing stack.
+    Manage,
 }
 
 impl Target {
-    /// Determines the template file and the stack name from the positional argument `name` and the
-    /// `--file` flag.
-    ///
-    /// `name` is normally the stack name. Without `--file`, `name` may instead be a template path,
-    /// such as `web.yaml`.
-    pub(super) async fn resolve(
+    /// Returns the template or the directory of `.tf` files at the path `argument`.
+    pub(crate) fn of_path(argument: &str) -> Option<Self> {
+        if is_configuration(Path::new(argument)) {
+            return Some(Self::Directory(argument.into()));
+        }
+        is_template(argument).then(|| Self::template(argument, None))
+    }
+
+    /// Returns the target of a command without arguments that runs in `directory`.
+    pub(crate) fn default_in(directory: &Path) -> Self {
+        if directory.join(DEFAULT_TEMPLATE).exists() {
+            Self::template(DEFAULT_TEMPLATE, None)
+        } else if is_configuration(directory) {
+            Self::Directory(".".into())
+        } else {
+            Self::Unspecified
+        }
+    }
+
+    fn template(file: impl Into<PathBuf>, stack: Option<&str>) -> Self {
+        let (file, stack) = (file.into(), stack.map(str::to_owned));
+        Self::Template { file, stack }
+    }
+
+    /// Opens a session, and finds the target's stack. With local state, first changes into the
+    /// directory of `.tf` files, which holds that state.
+    pub(crate) async fn open(
+        &self,
         ctx: &CliContext,
-        mut name: Option<String>,
-        mut file: Option<PathBuf>,
-    ) -> Outcome<Self> {
-        if file.is_none()
-            && let Some(path) = name.take_if(|name| has_template_extension(name))
-        {
-            if is_legacy_stack_name(ctx, &path).await? {
-                name = Some(path);
-            } else if Path::new(&path).exists() {
-                file = Some(path.into());
-            } else {
-                return Err(missing_template(&path));
+        variables: &Variables,
+        purpose: Purpose,
+    ) -> Outcome<(Session, StackName)> {
+        let identity = match self {
+            Self::Directory(path) => Some(configuration::locate(ctx, path, variables)?),
+            _ => None,
+        };
+        let session = ctx.open(purpose).await?;
+        let name = match (self, identity) {
+            (_, Some(identity)) => configuration::existing_stack(ctx, &session, &identity).await,
+            (Self::Template { file, stack: None }, _) => default_stack_name(file),
+            (
+                Self::Template {
+                    stack: Some(name), ..
+                }
+                | Self::Stack(name),
+                _,
+            ) => Ok(name.clone()),
+            // The local state belongs to this directory, so its only stack is a safe default. The
+            // only stack of a cluster may be unrelated to this directory.
+            _ if session.is_embedded() => only_stack_name(ctx, &session.client).await,
+            _ => Err(Failure::Usage(format!(
+                "no stack specified, and no .tf files or {DEFAULT_TEMPLATE} in this directory; \
+                 pass a template, a directory or --stack NAME"
+            ))),
+        };
+        match name {
+            Ok(name) => Ok((session, ctx.stack(&name))),
+            Err(failure) => {
+                session.close().await;
+                Err(failure)
             }
         }
-        let file = template_path(file.as_deref())?;
-        let is_derived = name.is_none();
-        let name = name.map_or_else(|| default_stack_name(&file), Ok)?;
-        Ok(Self {
-            file,
-            stack: ctx.stack(&name),
-            is_derived,
-        })
-    }
-
-    /// Returns the template's path if the stack name was derived from that path.
-    pub(super) fn named_after(&self) -> Option<PathBuf> {
-        self.is_derived.then(|| self.file.clone())
     }
 }
 
-fn template_path(given: Option<&Path>) -> Outcome<PathBuf> {
-    match given {
-        Some(file) => Ok(file.to_path_buf()),
-        None if Path::new(DEFAULT_TEMPLATE).exists() => Ok(DEFAULT_TEMPLATE.into()),
-        None => Err(Failure::Usage(format!(
-            "no template specified and no {DEFAULT_TEMPLATE} in this directory; pass the path of \
-             a .yaml or .json file, or use -f FILE for a file with any other name"
-        ))),
+/// Resolves a positional argument.
+pub(crate) async fn resolve(ctx: &CliContext, argument: &str, intent: Intent) -> Outcome<Target> {
+    let stack = Target::Stack(argument.to_owned());
+    let Some(path) = Target::of_path(argument) else {
+        let mistake = (intent != Intent::Manage).then(|| mistaken_path(argument, intent));
+        return match mistake.flatten() {
+            Some(mistake) if !may_be_stack(ctx, argument).await => Err(mistake),
+            _ => Ok(stack),
+        };
+    };
+    if !could_be_stack_name(argument) {
+        return Ok(path);
     }
+    // Each command prefers the meaning that the word had in earlier releases.
+    let is_stack = match (&path, intent) {
+        (Target::Directory(_), Intent::Submit | Intent::Destroy) if has_default_template() => true,
+        (Target::Directory(_), Intent::Submit | Intent::Destroy) => {
+            match languages(ctx, Some(argument)).await?.first() {
+                Some(language) if language.is_empty() => true,
+                // The directory has its own local state, so the stack cannot belong to it.
+                Some(_) if intent == Intent::Destroy && !ctx.has_endpoints() => {
+                    return Err(ambiguous_directory(argument));
+                }
+                _ => false,
+            }
+        }
+        (_, Intent::Submit) => {
+            has_default_template() && !languages(ctx, Some(argument)).await?.is_empty()
+        }
+        (_, Intent::Destroy | Intent::Manage) => may_be_stack(ctx, argument).await,
+    };
+    Ok(if is_stack { stack } else { path })
 }
 
-/// Returns `true` if the stack name argument is actually the path of an existing template file.
-pub(crate) fn is_template(name: &str) -> bool {
-    has_template_extension(name) && Path::new(name).is_file()
-}
-
-/// Returns `true` if the command names a stack but has no template to submit. This is the case if
-/// `argument` has no template extension, and neither `argument` nor `anneal.yaml` is an existing
-/// file.
-pub(super) fn is_stack_without_template(argument: &str) -> bool {
-    !has_template_extension(argument)
-        && !Path::new(argument).is_file()
-        && !Path::new(DEFAULT_TEMPLATE).exists()
-}
-
-fn has_template_extension(name: &str) -> bool {
-    let extension = Path::new(name).extension().and_then(|it| it.to_str());
-    matches!(extension, Some("yaml" | "yml" | "json"))
-}
-
-/// Builds the error for a missing template file. Suggests a similarly named template if possible.
-fn missing_template(path: &str) -> Failure {
-    let hint = did_you_mean(path, |it| it.to_str().is_some_and(is_template));
-    let other = "if you meant the argument as a stack name, also pass the template with -f FILE";
-    let hint = hint.as_deref().unwrap_or(other);
-    Failure::Usage(format!("template file {path} does not exist\n  {hint}"))
-}
-
-/// Builds a "did you mean" hint for a `path` that does not exist. Picks the most similar name in
-/// the same directory, among the entries that `fits` accepts.
-pub(super) fn did_you_mean(path: &str, fits: impl Fn(&Path) -> bool) -> Option<String> {
-    let path = Path::new(path);
-    let name = path.file_name()?.to_str()?;
-    let entries = std::fs::read_dir(Path::new(".").join(path.parent()?)).ok()?;
-    let (_, closest) = entries
-        .filter_map(|entry| entry.ok()?.file_name().into_string().ok())
-        .map(|it| {
-            (
-                strsim::damerau_levenshtein(name, &it),
-                path.with_file_name(it),
-            )
-        })
-        .filter(|(distance, sibling)| *distance <= MAX_TYPO_DISTANCE && fits(sibling))
-        .min()?;
-    Some(format!("did you mean {}?", closest.display()))
-}
-
-/// Returns the name of an existing stack, given either that name or the path of its template.
-pub(super) async fn existing_stack_name(
+/// Resolves the positional argument, `--file` and `--stack` of a command that plans.
+pub(crate) async fn select(
     ctx: &CliContext,
-    client: &Client,
-    argument: String,
-) -> Outcome<String> {
-    if is_template(&argument) && !stack_exists(ctx, client, &argument).await? {
-        return default_stack_name(Path::new(&argument));
+    (argument, file, stack): (Option<&str>, Option<&Path>, Option<&str>),
+    intent: Intent,
+) -> Outcome<Target> {
+    let unexpected =
+        |argument, reason| Failure::Usage(format!("unexpected argument {argument}: {reason}"));
+    let named_twice = "--stack already names the stack, so pass only the path of one existing \
+                       template file or directory";
+    match (argument, file, stack) {
+        (Some(name), Some(file), _) if is_configuration(file) => {
+            Err(unexpected(name, "to name the stack, pass --stack NAME"))
+        }
+        (None, Some(file), _) if is_configuration(file) => Ok(Target::Directory(file.into())),
+        (Some(name), Some(_), Some(_)) => Err(unexpected(name, named_twice)),
+        (_, Some(file), _) => match wrong_path(file) {
+            Some(problem) => Err(Failure::Usage(problem)),
+            None => Ok(Target::template(file, argument.or(stack))),
+        },
+        (Some(path), None, Some(_)) => match Target::of_path(path) {
+            Some(Target::Template { file, .. }) => Ok(Target::template(file, stack)),
+            Some(directory) => Ok(directory),
+            None => Err(mistaken_path(path, intent).unwrap_or(unexpected(path, named_twice))),
+        },
+        (Some(argument), None, None) => Ok(match resolve(ctx, argument, intent).await? {
+            Target::Stack(name) if intent == Intent::Submit && has_default_template() => {
+                Target::template(DEFAULT_TEMPLATE, Some(&name))
+            }
+            target => target,
+        }),
+        (None, None, _) => {
+            let named = stack.map(|name| Target::Stack(name.to_owned()));
+            let default = Target::default_in(Path::new("."));
+            if !matches!(default, Target::Directory(_)) {
+                return Ok(named.unwrap_or(default));
+            }
+            // Ignore the `.tf` files if the stack was created from a template. Without `--stack`, a
+            // deletion considers the stacks in local state.
+            if stack.is_some() || (intent == Intent::Destroy && !ctx.has_endpoints()) {
+                let languages = languages(ctx, stack).await?;
+                if !languages.is_empty() && languages.iter().all(String::is_empty) {
+                    return Ok(named.unwrap_or(Target::Unspecified));
+                }
+            }
+            Ok(default)
+        }
     }
-    Ok(argument)
 }
 
-async fn stack_exists(ctx: &CliContext, client: &Client, name: &str) -> Outcome<bool> {
-    // `name` may be a path such as `sites/web.yaml`, which is not a valid stack name. Such a stack
-    // cannot exist, so do not ask the cluster.
-    if check_name("stack name", name).is_err() {
-        return Ok(false);
+/// Replaces `argument` with the name of the existing stack that the argument refers to.
+pub(crate) async fn resolve_name(ctx: &CliContext, argument: &mut String) -> Outcome {
+    *argument = match resolve(ctx, argument, Intent::Manage).await? {
+        Target::Stack(name) => name,
+        Target::Template { file, .. } => default_stack_name(&file)?,
+        target => {
+            let variables = Variables::default();
+            let (session, stack) = target.open(ctx, &variables, Purpose::RequestOnly).await?;
+            session.close().await;
+            stack.name
+        }
+    };
+    Ok(())
+}
+
+/// Like [`resolve_name`], for a command that removes a stack without a plan. A valid stack name is
+/// never a path, or else repeating the command could remove a second stack.
+pub(crate) async fn resolve_name_to_remove(ctx: &CliContext, argument: &mut String) -> Outcome {
+    if could_be_stack_name(argument) {
+        return Ok(());
     }
-    match client.show_stack(&ctx.stack(name), Read::default()).await {
-        Ok(_) => Ok(true),
-        Err(Error::NotFound(_)) => Ok(false),
-        Err(error) => Err(failure(error)),
+    resolve_name(ctx, argument).await
+}
+
+/// Returns `false` if no stack is called `name`. Returns `true` if the lookup fails, so that an
+/// outage never changes the meaning of an argument.
+pub(crate) async fn may_be_stack(ctx: &CliContext, name: &str) -> bool {
+    if !could_be_stack_name(name) || !ctx.has_cluster().await {
+        return false;
     }
+    let Ok(session) = ctx.open(Purpose::RequestOnly).await else {
+        return true;
+    };
+    let found = find_stack(&session.client, &ctx.stack(name)).await;
+    session.close().await;
+    !matches!(found, Ok(None))
+}
+
+/// Returns the language of the stack `name` if that stack exists, or else of every stack in the
+/// namespace if `name` is `None`. The language of a template is empty.
+///
+/// Ignores the member at the default address, as a plan of a template or a directory does.
+async fn languages(ctx: &CliContext, name: Option<&str>) -> Outcome<Vec<String>> {
+    let mut languages = Vec::new();
+    if !ctx.has_endpoints() && !Embedded::exists() {
+        return Ok(languages);
+    }
+    ctx.with_session(Purpose::RequestOnly, async |client| {
+        let names = match name {
+            Some(name) => vec![name.to_owned()],
+            None => stack_names(ctx, client).await?,
+        };
+        // Fetch each stack, because a listing omits the language.
+        for name in names {
+            let stack = find_stack(client, &ctx.stack(&name)).await?;
+            languages.extend(stack.map(|stack| stack.language));
+        }
+        Ok(())
+    })
+    .await?;
+    Ok(languages)
+}
+
+async fn stack_names(ctx: &CliContext, client: &Client) -> Outcome<Vec<String>> {
+    let stacks = client.list_stacks(Some(ctx.namespace()), false).all().await;
+    let stacks = stacks.map_err(failure)?;
+    Ok(stacks.into_iter().map(|stack| stack.name).collect())
 }
 
 /// Returns the name of the only stack in the namespace.
 pub(super) async fn only_stack_name(ctx: &CliContext, client: &Client) -> Outcome<String> {
-    let stacks = client
-        .list_stacks(Some(ctx.namespace()), false)
-        .all()
-        .await
-        .map_err(failure)?;
-    match stacks.as_slice() {
-        [v1::Stack { name, .. }] => Ok(name.clone()),
-        [] => Err(Failure::new("no stack to delete")),
-        several => {
-            let names: Vec<_> = several.iter().map(|stack| stack.name.as_str()).collect();
-            Err(Failure::with_hint(
-                format!(
-                    "found {} stacks; specify which stack to delete",
-                    several.len()
-                ),
-                format!("available stacks: {}", names.join(", ")),
-            ))
-        }
+    match &stack_names(ctx, client).await?[..] {
+        [name] => Ok(name.clone()),
+        [] => Err(Failure::new("no stack exists in this namespace")),
+        names => Err(Failure::with_hint(
+            format!("found {} stacks; specify which stack", names.len()),
+            format!("available stacks: {}", names.join(", ")),
+        )),
     }
 }
 
-/// Returns `true` if an argument that looks like a file, such as `web.yaml`, must be treated as a
-/// stack name.
-///
-/// Earlier releases read the argument as a stack name, and deployed `anneal.yaml` to that stack.
-/// That behavior is kept if both the stack and `anneal.yaml` exist.
-async fn is_legacy_stack_name(ctx: &CliContext, name: &str) -> Outcome<bool> {
-    Ok(Path::new(DEFAULT_TEMPLATE).exists() && is_existing_stack(ctx, name).await?)
+pub(crate) fn could_be_stack_name(argument: &str) -> bool {
+    check_name("stack name", argument).is_ok()
 }
 
-/// Returns `true` if the selected cluster or the local state has a stack called `name`.
-pub(super) async fn is_existing_stack(ctx: &CliContext, name: &str) -> Outcome<bool> {
-    if !ctx.has_endpoints() && !Embedded::exists() {
-        return Ok(false);
-    }
-    let session = ctx.open(Purpose::RequestOnly).await?;
-    let exists = stack_exists(ctx, &session.client, name).await;
-    session.close().await;
-    exists
+/// Returns `true` if `argument` is the path of an existing template file.
+pub(crate) fn is_template(argument: &str) -> bool {
+    has_template_extension(argument) && Path::new(argument).is_file()
 }
 
-/// Derives the default stack name from a template's path.
-pub(crate) fn default_stack_name(file: &Path) -> Outcome<String> {
-    if file == Path::new("-") {
-        return Err(Failure::Usage(
-            "a stack name is required when the template is read from standard input: `anneal \
-             up -f - NAME`"
-                .into(),
-        ));
-    }
-    let stem = if file
-        .file_name()
-        .is_some_and(|name| name == DEFAULT_TEMPLATE)
-    {
-        directory_of(file).and_then(|directory| Some(directory.file_name()?.to_os_string()))
-    } else {
-        file.file_stem().map(|stem| stem.to_os_string())
-    };
-    let file = file.display();
-    let name = stem
-        .and_then(|stem| stem.into_string().ok())
-        .filter(|stem| !stem.is_empty())
-        .ok_or_else(|| {
-            Failure::Usage(format!(
-                "cannot derive a stack name from {file}; specify a name with `-f '{file}' NAME`"
-            ))
-        })?;
-    check_name("stack name", &name).map_err(|error| {
-        Failure::Usage(format!("{error}; specify a name with `-f '{file}' NAME`"))
-    })?;
-    Ok(name)
+pub(super) fn has_template_extension(argument: &str) -> bool {
+    let extension = Path::new(argument).extension();
+    extension.is_some_and(|extension| {
+        ["yaml", "yml", "json"]
+            .iter()
+            .any(|known| extension == *known)
+    })
 }
 
-/// Returns a phrase that tells the user where [`default_stack_name`] took the stack name from. The
-/// phrase is "the directory of FILE" for `anneal.yaml`, and the file's path for any other template.
-pub(super) fn name_origin(file: &Path) -> String {
-    if file.ends_with(DEFAULT_TEMPLATE) {
-        format!("the directory of {}", file.display())
-    } else {
-        file.display().to_string()
-    }
-}
-
-fn directory_of(file: &Path) -> Option<PathBuf> {
-    file.canonicalize().ok()?.parent().map(Path::to_path_buf)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn stack_name_defaults_to_template_file_stem() {
-        assert_eq!(
-            default_stack_name(Path::new("a/web.yaml")).expect("a name"),
-            "web"
-        );
-        assert_eq!(default_stack_name(Path::new("web")).expect("a name"), "web");
-        assert_eq!(
-            default_stack_name(Path::new("-"))
-                .expect_err("no name")
-                .code(),
-            2
-        );
-        assert_eq!(
-            default_stack_name(Path::new("/"))
-                .expect_err("no name")
-                .code(),
-            2
-        );
-        let error =
-            default_stack_name(Path::new("my shop.yaml")).expect_err("no name with a space");
-        assert_eq!(error.code(), 2);
-        assert!(
-            format!("{error:?}").contains("-f 'my shop.yaml' NAME"),
-            "{error:?}"
-        );
-    }
-
-    #[test]
-    fn default_template_uses_directory_name() {
-        let directory = tempfile::tempdir().expect("a directory");
-        let site = directory.path().join("site");
-        std::fs::create_dir(&site).expect("a directory");
-        let file = site.join(DEFAULT_TEMPLATE);
-        std::fs::write(&file, "").expect("a file");
-        assert_eq!(default_stack_name(&file).expect("a name"), "site");
-    }
+pub(super) fn has_default_template() -> bool {
+    Path::new(DEFAULT_TEMPLATE).exists()
 }

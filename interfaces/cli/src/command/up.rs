@@ -3,47 +3,38 @@
 use std::path::PathBuf;
 use std::time::Instant;
 
-use anneal_client::{Client, Goal, Read, StackName, SubmitOptions, v1};
+use anneal_client::{Client, Goal, Read, StackName, v1};
 use clap::Args;
 
 use super::change::{BaseRevision, Imports, Plan, StackOptions};
-use super::configuration;
 use super::guess::confirm_template;
 use super::plan::request::PlanRequest;
 use super::stack::preview::preview;
-use super::target::Target;
+use super::target::{self, Intent, Target};
 use crate::cli::TemplateInputs;
 use crate::cli::{WaitLimitArgs, WaitMode};
 use crate::client_error::{failure, with_sources};
 use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
-use crate::exit::Outcome;
+use crate::exit::{Failure, Outcome};
 use crate::follow::{
     ChangeSummary, CommittedChange, Headline, RefreshResult, finish_with_goal, is_untouched_since,
     note_other_stacks, refresh_stack, report_interrupted, report_reached,
 };
 use crate::interrupt::Interrupts;
-use crate::submission::TemplateBundle;
 
 /// Arguments of `anneal up`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Without --endpoints, this command runs an embedded single-member cluster in \
-        ./.anneal and exits when the stack has converged. Submitting the same template again \
-        refreshes the existing resources and repairs any drift.\n\nUnlike `anneal apply`, this \
-        command asks for confirmation only if the template declares no resources or seems to \
-        belong to another project. If there is no terminal for the prompt, the command prints a \
-        warning and continues.\n\nPress Ctrl-C once to stop after the running actions finish; \
-        the next `anneal up` continues from there. Press Ctrl-C twice to exit \
-        immediately.\n\nWhen output is not a terminal, a progress line is printed every 10 s. \
-        Setting --progress-interval (or ANNEAL_PROGRESS_INTERVAL) changes the interval and also \
-        enables progress with -o json, on standard error."
+    after_help = "Submitting the same template again refreshes the existing resources and repairs \
+        any drift.\n\nUnlike `anneal apply`, this command asks for confirmation only if the \
+        template declares no resources or seems to belong to another project. If there is no \
+        terminal for the prompt, the command prints a warning and continues."
 )]
 pub(crate) struct Up {
-    /// Name of the stack [default: the template's file name without its extension, or the directory
-    /// name for anneal.yaml]
-    #[arg(value_name = "STACK")]
+    /// Template file or name of the stack [default: anneal.yaml]
+    #[arg(value_name = "FILE|STACK")]
     name: Option<String>,
 
     /// Template file, or `-` for standard input [default: anneal.yaml]. Included files are resolved
@@ -89,26 +80,31 @@ pub(crate) struct Up {
 
 impl Up {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        let directory = configuration::select(ctx, self.name.as_deref(), self.file.as_deref());
-        configuration::reject(directory.await?)?;
-        let target = Target::resolve(ctx, self.name, self.file).await?;
-        let bundle = TemplateBundle::read(&target.file, &self.inputs)?;
-        let mut submission = bundle.submission(v1::Verb::Up, target.stack.clone());
-        let options = SubmitOptions {
-            tags: self.options.tags(),
-            ..self.imports.into()
-        };
-        submission.options = self.options.into();
-        submission.base_revision = self.base.base_revision;
-        submission.plan_id = self.plan.plan;
-        let mut request = PlanRequest::new(submission, options);
-        request.named_after = target.named_after();
+        let arguments = (self.name.as_deref(), self.file.as_deref(), None);
+        let target = target::select(ctx, arguments, Intent::Submit).await?;
+        match &target {
+            Target::Directory(directory) => {
+                return Err(Failure::Usage(format!(
+                    "this command takes a template, not a Terraform configuration\n  to review and \
+                     apply the configuration, run: anneal apply {}",
+                    directory.display()
+                )));
+            }
+            Target::Stack(name) if !target::may_be_stack(ctx, name).await => {
+                return Err(target::no_template());
+            }
+            _ => {}
+        }
+        let options = self.imports.into();
+        let mut request = PlanRequest::of_target(ctx, target, &self.inputs, options, self.options)?;
+        request.submission.base_revision = self.base.base_revision;
+        request.submission.plan_id = self.plan.plan;
         let purpose = if self.preview {
             Purpose::ReadObjects
         } else {
             Purpose::ChangeThenExecute
         };
-        let session = ctx.open_or_create(purpose).await?;
+        let session = request.open(ctx, purpose).await?;
         let outcome = async {
             if self.preview || request.submission.plan_id.is_some() {
                 let choice = self.no_refresh.then_some(false);
@@ -122,7 +118,7 @@ impl Up {
             let reply = session.unless_interrupted(submitted).await?;
             let reply = reply.map_err(|error| with_sources(error, &request.sources()))?;
             request.warn(&reply.warnings);
-            let (stack, wait_mode) = (&target.stack, self.wait.mode());
+            let (stack, wait_mode) = (request.stack(), self.wait.mode());
             refresh_and_wait(ctx, &session, stack, reply, !self.no_refresh, wait_mode).await
         }
         .await;

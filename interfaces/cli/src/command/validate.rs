@@ -1,7 +1,7 @@
 //! `anneal validate`: compiles a template against the built-in resource types and runs provider
 //! validation. Also validates Terraform configurations. Needs no cluster and changes no resources.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anneal_client::v1;
@@ -13,7 +13,7 @@ use clap::Args;
 use tokio::runtime::Handle;
 
 use super::configuration::{self, PipelineFlags, Variables};
-use super::target::default_stack_name;
+use super::target::{Target, default_stack_name, wrong_path};
 use crate::cli::OutputFormat;
 use crate::cli::TemplateInputs;
 use crate::context::CliContext;
@@ -40,8 +40,8 @@ pub(crate) struct Validate {
     )]
     file: Option<PathBuf>,
 
-    /// Template file, as an alternative to -f, or directory of .tf files [default: the .tf files in
-    /// this directory, unless anneal.yaml exists]
+    /// Template file, as an alternative to -f, or directory of .tf files [default: anneal.yaml, or
+    /// else the .tf files in this directory]
     #[arg(value_name = "FILE|DIR", conflicts_with = "file")]
     path: Option<PathBuf>,
 
@@ -66,18 +66,18 @@ pub(crate) struct Validate {
 impl Validate {
     pub(crate) fn run(self, ctx: &CliContext) -> Outcome {
         let given = self.file.as_ref().or(self.path.as_ref()).cloned();
-        let path = given
-            .or_else(configuration::implicit_directory)
-            .ok_or_else(|| {
-                Failure::Usage(
-                "no template or directory specified; pass a template with -f FILE, or a directory \
-                 of .tf files such as `.`"
-                    .into(),
-            )
-            })?;
+        let path = match (given, Target::default_in(Path::new("."))) {
+            (Some(path), _)
+            | (None, Target::Directory(path) | Target::Template { file: path, .. }) => path,
+            (None, _) => {
+                let problem = "no template or directory specified; pass a template with -f FILE, \
+                               or a directory of .tf files such as `.`";
+                return Err(Failure::Usage(problem.into()));
+            }
+        };
         if is_configuration(&path) {
-            if !self.inputs.is_empty() {
-                return Err(Failure::Usage(configuration::TEMPLATE_INPUTS_ERROR.into()));
+            if !self.inputs.environments.is_empty() {
+                return Err(Failure::Usage(configuration::ENVIRONMENT_ERROR.into()));
             }
             let task = Task::Validate {
                 json: ctx.format() == OutputFormat::Json,
@@ -85,7 +85,7 @@ impl Validate {
             let limits = self.inputs.limits;
             return configuration::execute(ctx, &path, self.variables, limits, task);
         }
-        if let Some(problem) = configuration::wrong_path(&path) {
+        if let Some(problem) = wrong_path(&path) {
             return Err(Failure::new(problem));
         }
         self.variables.reject_for_template()?;

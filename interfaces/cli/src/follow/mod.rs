@@ -26,6 +26,7 @@ use crate::client_error::failure;
 use crate::context::{CliContext, Session};
 use crate::exit::Outcome;
 use crate::interrupt::Interrupts;
+use crate::output::events::EventColumns;
 use crate::output::progress::Progress;
 
 pub(crate) use notes::{inspect_stack, note_held_actions};
@@ -68,6 +69,8 @@ pub(crate) struct CommittedChange<'a> {
     /// The stack's event stream, if the change is a deletion. Events are deleted with the stack, so
     /// the stream must be opened before the delete request is sent.
     pub(crate) deletion_watch: Option<Watch>,
+    /// The layout of the progress lines.
+    pub(crate) columns: EventColumns,
 }
 
 impl<'a> CommittedChange<'a> {
@@ -87,6 +90,7 @@ impl<'a> CommittedChange<'a> {
             verb,
             refresh_external: true,
             deletion_watch: None,
+            columns: EventColumns::default(),
         }
     }
 
@@ -101,6 +105,7 @@ impl<'a> CommittedChange<'a> {
             verb: if reply.created { "created" } else { "updated" },
             refresh_external: true,
             deletion_watch: None,
+            columns: EventColumns::default(),
         }
     }
 
@@ -238,8 +243,9 @@ pub(crate) async fn finish_with_goal(
     }
     note_other_stacks(session, change.stack).await;
     session.start_executing();
+    let columns = change.columns;
     let progress = || match ctx.format() {
-        OutputFormat::Table => Progress::on_stdout(ctx.progress_interval()),
+        OutputFormat::Table => Progress::on_stdout(ctx.progress_interval(), columns),
         OutputFormat::Json => Progress::on_stderr(ctx.json_progress_interval()),
     };
     let started = Instant::now();
@@ -360,21 +366,21 @@ async fn wait_for_goal(
             let mut next = pin!(follow.next());
             loop {
                 tokio::select! {
-                                    step = &mut next => break step,
-                                    () = sleep_until(deadline) => break 'waiting WaitResult::TimedOut,
-                                    () = interrupts.next() => break 'waiting WaitResult::Interrupted,
-                                    _ = polls.tick(), if progress.needs_polling() || progress.shows_output() => {
-                                        let running = if progress.can_list_running() {
-                running(client, change.stack).await
-                } else {
-                None
-                };
-                                        if let Some(running) = &running {
-                                            printer.poll(running, &mut progress).await?;
-                                        }
-                                        progress.running(running)?;
-                                    }
-                                }
+                    step = &mut next => break step,
+                    () = sleep_until(deadline) => break 'waiting WaitResult::TimedOut,
+                    () = interrupts.next() => break 'waiting WaitResult::Interrupted,
+                    _ = polls.tick(), if progress.needs_polling() || progress.shows_output() => {
+                        let running = if progress.can_list_running() {
+                            running(client, change.stack).await
+                        } else {
+                            None
+                        };
+                        if let Some(running) = &running {
+                            printer.poll(running, &mut progress).await?;
+                        }
+                        progress.running(running)?;
+                    }
+                }
             }
         };
         let is_other_stack = match &step {

@@ -37,7 +37,7 @@ pub(crate) async fn note_unfinished_stacks(session: &Session, except: Option<&St
 pub(crate) fn resume_hint(name: &StackName, stack: &v1::Stack) -> String {
     let name = text::stack_arguments(name);
     match stack.status.as_str() {
-        "deleting" => format!("to resume the deletion, run: anneal stack delete {name} --wait"),
+        "deleting" => format!("to resume the deletion, run: anneal destroy {name}"),
         _ => format!("to resume the change, run: anneal stack resume {name} --wait"),
     }
 }

@@ -58,13 +58,13 @@ async fn has_pending_work(session: &Session, stack: &StackName, goal: Goal) -> b
 /// Returns a hint with the command that resumes an unfinished change. With local state, work stops
 /// when the CLI exits, so the user must resume it.
 ///
-/// The hint is never `anneal up`, which would submit a different revision instead of finishing this
+/// The hint is never `anneal apply`, which would submit a different revision instead of finishing this
 /// revision.
 pub(super) fn continuation_hint(stack: &StackName, goal: Goal) -> String {
     let name = &stack.name;
     match goal {
         Goal::Deleted => {
-            format!("to delete the remaining resources, run: anneal stack delete {name} --wait")
+            format!("to delete the remaining resources, run: anneal destroy {name}")
         }
         Goal::Quiet => format!("to end the pause, run: anneal stack resume {name} --wait"),
         Goal::Converged { .. } => {
@@ -457,10 +457,10 @@ mod tests {
     fn hint_never_undoes_the_requested_change() {
         let stack = StackName::new("web");
         let hint = |goal| continuation_hint(&stack, goal);
-        assert!(hint(Goal::Deleted).ends_with("anneal stack delete web --wait"));
+        assert!(hint(Goal::Deleted).ends_with("anneal destroy web"));
         assert!(hint(Goal::Quiet).contains("end the pause"));
         for goal in [Goal::Deleted, Goal::Quiet, Goal::Converged { revision: 1 }] {
-            assert!(!hint(goal).contains("anneal up"));
+            assert!(!hint(goal).contains("anneal apply"));
         }
     }
 }

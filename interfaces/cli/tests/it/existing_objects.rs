@@ -131,7 +131,7 @@ resources:
         "{}",
         preview.stdout
     );
-    assert!(preview.stdout.contains("1 to create"), "{}", preview.stdout);
+    assert!(preview.stdout.contains("1 to add"), "{}", preview.stdout);
 
     let up = run(&["up", "-f", "shop.yaml", "--adopt"]);
     assert_eq!(up.code, 0, "{}{}", up.stdout, up.stderr);

@@ -68,7 +68,7 @@ fn positional_template_is_accepted_and_missing_parameters_are_reported() {
         &[&["up", "shop.yaml", "--dry-run"], &region[..]].concat(),
         0,
     );
-    assert!(preview.stdout.contains("1 to create"), "{}", preview.stdout);
+    assert!(preview.stdout.contains("1 to add"), "{}", preview.stdout);
     run(&[&["up", "shop.yaml"], &region[..]].concat(), 0);
     run(&["stack", "show", "shop"], 0);
     run(&["down", "shop.yaml"], 0);

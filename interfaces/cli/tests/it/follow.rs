@@ -318,10 +318,7 @@ fn hints_never_undo_the_requested_operation() {
     let live = fs::read_to_string(dir.join("live"));
     assert_eq!(live.expect("the path exists"), "ben");
 
-    assert_hint(
-        &["stack", "delete", "shop"],
-        "anneal stack delete shop --wait",
-    );
+    assert_hint(&["stack", "delete", "shop"], "anneal destroy shop");
     let down = anneal_in(dir, &["down", "shop"]);
     assert_eq!(down.code, 0, "{}{}", down.stdout, down.stderr);
     assert!(down.stdout.contains("deleted: gate"), "{}", down.stdout);
@@ -380,7 +377,7 @@ fn watch_starts_at_latest_revision() {
 
 /// Extracts the subject and the event kind from a progress line.
 fn parse_event(line: &str) -> Option<String> {
-    let mut columns = line.split("  ");
+    let mut columns = line.split_whitespace();
     let is_event = columns.next()?.ends_with('Z');
     is_event.then_some(())?;
     Some(format!("{} {}", columns.next()?, columns.next()?))
@@ -398,14 +395,8 @@ resources:
     let dir = directory.path();
     // The output must include `v created`, even though `v` may be created by the same log entry
     // that commits the change.
-    let up = ["f created", "shop converged", "shop revised", "v created"];
-    let down = [
-        "f instance deleted",
-        "shop deleted",
-        "shop deleting",
-        "shop revised",
-        "v instance deleted",
-    ];
+    let up = ["f created", "shop revised", "v created"];
+    let down = ["f deleted", "shop deleting", "shop revised", "v deleted"];
     // Repeat to catch a race: in about half of the runs, the deletion used to finish before the
     // watch started.
     for round in 0..8 {

@@ -3,30 +3,42 @@
 //!
 //! Run `BLESS=1 make test CRATE=anneal ONLY=surface_help::` to update the golden file.
 
+use crate::program::commands::{HIDDEN, help, subcommands, tree};
 use crate::program::{anneal, compare_with_golden};
+
+/// Formats a block as `tests/released/` records it.
+fn block(arguments: &str, help: &str) -> String {
+    let arguments = arguments.trim_start();
+    format!("{}\n$ anneal {arguments}\n\n{help}\n", "=".repeat(100))
+}
 
 #[test]
 fn help_matches_golden_file() {
     let mut text = String::new();
-    let mut pending = vec![Vec::new()];
-    while let Some(command) = pending.pop() {
-        let help_text = help(&command);
-        text.push_str(&format!(
-            "{}\n$ anneal {}--help\n\n{}\n",
-            "=".repeat(100),
-            command
-                .iter()
-                .map(|word| format!("{word} "))
-                .collect::<String>(),
-            help_text
-        ));
-        for name in commands_in(&help_text).into_iter().rev() {
-            let mut inner = command.clone();
-            inner.push(name);
-            pending.push(inner);
+    for (command, help) in [""].into_iter().chain(HIDDEN).flat_map(tree) {
+        let prose = Vec::from_iter(help.split_whitespace()).join(" ");
+        for hidden in HIDDEN.into_iter().filter(|hidden| *hidden != command) {
+            assert!(!prose.contains(&format!("`anneal {hidden}")), "{help}");
         }
+        text += &block(&format!("{command} --help"), &help);
     }
     compare_with_golden("help.txt", &text);
+}
+
+#[test]
+fn short_help_fits_on_one_screen() {
+    let overview = anneal(&["--help"]).stdout;
+    assert!(overview.lines().count() <= 24, "{overview}");
+    assert!(overview.lines().all(|line| line.len() <= 80), "{overview}");
+    let words: Vec<&str> = overview.split([' ', ',', '\n']).collect();
+    for name in subcommands(&help("")) {
+        assert!(words.contains(&name), "{name}");
+    }
+    let plan = anneal(&["plan", "-h"]).stdout;
+    compare_with_golden(
+        "short_help.txt",
+        &(block("--help", &overview) + &block("plan -h", &plan)),
+    );
 }
 
 /// Checks the subcommands against a hand-written list. Other tests would miss a removed subcommand:
@@ -34,14 +46,14 @@ fn help_matches_golden_file() {
 /// earlier releases.
 #[test]
 fn all_expected_subcommands_exist() {
-    for (group, subcommands) in [
+    for (group, expected) in [
         (
             None,
-            "plan apply destroy review output up down serve config validate init console stack resource cluster ui engine provider heat namespace secret webhook token login logout whoami tls completion version",
+            "plan apply destroy review output serve config validate init console stack resource cluster ui engine provider heat namespace secret webhook token login logout whoami tls completion version",
         ),
         (
             Some("stack"),
-            "create update patch preview import adopt export delete abandon check approve list show resources outputs events history watch \
+            "patch adopt export abandon check approve list show resources events history watch \
              graph explain pause resume suspend cancel signal rollback snapshot",
         ),
         (Some("heat"), "import export"),
@@ -67,28 +79,11 @@ fn all_expected_subcommands_exist() {
         (Some("token"), "create list revoke"),
         (Some("tls"), "ca member client show"),
     ] {
-        let command: Vec<String> = group.into_iter().map(String::from).collect();
-        let expected: Vec<&str> = subcommands.split_whitespace().collect();
-        assert_eq!(commands_in(&help(&command)), expected, "{command:?}");
+        let expected: Vec<&str> = expected.split_whitespace().collect();
+        assert_eq!(
+            subcommands(&help(group.unwrap_or_default())),
+            expected,
+            "{group:?}"
+        );
     }
-}
-
-fn help(command: &[String]) -> String {
-    let mut arguments: Vec<&str> = command.iter().map(String::as_str).collect();
-    arguments.push("--help");
-    let result = anneal(&arguments);
-    assert_eq!(result.code, 0, "{arguments:?}: {}", result.stderr);
-    result.stdout
-}
-
-/// Returns the subcommand names in the `Commands:` section of `help`.
-fn commands_in(help: &str) -> Vec<String> {
-    help.lines()
-        .skip_while(|line| *line != "Commands:")
-        .skip(1)
-        .take_while(|line| !line.is_empty())
-        .filter(|line| line.starts_with("  ") && !line.starts_with("    "))
-        .filter_map(|line| line.split_whitespace().next())
-        .map(String::from)
-        .collect()
 }

@@ -122,6 +122,7 @@ fn variable_sources_apply_in_order() {
     assert_eq!(name(""), "automatic");
     assert_eq!(name("-var name=flag -var-file=a.tfvars"), "file");
     assert_eq!(name("--var-file a.tfvars -var=name=a=b"), "a=b");
+    assert_eq!(name("-var name=a -var-file=a.tfvars -p name=b"), "b");
 }
 
 #[test]
@@ -142,7 +143,8 @@ fn exit_code_2_means_only_that_the_plan_has_changes() {
     for (flags, message) in [
         ("--unknown", "--unknown"),
         ("-parallelis=3", "'--parallelism'"),
-        ("-pparallelism=3", "-p and -e"),
+        ("-pparallelism=3", "undeclared variable"),
+        ("-e prod.yaml", "--var-file"),
         ("-exclude=terraform_data.first", "does not support"),
         ("-input=maybe", "maybe"),
         ("-target=first", "--target"),
@@ -240,9 +242,12 @@ fn templates_and_stacks_take_precedence_over_configurations() {
     assert!(plans_template("plan --stack other -f anneal.yaml"));
     assert!(plans_template("plan site"));
     assert!(!plans_template("plan ./site"));
-    assert_contains(&project.run("plan -var name=a", 1).stderr, "such as `.`");
+    assert_contains(
+        &project.run("plan -var-file a.tfvars", 1).stderr,
+        "such as `.`",
+    );
     project.run("plan site -o terraform-json", 1);
-    project.run("validate", 2);
+    assert_contains(&project.run("validate", 0).stdout, "anneal.yaml");
     project.write("other/template.tf", TEMPLATE);
     project.run("validate other/template.tf", 0);
     project.run("up site", 0);

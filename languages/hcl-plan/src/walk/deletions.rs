@@ -226,7 +226,7 @@ impl<'a> Walk<'a> {
                 let summary = "the provider depends on a data source that cannot be read";
                 return Err(Diagnostic::error(summary).with_detail(
                     "Fix the data source. To delete all objects with the provider settings of the \
-                     last apply, run `anneal stack delete STACK`.",
+                     last apply, run `anneal destroy STACK`.",
                 ));
             }
             if let Some(provider) = self.providers.get(&key) {

@@ -435,7 +435,7 @@ impl ProviderRequest {
         })
     }
 
-    /// If the provider reports that the object already exists, appends the `anneal stack import`
+    /// If the provider reports that the object already exists, appends the `anneal apply --import`
     /// command with which the user can manage that object.
     fn add_import_hint(&self, applied: Applied) -> Applied {
         let Applied::Conflict {
@@ -454,9 +454,9 @@ impl ProviderRequest {
         let (stack, resource) = (&self.snapshot.stack_name, &self.snapshot.assignment.name);
         Applied::Conflict {
             message: format!(
-                "{message}. To import the existing object, run `anneal stack import {stack} \
-                 {resource} {physical_id}`. To adopt all objects of a lost cluster, run \
-                 `anneal up --adopt`"
+                "{message}. To import the existing object, run `anneal apply --stack {stack} \
+                 --import {resource}={physical_id}`. To adopt all objects of a lost cluster, run \
+                 `anneal apply --adopt`"
             ),
             physical_id,
         }

@@ -139,8 +139,8 @@ fn ownership_conflict(
             );
             let message = format!(
                 "{id} belongs to another cluster (data directory {}), and was left unchanged. If \
-                 that cluster no longer manages the object, run `anneal stack import {stack} \
-                 {resource} {id}`",
+                 that cluster no longer manages the object, run `anneal apply --stack {stack} \
+                 --import {resource}={id}`",
                 data_dir.display()
             );
             (message, false)

@@ -149,7 +149,7 @@ fn choose_cloud<'a>(wanted: Option<&'a str>, names: &'a [String]) -> Result<&'a 
         (None, [only]) => Ok(only),
         (None, []) => Err(
             "no cloud is configured on this engine; set OS_CLOUD, or OS_AUTH_URL and the related \
-             variables, for `anneal serve` or `anneal up`, or provide a clouds.yaml"
+             variables, for `anneal serve` or `anneal apply`, or provide a clouds.yaml"
                 .to_owned(),
         ),
         (None, several) => Err(format!(

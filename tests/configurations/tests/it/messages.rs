@@ -35,7 +35,7 @@ fn mistyped_flag_gets_a_suggestion() {
     let project = Project::new(MAIN);
     assert_fails(&project, "apply -auto-aprove", "'--auto-approve'");
     assert_fails(&project, "plan -targt=terraform_data.a", "'--target'");
-    assert_fails(&project, "plan -pparallelism=3", "-p and -e");
+    assert_fails(&project, "plan -pparallelism=3", "undeclared variable");
 }
 
 #[test]

@@ -122,9 +122,9 @@ async fn declaring_the_drifted_value_keeps_the_http_object() {
         anneal.ok(&["plan", STACK, "-f", "stack.json"]).out
     };
     let different = plan(8);
-    assert!(different.contains("1 to replace"), "{different}");
+    assert!(different.contains("1 will be replaced"), "{different}");
     let same = plan(7);
-    assert!(same.contains("1 to update, 0 to replace"), "{same}");
+    assert!(same.contains("1 to change, 0 to destroy"), "{same}");
     assert!(!same.contains("replaced"), "{same}");
     anneal.ok(&UP);
     anneal.ok(&["stack", "check", STACK, "--wait=60s"]);

@@ -158,7 +158,7 @@ fn warnings(due: &[PendingAction], restored: bool) -> Vec<String> {
         warnings.push(format!(
             "warning: {} may be created a second time, because Anneal cannot find objects created \
              since the recovery point. Check for such objects before you resume, and import each \
-             with `anneal stack import STACK RESOURCE ID`",
+             with `anneal apply --stack STACK --import RESOURCE=ID`",
             text::pluralize(at_risk, "resource")
         ));
     }

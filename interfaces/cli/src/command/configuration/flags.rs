@@ -6,6 +6,7 @@ use anneal_client::v1;
 use anneal_tfconfig::run::{VariableOption, add_ephemeral_variables};
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
+use crate::cli::Parameters;
 use crate::exit::{Failure, Outcome};
 use crate::output::is_interactive;
 
@@ -32,9 +33,8 @@ pub(crate) struct PipelineFlags {
 
 #[derive(Debug, Args)]
 struct VariableFlags {
-    /// Set a variable. May be repeated; later values and files take precedence
-    #[arg(long, value_name = "NAME=VALUE", help_heading = HEADING)]
-    var: Vec<String>,
+    #[command(flatten)]
+    parameters: Parameters,
 
     /// Read variables from a .tfvars or .tfvars.json file. May be repeated
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
@@ -42,7 +42,7 @@ struct VariableFlags {
 }
 
 /// The `--var` and `--var-file` flags in command-line order, which determines their precedence.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Variables(pub(super) Vec<VariableOption>);
 
 impl Variables {
@@ -65,14 +65,13 @@ impl Variables {
         }
     }
 
-    /// Fails if `--var` or `--var-file` was given. Call this when the command operates on a
-    /// template, because these flags apply only to `.tf` files.
+    /// Fails if `--var-file` was given. Call this when the command operates on a template.
     pub(crate) fn reject_for_template(&self) -> Outcome {
-        match self.0.first() {
-            None => Ok(()),
-            Some(VariableOption::Assignment(_)) => Err(needs_configuration("--var")),
-            Some(VariableOption::File(_)) => Err(needs_configuration("--var-file")),
+        let is_file = |option| matches!(option, &VariableOption::File(_));
+        if self.0.iter().any(is_file) {
+            return Err(needs_configuration("--var-file"));
         }
+        Ok(())
     }
 }
 
@@ -80,7 +79,12 @@ impl FromArgMatches for Variables {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let flags = VariableFlags::from_arg_matches(matches)?;
         let positions = |id| matches.indices_of(id).into_iter().flatten();
-        let values = positions("var").zip(flags.var.into_iter().map(VariableOption::Assignment));
+        let values = flags
+            .parameters
+            .0
+            .into_iter()
+            .map(VariableOption::Assignment);
+        let values = positions(Parameters::ID).zip(values);
         let files = flags.var_file.into_iter().map(VariableOption::File);
         let mut all: Vec<_> = values.chain(positions("var_file").zip(files)).collect();
         all.sort_by_key(|(position, _)| *position);
@@ -180,11 +184,10 @@ impl PlanFlags {
 
 fn needs_configuration(flag: &str) -> Failure {
     let tip = match flag {
-        "--var" => "to set a template parameter, pass -p NAME=VALUE",
         "--var-file" => "to read template parameters from an environment file, pass -e FILE",
         "--move-identity" => "the stack of a template is selected only by its name",
         "--target" => "the plan of a template always covers the whole stack",
-        _ => "to convert a Terraform state to a template, run: anneal stack import --tfstate FILE",
+        _ => "to import an object into the stack of a template, pass --import RESOURCE=ID",
     };
     Failure::Usage(format!(
         "{flag} needs a directory of .tf files, such as `.`, instead of a template\n  \

@@ -1,12 +1,11 @@
 //! Commands for directories of Terraform configuration files: `init`, `console` and `output`, and
-//! the helpers with which other commands select such a directory and its stack.
+//! the helpers with which other commands find the stack of such a directory.
 //!
 //! `anneal_tfconfig` reads the directory.
 
 mod environment;
 mod flags;
 mod output;
-mod selection;
 mod stack;
 
 use std::path::{Path, PathBuf};
@@ -18,20 +17,18 @@ use clap::Args;
 pub(crate) use self::environment::warn_about_unused_variables;
 pub(crate) use self::flags::{PipelineFlags, PlanFlags, StateFlags, Variables};
 pub(crate) use self::output::Output;
-pub(crate) use self::selection::{
-    could_be_stack_name, implicit_directory, no_configuration, reject, reject_missing, select,
-    wrong_path,
-};
 pub(crate) use self::stack::{
-    check_deletion_by_name, enter, related_hint, select_stack, selects_template,
+    check_deletion_by_name, enter, existing_stack, find_stack, related_hint, select_stack,
 };
+use super::target::no_configuration;
 use crate::cli::OutputFormat;
 use crate::context::CliContext;
+use crate::embedded::Embedded;
 use crate::exit::{FAILURE, Failure, Outcome};
 use crate::limits::TemplateLimits;
 
-pub(super) const TEMPLATE_INPUTS_ERROR: &str = "-p and -e do not apply to a Terraform \
-    configuration\n  to set variables, pass --var NAME=VALUE or --var-file FILE";
+pub(super) const ENVIRONMENT_ERROR: &str = "-e does not apply to a Terraform configuration\n  to \
+    read variables from a file, pass --var-file FILE";
 
 /// Arguments of `anneal init`.
 #[derive(Debug, Args)]
@@ -171,11 +168,31 @@ pub(super) fn prepare(
     prepared.ok_or(Failure::Silent(FAILURE))
 }
 
-/// Returns the identity of the stack of the `.tf` files in the working directory.
-fn identify(ctx: &CliContext, variables: &Variables) -> Outcome<StackIdentity> {
-    let invocation = invocation(ctx, Path::new("."), variables, ctx.template_limits());
+/// Returns the identity of the existing stack of the `.tf` files in `directory`, and [`enter`]s the
+/// directory.
+pub(super) fn locate(
+    ctx: &CliContext,
+    directory: &Path,
+    variables: &Variables,
+) -> Outcome<StackIdentity> {
+    let invocation = invocation(ctx, directory, variables, ctx.template_limits());
+    let original = std::env::current_dir();
     let identity = tokio::task::block_in_place(|| run::identify(&invocation, !ctx.has_endpoints()));
-    identity.ok_or(Failure::Silent(FAILURE))
+    let identity = identity.ok_or(Failure::Silent(FAILURE))?;
+    // `identify` has left the directory to which flags such as `--token-file` are relative.
+    original
+        .and_then(std::env::set_current_dir)
+        .map_err(|error| {
+            Failure::new(format!("cannot return to the working directory: {error}"))
+        })?;
+    enter(ctx, directory)?;
+    if !ctx.has_endpoints() && !Embedded::exists() {
+        return Err(Failure::with_hint(
+            "this directory has no local state",
+            "run `anneal apply` first, or select a cluster with --endpoints",
+        ));
+    }
+    Ok(identity)
 }
 
 fn invocation(

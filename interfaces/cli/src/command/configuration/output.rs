@@ -3,27 +3,32 @@
 use std::path::Path;
 
 use anneal_client::{Read, StackName, v1};
-use anneal_tfconfig::identity::{Choice, StackIdentity};
 use anneal_tfconfig::outputs;
 use clap::Args;
 
-use super::{PipelineFlags, Variables, identify, implicit_directory, related_hint, select_stack};
+use super::{PipelineFlags, Variables};
 use crate::cli::{OutputFormat, RequestTimeout};
 use crate::client_error::failure;
-use crate::command::target::{DEFAULT_TEMPLATE, default_stack_name};
+use crate::command::target::{self, Intent, Target};
 use crate::context::{CliContext, Session};
-use crate::embedded::{Embedded, Purpose};
+use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::output::{self, Out};
 
 /// Arguments of `anneal output`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "As in Terraform, sensitive values are masked when all outputs are listed. They \
+    after_help = "With --stack, or in a directory with .tf files or anneal.yaml, a single word is the \
+        NAME of an output.\n\nAs in Terraform, sensitive values are masked when all outputs are listed. They \
         are printed in clear text if you pass an output name, --json or --raw."
 )]
 pub(crate) struct Output {
+    /// Template file, directory of .tf files or name of the stack [default: as for `anneal destroy`]
+    #[arg(value_name = "FILE|DIR|STACK")]
+    source: Option<String>,
+
     /// Print only the value of this output
+    #[arg(conflicts_with = "stack")]
     name: Option<String>,
 
     /// Name of the stack [default: the stack of this directory]
@@ -35,7 +40,7 @@ pub(crate) struct Output {
     pub(crate) json: bool,
 
     /// Print a string, number or boolean without quotes or a newline
-    #[arg(long, requires = "name", conflicts_with = "json")]
+    #[arg(long, requires = "source", conflicts_with = "json")]
     raw: bool,
 
     #[command(flatten)]
@@ -50,56 +55,49 @@ pub(crate) struct Output {
 }
 
 impl Output {
-    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        let (stack, identity) = self.select(ctx)?;
-        if identity.is_some() && !ctx.has_endpoints() && !Embedded::exists() {
-            return Err(Failure::with_hint(
-                "this directory has no local state",
-                "run `anneal apply` first, or select a cluster with --endpoints",
-            ));
+    pub(crate) async fn run(mut self, ctx: &CliContext) -> Outcome {
+        let target = self.select(ctx).await?;
+        if self.raw && self.name.is_none() {
+            return Err(Failure::Usage("--raw needs the name of an output".into()));
         }
-        let session = ctx.open(Purpose::RequestOnly).await?;
-        let found = self.fetch(ctx, &session, stack, identity).await;
+        let (session, stack) = target
+            .open(ctx, &self.variables, Purpose::RequestOnly)
+            .await?;
+        let found = self.fetch(ctx, &session, stack).await;
         session.close().await;
         self.print(ctx.format(), &found?)
     }
 
-    /// Determines which stack to read the outputs from. For a directory of `.tf` files, also
-    /// returns the identity by which to find the stack.
-    fn select(&self, ctx: &CliContext) -> Outcome<(StackName, Option<StackIdentity>)> {
-        let template = Path::new(DEFAULT_TEMPLATE);
-        match (&self.stack, implicit_directory()) {
-            (Some(name), _) => Ok((ctx.stack(name), None)),
-            (None, Some(_)) => {
-                let identity = identify(ctx, &self.variables)?;
-                Ok((ctx.stack(identity.default_name()), Some(identity)))
-            }
-            _ if template.exists() => Ok((ctx.stack(&default_stack_name(template)?), None)),
-            _ => Err(Failure::Usage(format!(
-                "no .tf files and no {DEFAULT_TEMPLATE} in this directory; pass --stack NAME"
-            ))),
+    /// Determines the stack. Moves a single argument to `name` if the argument names an output.
+    async fn select(&mut self, ctx: &CliContext) -> Outcome<Target> {
+        let default = match self.stack.clone() {
+            Some(name) => Target::Stack(name),
+            None => Target::default_in(Path::new(".")),
+        };
+        let Some(argument) = self.source.take() else {
+            return Ok(default);
+        };
+        let is_path = Target::of_path(&argument).is_some();
+        let selects_stack = self.name.is_some()
+            || match default {
+                Target::Stack(_) => false,
+                Target::Unspecified => is_path || target::may_be_stack(ctx, &argument).await,
+                // A module's directory often has the same name as an output.
+                _ => is_path && argument.contains(['.', '/']),
+            };
+        if selects_stack {
+            return target::resolve(ctx, &argument, Intent::Manage).await;
         }
+        self.name = Some(argument);
+        Ok(default)
     }
 
     async fn fetch(
         &self,
         ctx: &CliContext,
         session: &Session,
-        mut stack: StackName,
-        identity: Option<StackIdentity>,
+        stack: StackName,
     ) -> Outcome<Vec<v1::Output>> {
-        if let Some(identity) = identity {
-            let choice = &Choice::ByIdentity;
-            let found = select_stack(&session.client, &stack.namespace, &identity, choice).await?;
-            stack.name = match &found.related[..] {
-                [] => found.name,
-                [only] if only.is_selectable && session.is_embedded() => only.name.clone(),
-                [first, ..] => {
-                    let message = "this configuration has no stack";
-                    return Err(Failure::with_hint(message, related_hint(first)));
-                }
-            };
-        }
         let names = self.name.as_slice();
         let mut read = Read::default();
         let found = session.client.outputs(&stack, names, read).await;

@@ -8,8 +8,7 @@ use anneal_tfconfig::identity::{Choice, Related, Selection, StackIdentity, confl
 
 use super::environment::variable_with_targets;
 use crate::client_error::failure;
-use crate::context::CliContext;
-use crate::embedded::{Embedded, Purpose};
+use crate::context::{CliContext, Session};
 use crate::exit::{Failure, Outcome};
 
 /// Without cluster endpoints, changes into `directory`, because the local state is stored there.
@@ -23,7 +22,8 @@ pub(crate) fn enter(ctx: &CliContext, directory: &Path) -> Outcome {
     })
 }
 
-async fn find_stack(client: &Client, name: &StackName) -> Outcome<Option<v1::Stack>> {
+/// Returns the stack `name`, or `None` if no such stack exists.
+pub(crate) async fn find_stack(client: &Client, name: &StackName) -> Outcome<Option<v1::Stack>> {
     match client.show_stack(name, Read::default()).await {
         Ok(stack) => Ok(Some(stack)),
         Err(Error::NotFound(_)) => Ok(None),
@@ -84,34 +84,25 @@ pub(crate) fn related_hint(stack: &Related) -> String {
     )
 }
 
-/// Returns `true` if the stack `name` exists and was created from a template rather than from `.tf`
-/// files. Without a name, returns `true` if the namespace has stacks and all of them were created
-/// from templates.
-pub(crate) async fn selects_template(ctx: &CliContext, name: Option<&str>) -> Outcome<bool> {
-    if !ctx.has_endpoints() && !Embedded::exists() {
-        return Ok(false);
+/// Returns the name of the stack of a configuration, for a command that does not create the stack.
+pub(crate) async fn existing_stack(
+    ctx: &CliContext,
+    session: &Session,
+    identity: &StackIdentity,
+) -> Outcome<String> {
+    let found = select_stack(
+        &session.client,
+        ctx.namespace(),
+        identity,
+        &Choice::ByIdentity,
+    )
+    .await?;
+    match &found.related[..] {
+        [] => Ok(found.name),
+        [only] if only.is_selectable && session.is_embedded() => Ok(only.name.clone()),
+        [first, ..] => Err(Failure::with_hint(
+            "this configuration has no stack",
+            related_hint(first),
+        )),
     }
-    let session = ctx.open(Purpose::RequestOnly).await?;
-    let client = &session.client;
-    let outcome = async {
-        let names = match name {
-            Some(name) => vec![name.to_owned()],
-            None => {
-                let stacks = client.list_stacks(Some(ctx.namespace()), false).all().await;
-                Vec::from_iter(stacks.map_err(failure)?.into_iter().map(|it| it.name))
-            }
-        };
-        // Fetch each stack, because a listing omits the `language` field. The field is empty for a
-        // stack that was created from a template.
-        for name in &names {
-            let stack = find_stack(client, &ctx.stack(name)).await?;
-            if stack.is_none_or(|stack| !stack.language.is_empty()) {
-                return Ok(false);
-            }
-        }
-        Ok(!names.is_empty())
-    }
-    .await;
-    session.close().await;
-    outcome
 }

@@ -70,7 +70,7 @@ pub(crate) struct Import {
 
 #[derive(Debug, Args)]
 pub(crate) struct Export {
-    /// Name of the stack in Anneal
+    /// Name of the stack in Anneal, or its template file as ./FILE
     stack: String,
 
     #[command(flatten)]
@@ -107,7 +107,10 @@ impl Heat {
         self.common().limit.timeout
     }
 
-    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+    pub(crate) async fn run(mut self, ctx: &CliContext) -> Outcome {
+        if let Self::Export(export) = &mut self {
+            super::target::resolve_name_to_remove(ctx, &mut export.stack).await?;
+        }
         let project = Project::log_in().await?;
         let purpose = if self.common().preview {
             Purpose::RequestOnly

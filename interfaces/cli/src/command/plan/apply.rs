@@ -6,19 +6,20 @@ use std::path::Path;
 use anneal_client::{Error, Read, StackName};
 use clap::Args;
 
-use super::args::{ChangeArgs, Selection};
+use super::args::{ChangeArgs, Selection, open_deletion};
 use super::request::{ComputedPlan, PlanRequest, Submitted, stale_plan};
 use super::{cluster_id, directory, file};
 use crate::cli::{OutputFormat, RequestTimeout, WaitLimitArgs};
 use crate::client_error::{failure, with_sources};
 use crate::command::change::StackOptions;
-use crate::command::configuration::{self, PlanFlags};
+use crate::command::configuration::PlanFlags;
 use crate::command::guess::warn_about_template;
-use crate::command::target;
+use crate::command::target::{self, Target};
 use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
+use crate::output::events::EventColumns;
 use crate::output::{self, Out};
 
 /// Maximum number of attempts to plan and apply with `--yes`. The command plans again if a
@@ -28,8 +29,7 @@ pub(super) const MAX_ATTEMPTS: usize = 5;
 pub(super) const REPLANNING_NOTE: &str =
     "note: the stack has changed since this plan; planning again\n";
 
-const MISSING_PLAN_HINT: &str =
-    "to save a plan, run: anneal plan --out FILE\n  to name a stack, pass --stack NAME";
+const MISSING_PLAN_HINT: &str = "to save a plan, run: anneal plan --out FILE\n  to create a stack, pass its template or directory and --stack NAME";
 
 /// Flags that control the confirmation prompt for a plan, and how long the command waits for the
 /// plan to be applied.
@@ -47,12 +47,15 @@ pub(super) struct Execution {
 #[command(
     after_help = "Shows the plan and asks for confirmation, also for a saved plan. Without a terminal and \
      without --yes, the command changes nothing. If the plan has become stale, the command fails \
-     and changes nothing. Invalid arguments exit with code 1."
+     and changes nothing. Invalid arguments exit with code 1.\n\nWith only the name of a stack, the \
+     stack keeps its template and every input that is not specified.\n\nPress Ctrl-C once to stop \
+     after the running actions finish, or twice to exit immediately. In a cluster, the change \
+     continues, as it does after --wait=0."
 )]
 pub(crate) struct Apply {
-    /// File written by `anneal plan --out`, template file, or directory of .tf files [default:
-    /// anneal.yaml, or else the .tf files in this directory]. With -f, the name of the stack
-    #[arg(value_name = "PLAN|TEMPLATE|DIR")]
+    /// Template file, directory of .tf files, name of a stack, or file written by `anneal plan
+    /// --out` [default: anneal.yaml, or else the .tf files in this directory]
+    #[arg(value_name = "FILE|DIR|STACK")]
     source: Option<String>,
 
     #[command(flatten)]
@@ -67,51 +70,64 @@ pub(crate) struct Apply {
 
 impl Apply {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        let (change, flags) = (&self.change, &self.configuration);
-        if let Some(path) = change
-            .selection
-            .directory(ctx, self.source.as_deref(), change.destroy)
-            .await?
-        {
-            return directory::apply(ctx, &path, change, flags, &self.execution).await;
-        }
-        if let Some(path) = self.plan_path()? {
+        if let Some(path) = self.plan_path() {
             return self.apply_saved(ctx, path).await;
         }
+        let (change, flags) = (&self.change, &self.configuration);
+        let source = self.source.as_deref();
+        let target = change.selection.target(ctx, source, change.destroy).await?;
+        if let Target::Directory(path) = &target {
+            return directory::apply(ctx, path, change, flags, &self.execution).await;
+        }
+        self.check_stack_name(ctx, &target).await?;
         flags.reject_for_template()?;
-        let opened = self
-            .change
-            .open(ctx, self.source, Purpose::ChangeThenExecute);
+        let opened = self.change.open(ctx, target, Purpose::ChangeThenExecute);
         let (session, request) = opened.await?;
         self.execution.plan_and_apply(ctx, session, request).await
     }
 
-    /// Returns the positional argument as the path of a saved plan. Returns `None` if the argument
-    /// is absent, a template or a stack name.
-    ///
-    /// Fails if the path does not exist. If a mistyped plan file were treated as a stack name, the
-    /// command would apply the default template instead of the reviewed plan.
-    fn plan_path(&self) -> Outcome<Option<&Path>> {
-        let Some(source) = &self.source else {
-            return Ok(None);
-        };
+    /// Returns the positional argument if it is a saved plan, or a file that can only be a damaged
+    /// plan.
+    fn plan_path(&self) -> Option<&Path> {
+        let source = self.source.as_ref()?;
         let path = Path::new(source);
-        let is_other = self.change.selection.file.is_some() || target::is_template(source);
-        match (file::is_plan_file(path), is_other) {
-            (false, true) => Ok(None),
-            (false, false) if !path.exists() => Err(Failure::with_hint(
-                format!("{source}: no such plan file, template or directory"),
-                target::did_you_mean(source, |it| {
-                    file::is_plan_file(it) || it.to_str().is_some_and(target::is_template)
-                })
-                .unwrap_or_else(|| MISSING_PLAN_HINT.into()),
-            )),
-            (false, false) => match configuration::wrong_path(path) {
-                Some(problem) => Err(Failure::Usage(problem)),
-                None => Ok(Some(path)),
-            },
-            (true, _) => Ok(Some(path)),
+        let is_other = self.change.selection.file.is_some()
+            || target::is_template(source)
+            || target::wrong_path(path).is_some();
+        (file::is_plan_file(path) || (path.exists() && !is_other)).then_some(path)
+    }
+
+    /// Fails if the only argument is a name, unless the name clearly selects an existing stack.
+    /// Otherwise a mistyped plan file would apply the default template instead of the reviewed plan.
+    async fn check_stack_name(&self, ctx: &CliContext, target: &Target) -> Outcome {
+        let source = self.source.as_ref();
+        let has_file = |source| self.change.selection.file.is_some() || target::is_template(source);
+        let Some(name) = source
+            .map(String::as_str)
+            .filter(|source| !has_file(source))
+        else {
+            return Ok(());
+        };
+        if !target::may_be_stack(ctx, name).await {
+            let hint = target::did_you_mean(name, |other| {
+                file::is_plan_file(other) || other.to_str().is_some_and(target::is_template)
+            });
+            return Err(Failure::with_hint(
+                format!("{name}: no such plan file, template, directory of .tf files or stack"),
+                hint.unwrap_or_else(|| MISSING_PLAN_HINT.into()),
+            ));
         }
+        if let Target::Template { file, .. } = target {
+            let file = file.display();
+            return Err(Failure::with_hint(
+                format!("cannot tell whether to apply {file} to stack {name}"),
+                format!(
+                    "to apply the file, pass {file} --stack {name}\n  to keep the stack's \
+                     template, pass only --stack {name}"
+                ),
+            ));
+        }
+        Ok(())
     }
 
     async fn apply_saved(&self, ctx: &CliContext, path: &Path) -> Outcome {
@@ -211,9 +227,9 @@ async fn recompute(session: &Session, request: &PlanRequest, id: &str) -> Outcom
     variables as for `anneal apply`. Invalid arguments exit with code 1."
 )]
 pub(crate) struct Destroy {
-    /// Template file, name of the stack, or directory of .tf files [default: anneal.yaml, the .tf
-    /// files in this directory, or the only stack in local state]
-    #[arg(value_name = "TEMPLATE|STACK|DIR")]
+    /// Template file, directory of .tf files or name of a stack [default: anneal.yaml, the .tf files
+    /// in this directory, or the only stack in local state]
+    #[arg(value_name = "FILE|DIR|STACK")]
     name: Option<String>,
 
     /// For .tf files, --refresh=false reads no object before the plan
@@ -246,13 +262,17 @@ pub(crate) struct Destroy {
 
 impl Destroy {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        let directory = self.selection.directory(ctx, self.name.as_deref(), true);
-        if let Some(path) = directory.await? {
+        let target = self
+            .selection
+            .target(ctx, self.name.as_deref(), true)
+            .await?;
+        if let Target::Directory(path) = target {
             let change = ChangeArgs {
                 selection: self.selection,
                 destroy: true,
                 replace: Vec::new(),
                 refresh: self.refresh,
+                kept: Default::default(),
                 imports: Default::default(),
                 state: Default::default(),
                 options: StackOptions {
@@ -268,9 +288,7 @@ impl Destroy {
             let problem = "--refresh and --parallelism need a directory of .tf files";
             return Err(Failure::Usage(problem.into()));
         }
-        let opened = self
-            .selection
-            .open_deletion(ctx, self.name, Purpose::ChangeThenExecute);
+        let opened = open_deletion(ctx, target, Purpose::ChangeThenExecute);
         let (session, request) = opened.await?;
         self.execution.plan_and_apply(ctx, session, request).await
     }
@@ -343,6 +361,7 @@ impl Execution {
         self.confirmation.show(ctx, &plan.render())?;
         warn_about_template(ctx, session, request, plan.summary.delete).await;
         self.confirmation.require(session, &question).await?;
+        request.columns = EventColumns::for_plan(&plan.stack.name, &plan.resources);
         let plan_id = plan.summary.plan_id;
         request
             .submit(ctx, session, plan_id, self.wait.mode())

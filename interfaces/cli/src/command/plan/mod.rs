@@ -21,6 +21,7 @@ use crate::cli::{OutputChoice, OutputFormat};
 use crate::client_error::{failure, with_sources};
 use crate::command::configuration::PlanFlags;
 use crate::command::guess::warn_about_template;
+use crate::command::target::Target;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome, PLAN_HAS_CHANGES, unsupported_terraform_json};
@@ -31,14 +32,16 @@ use crate::output::Out;
 #[command(
     after_help = "A plan changes no object. Exits with code 0 on success and 1 on any error, including \
      invalid arguments. With --detailed-exitcode, exits with code 2 if the plan has \
-     changes.\n\nA saved plan contains the template and its inputs, including secrets, and is \
+     changes.\n\nWith only the name of a stack, the stack keeps its template and every input that \
+     is not specified. If ./anneal.yaml exists, STACK selects that template, but --stack does \
+     not.\n\nA saved plan contains the template and its inputs, including secrets, and is \
      readable only by its owner.\n\nFor a directory of .tf files, -o terraform-json prints \
      Terraform's plan format. Terraform's flags also work with a single dash."
 )]
 pub(crate) struct Plan {
-    /// Template file, name of the stack, or directory of .tf files [default: anneal.yaml, as for
-    /// `anneal up`, or else the .tf files in this directory]
-    #[arg(value_name = "TEMPLATE|STACK|DIR")]
+    /// Template file, directory of .tf files or name of a stack [default: anneal.yaml, or else the
+    /// .tf files in this directory]
+    #[arg(value_name = "FILE|DIR|STACK")]
     name: Option<String>,
 
     /// Save the plan to FILE, for `anneal apply FILE`
@@ -69,10 +72,13 @@ impl Plan {
             return Err(Failure::Usage("--expires-in needs --request-review".into()));
         }
         let detailed_exitcode = self.detailed_exitcode;
-        let has_changes = match self.change.directory(ctx, self.name.as_deref()).await? {
-            Some(path) if self.request_review => self.review_directory(ctx, &path).await?,
-            Some(directory) => self.plan_directory(ctx, &directory).await?,
-            None => self.plan_template(ctx).await?,
+        let (selection, name) = (&self.change.selection, self.name.as_deref());
+        let has_changes = match selection.target(ctx, name, self.change.destroy).await? {
+            Target::Directory(path) if self.request_review => {
+                self.review_directory(ctx, &path).await?
+            }
+            Target::Directory(path) => self.plan_directory(ctx, &path).await?,
+            target => self.plan_template(ctx, target).await?,
         };
         if has_changes && detailed_exitcode {
             Err(Failure::Silent(PLAN_HAS_CHANGES))
@@ -82,14 +88,14 @@ impl Plan {
     }
 
     /// Prints the plan for a template or a stack. Returns whether the plan has changes.
-    async fn plan_template(self, ctx: &CliContext) -> Outcome<bool> {
+    async fn plan_template(self, ctx: &CliContext, target: Target) -> Outcome<bool> {
         self.configuration.reject_for_template()?;
         if ctx.output_choice() == OutputChoice::TerraformJson {
             return Err(unsupported_terraform_json());
         }
         let out = self.out.as_deref();
         out.map_or(Ok(()), file::check_destination)?;
-        let opened = self.change.open(ctx, self.name, Purpose::ReadObjects);
+        let opened = self.change.open(ctx, target, Purpose::ReadObjects);
         let (session, request) = opened.await?;
         let has_changes = if self.request_review {
             request_review(ctx, &session, &request, self.expiry).await

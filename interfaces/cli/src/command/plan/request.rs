@@ -2,17 +2,23 @@
 
 use std::path::PathBuf;
 
-use anneal_client::{Client, Error, Goal, PlanOptions, Read, StackName, Submission, v1};
+use anneal_client::{
+    Client, Error, Goal, PlanOptions, Read, StackName, Submission, SubmitOptions, v1,
+};
 
 use super::protection::ProtectedResources;
-use crate::cli::{OutputFormat, WaitMode};
+use crate::cli::{OutputFormat, TemplateInputs, WaitMode};
 use crate::client_error::{failure, with_sources};
-use crate::command::target;
+use crate::command::change::StackOptions;
+use crate::command::target::{self, Target};
 use crate::context::{CliContext, Session};
+use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
+use crate::output::events::EventColumns;
 use crate::output::problems::{self, Sources};
 use crate::output::{self, Out, plan, plan_json};
+use crate::submission::TemplateBundle;
 
 /// The inputs of a plan. Applying the plan sends the same inputs again, with the plan's id.
 #[derive(Debug)]
@@ -24,6 +30,8 @@ pub(crate) struct PlanRequest {
     /// The resources that the local template file marks with `protect: true`. Set only if the
     /// request destroys the stack.
     pub(super) protected: Option<ProtectedResources>,
+    /// The layout of the progress lines.
+    pub(super) columns: EventColumns,
 }
 
 /// A plan, as returned by the cluster.
@@ -51,6 +59,53 @@ impl PlanRequest {
             options: options.into(),
             named_after: None,
             protected: None,
+            columns: EventColumns::default(),
+        }
+    }
+
+    /// Reads the template and its inputs. A named stack keeps its template, and every input that is
+    /// not specified.
+    pub(crate) fn of_target(
+        ctx: &CliContext,
+        target: Target,
+        inputs: &TemplateInputs,
+        mut options: SubmitOptions,
+        stack_options: StackOptions,
+    ) -> Outcome<Self> {
+        let (bundle, name, named_after) = match target {
+            Target::Template {
+                file,
+                stack: Some(name),
+            } => (TemplateBundle::read(&file, inputs)?, name, None),
+            Target::Template { file, stack: None } => {
+                let name = target::default_stack_name(&file)?;
+                (TemplateBundle::read(&file, inputs)?, name, Some(file))
+            }
+            Target::Stack(name) => {
+                options.keep_absent = true;
+                (TemplateBundle::without_template(inputs)?, name, None)
+            }
+            Target::Directory(_) | Target::Unspecified => return Err(target::no_template()),
+        };
+        let verb = if options.keep_absent {
+            v1::Verb::Update
+        } else {
+            v1::Verb::Up
+        };
+        let mut submission = bundle.submission(verb, ctx.stack(&name));
+        options.tags = stack_options.tags();
+        submission.options = stack_options.into();
+        Ok(Self {
+            named_after,
+            ..Self::new(submission, options)
+        })
+    }
+
+    /// Opens a session. Creates local state only for a request that can create a stack.
+    pub(crate) async fn open(&self, ctx: &CliContext, purpose: Purpose) -> Outcome<Session> {
+        match self.submission.verb {
+            v1::Verb::Up => ctx.open_or_create(purpose).await,
+            _ => ctx.open(purpose).await,
         }
     }
 
@@ -197,6 +252,7 @@ impl PlanRequest {
         // the stack uses but does not manage. Skip that step here, because finding drift could
         // start repairs that were not in the plan.
         change.refresh_external = false;
+        change.columns = self.columns;
         finish_with_goal(ctx, session, change, goal, wait_mode).await?;
         Ok(Submitted::Applied)
     }

@@ -14,6 +14,7 @@ use super::file;
 use crate::cli::{OutputFormat, RequestTimeout, WaitLimitArgs};
 use crate::client_error::failure;
 use crate::command::configuration::Variables;
+use crate::command::stack::StackArgs;
 use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
 use crate::duration;
@@ -41,8 +42,8 @@ pub(crate) enum Review {
     },
     /// Request a review of a stack's rollback
     Rollback {
-        /// Name of the stack
-        stack: String,
+        #[command(flatten)]
+        target: StackArgs,
         /// Revision to restore [default: the last settled revision]
         #[arg(long, value_name = "REVISION")]
         to: Option<u64>,
@@ -129,7 +130,10 @@ impl Review {
         }
     }
 
-    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+    pub(crate) async fn run(mut self, ctx: &CliContext) -> Outcome {
+        if let Self::Rollback { target, .. } = &mut self {
+            target.resolve(ctx).await?;
+        }
         let session = ctx.open(Purpose::RequestOnly).await?;
         let outcome = self.run_in(ctx, &session).await;
         session.close().await;
@@ -149,10 +153,11 @@ impl Review {
                     .await
                     .map(drop)
             }
-            Self::Rollback { stack, to, expiry } => {
+            Self::Rollback { target, to, expiry } => {
                 let mut options = PlanOptions::default();
                 options.to_revision = to;
-                let message = Submission::rollback(ctx.stack(&stack)).review_request(&options);
+                let message =
+                    Submission::rollback(ctx.stack(&target.stack)).review_request(&options);
                 request(ctx, session, message, expiry, failure)
                     .await
                     .map(drop)

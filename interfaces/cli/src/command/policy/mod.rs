@@ -57,7 +57,7 @@ pub(crate) struct SetArgs {
     flags: PolicyFlags,
 
     /// Show the resulting policy and its warnings without storing the policy
-    #[arg(long)]
+    #[arg(long = "preview", alias = "dry-run")]
     dry_run: bool,
 
     #[command(flatten)]

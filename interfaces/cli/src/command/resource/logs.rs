@@ -32,7 +32,7 @@ const BACKLOG_BYTES: usize = 64 * 1024;
 )]
 pub(crate) struct Logs {
     #[command(flatten)]
-    target: ResourceArgs,
+    pub(super) target: ResourceArgs,
 
     /// Show only the last N lines
     #[arg(long, value_name = "N")]

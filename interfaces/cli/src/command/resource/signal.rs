@@ -22,7 +22,7 @@ use crate::output::Out;
 )]
 pub(crate) struct Signal {
     #[command(flatten)]
-    target: ResourceArgs,
+    pub(super) target: ResourceArgs,
 
     /// Signal payload as a JSON object, such as {"status": "SUCCESS", "data": "10.0.0.7"}
     #[arg(
@@ -49,7 +49,7 @@ pub(crate) struct Signal {
 #[derive(Debug, Args)]
 pub(crate) struct Metadata {
     #[command(flatten)]
-    target: ResourceArgs,
+    pub(super) target: ResourceArgs,
 
     #[command(flatten)]
     pub(super) read: ReadArgs,
@@ -64,7 +64,7 @@ pub(crate) struct Metadata {
 )]
 pub(crate) struct ClearHook {
     #[command(flatten)]
-    target: ResourceArgs,
+    pub(super) target: ResourceArgs,
 
     /// Hook to clear
     #[arg(value_name = "HOOK", value_parser = ["pre-create", "pre-update", "pre-delete", "post-create", "post-update", "post-delete"])]

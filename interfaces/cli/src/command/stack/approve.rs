@@ -29,7 +29,7 @@ const MAX_ACTIONS_PER_REQUEST: usize = 1000;
 )]
 pub(crate) struct Approve {
     #[command(flatten)]
-    target: StackArgs,
+    pub(super) target: StackArgs,
 
     /// Resources, groups or nested templates whose actions to approve [default: all]
     #[arg(value_name = "RESOURCE")]

@@ -13,13 +13,14 @@ use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
 use crate::interrupt::Interrupts;
-use crate::output::{self, JsonArray, Out, json, table, text};
+use crate::output::events::EventColumns;
+use crate::output::{self, JsonArray, Out, json, text};
 
 /// Arguments of `anneal stack events`.
 #[derive(Debug, Args)]
 pub(crate) struct Events {
     #[command(flatten)]
-    target: StackArgs,
+    pub(super) target: StackArgs,
 
     /// Show only the events of this resource
     #[arg(long, value_name = "NAME")]
@@ -45,6 +46,9 @@ impl Events {
             let mut writer = EventWriter::open(ctx.format());
             let mut recent = VecDeque::new();
             while let Some(page) = pages.next().await.map_err(failure)? {
+                for event in &page {
+                    writer.columns.fit(&event.stack, &event.resource);
+                }
                 for event in page {
                     match self.last {
                         None => writer.event(event)?,
@@ -69,6 +73,7 @@ impl Events {
 struct EventWriter {
     out: Out,
     array: Option<JsonArray>,
+    columns: EventColumns,
     empty: bool,
 }
 
@@ -82,6 +87,7 @@ impl EventWriter {
         Self {
             out,
             array,
+            columns: EventColumns::with_stack(),
             empty: true,
         }
     }
@@ -90,7 +96,7 @@ impl EventWriter {
         self.empty = false;
         match &mut self.array {
             Some(array) => array.push(&mut self.out, &json::Event::from(event)),
-            None => self.out.line(&table::event(&event)),
+            None => self.out.line(&self.columns.line(&event)),
         }
     }
 
@@ -113,7 +119,7 @@ impl EventWriter {
 )]
 pub(crate) struct Watch {
     #[command(flatten)]
-    target: StackArgs,
+    pub(super) target: StackArgs,
 
     /// Show only events after this log index
     #[arg(long, value_name = "INDEX", conflicts_with = "from_now")]
@@ -142,6 +148,7 @@ impl Watch {
             // the full history is rarely of interest.
             let show_all = ctx.format() == OutputFormat::Json || from != From::Oldest;
             let mut backlog = (!show_all).then(EventBacklog::default);
+            let mut columns = EventColumns::with_stack();
             let mut established = false;
             let mut interrupts = Interrupts::listen()?;
             loop {
@@ -152,7 +159,7 @@ impl Watch {
                 if !matches!(next, Ok(Some(WatchItem::Event(_))))
                     && let Some(backlog) = backlog.take()
                 {
-                    backlog.print(&mut out, &self.target.stack)?;
+                    backlog.print(&mut out, &mut columns, &self.target.stack)?;
                 }
                 match next {
                     Ok(Some(WatchItem::Event(event))) => {
@@ -164,7 +171,7 @@ impl Watch {
                         match ctx.format() {
                             OutputFormat::Json => out.json_line(&json::Event::from(event))?,
                             OutputFormat::Table => {
-                                out.line(&table::event(&event))?;
+                                out.line(&columns.line(&event))?;
                                 out.flush()?;
                             }
                         }
@@ -201,7 +208,7 @@ impl EventBacklog {
         self.events.push(event);
     }
 
-    fn print(self, out: &mut Out, stack: &str) -> Outcome {
+    fn print(self, out: &mut Out, columns: &mut EventColumns, stack: &str) -> Outcome {
         if self.skipped > 0 {
             let skipped = text::pluralize(self.skipped as u64, "earlier event");
             out.line(&format!(
@@ -209,7 +216,10 @@ impl EventBacklog {
             ))?;
         }
         for event in &self.events {
-            out.line(&table::event(event))?;
+            columns.fit(&event.stack, &event.resource);
+        }
+        for event in &self.events {
+            out.line(&columns.line(event))?;
         }
         out.flush()
     }

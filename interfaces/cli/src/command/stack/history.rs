@@ -21,7 +21,7 @@ use crate::output::listing::Listing;
 )]
 pub(crate) struct History {
     #[command(flatten)]
-    target: StackArgs,
+    pub(super) target: StackArgs,
 
     /// Show only the last N revisions
     #[arg(long, value_name = "N")]

@@ -14,7 +14,7 @@ use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::follow::{CommittedChange, finish_change};
-use crate::output::{Out, json, table};
+use crate::output::{self, Out, json, table};
 
 /// Arguments of `anneal stack import`.
 #[derive(Debug, Args)]
@@ -22,8 +22,8 @@ use crate::output::{Out, json, table};
     after_help = "Importing a state file: with --tfstate, all objects in a Terraform or \
     OpenTofu state file are imported into a new stack. An equivalent template is written to \
     STACK.yaml, and its secrets to STACK.secrets.yaml. If the import would create, update or \
-    delete any object, nothing is imported. To import a remote state, use a pipe: `terraform \
-    state pull | anneal stack import shop --tfstate -`.\n\n\
+    delete any object, nothing is imported. This conversion is \
+    deprecated.\n\n\
     Importing a single object: the resource must be declared in the template and must not have an \
     object yet. The object is then updated to match the template, and deleting the resource \
     deletes the object. An object that would have to be replaced is not imported. To import \
@@ -46,7 +46,7 @@ pub(crate) struct Import {
     #[arg(long, conflicts_with = "wait")]
     preview: bool,
 
-    /// Import all objects in this Terraform state file, or `-` for standard input
+    /// Deprecated: import all objects in this Terraform state file, or `-` for standard input
     #[arg(long, value_name = "FILE", conflicts_with_all = ["resource", "id"])]
     tfstate: Option<PathBuf>,
 
@@ -84,6 +84,10 @@ pub(crate) struct TfstateArgs {
 impl Import {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         if let Some(file) = &self.tfstate {
+            output::note(
+                "warning: converting a Terraform state to a template is deprecated\n  to keep the \
+                 .tf files instead, run in their directory: anneal apply --import-state FILE",
+            );
             let request = tfstate::TfstateImport {
                 stack: &self.stack,
                 file,

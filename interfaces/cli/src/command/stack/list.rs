@@ -94,7 +94,7 @@ pub(crate) enum Phase {
 #[derive(Debug, Args)]
 pub(crate) struct Resources {
     #[command(flatten)]
-    target: StackArgs,
+    pub(super) target: StackArgs,
 
     /// Show only resources in this phase: waiting, ready, in_flight, settled, failed, on_hold or
     /// unwanted

@@ -19,6 +19,7 @@ use std::time::Duration;
 use anneal_client::Read;
 use clap::{Args, Subcommand};
 
+use super::target;
 use crate::cli::RequestTimeout;
 use crate::context::CliContext;
 use crate::exit::Outcome;
@@ -27,21 +28,26 @@ use crate::limits::TemplateLimits;
 /// Subcommands of `anneal stack`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Stack {
-    /// Create a stack; fails if the stack already exists
+    /// Create a stack; fails if the stack already exists. Use `anneal apply FILE` instead
+    #[command(hide = true)]
     Create(submit::Create),
-    /// Update a stack's template; fails if the stack does not exist
+    /// Update a stack; fails if the stack does not exist. Use `anneal apply` instead
+    #[command(hide = true)]
     Update(submit::Update),
     /// Set or remove individual resources without resubmitting the whole template
     Patch(submit::Patch),
-    /// Show the changes that an update would make, without applying them
+    /// Show the changes of an update. Use `anneal plan` or `anneal stack patch --preview` instead
+    #[command(hide = true)]
     Preview(preview::Preview),
-    /// Import an existing object, or all objects in a Terraform state file
+    /// Import existing objects. Use `anneal apply` with --import or --import-state instead
+    #[command(hide = true)]
     Import(import::Import),
     /// Create a stack from an export, adopting the existing objects
     Adopt(submit::Adopt),
     /// Export a stack and its object IDs in Heat's format
     Export(show::Export),
-    /// Delete a stack and its resources
+    /// Delete a stack and its resources without a plan. Use `anneal destroy` instead
+    #[command(hide = true)]
     Delete(verb::Delete),
     /// Remove a stack from Anneal without deleting its resources
     #[command(
@@ -60,7 +66,8 @@ pub(crate) enum Stack {
     Show(show::Show),
     /// List a stack's resources
     Resources(list::Resources),
-    /// Show a stack's outputs, or a single output
+    /// Show a stack's outputs, or a single output. Use `anneal output` instead
+    #[command(hide = true)]
     Outputs(show::Outputs),
     /// List a stack's events
     Events(events::Events),
@@ -92,9 +99,16 @@ pub(crate) enum Stack {
 /// Positional argument that selects a stack.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct StackArgs {
-    /// Name of the stack
+    /// Name of the stack, its template file or its directory
     #[arg(value_name = "STACK")]
     pub(crate) stack: String,
+}
+
+impl StackArgs {
+    /// Replaces a path with the name of its stack.
+    pub(crate) async fn resolve(&mut self, ctx: &CliContext) -> Outcome {
+        target::resolve_name(ctx, &mut self.stack).await
+    }
 }
 
 /// Options shared by read-only commands.
@@ -167,7 +181,44 @@ impl Stack {
         }
     }
 
-    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+    /// Replaces a path in the command's first argument with the name of its stack.
+    async fn resolve(&mut self, ctx: &CliContext) -> Outcome {
+        let target = match self {
+            // These commands take no stack, or the name of a stack that may not exist yet.
+            Self::List(_)
+            | Self::Create(_)
+            | Self::Adopt(_)
+            | Self::Preview(_)
+            | Self::Import(_) => return Ok(()),
+            Self::Delete(command) | Self::Abandon(command) => {
+                return target::resolve_name_to_remove(ctx, &mut command.stack).await;
+            }
+            Self::Export(command) => return command.resolve(ctx).await,
+            Self::Snapshot(command) => command.target(),
+            Self::Pause(command) | Self::Resume(command) | Self::Suspend(command) => {
+                &mut command.target
+            }
+            Self::Update(command) => &mut command.target,
+            Self::Patch(command) => &mut command.target,
+            Self::Check(command) => &mut command.target,
+            Self::Approve(command) => &mut command.target,
+            Self::Show(command) => &mut command.target,
+            Self::Resources(command) => &mut command.target,
+            Self::Outputs(command) => &mut command.target,
+            Self::Events(command) => &mut command.target,
+            Self::History(command) => &mut command.target,
+            Self::Watch(command) => &mut command.target,
+            Self::Graph(command) => &mut command.target,
+            Self::Explain(command) => &mut command.target,
+            Self::Cancel(command) => &mut command.target,
+            Self::Signal(command) => &mut command.target,
+            Self::Rollback(command) => &mut command.target,
+        };
+        target.resolve(ctx).await
+    }
+
+    pub(crate) async fn run(mut self, ctx: &CliContext) -> Outcome {
+        self.resolve(ctx).await?;
         match self {
             Self::Create(create) => create.run(ctx).await,
             Self::Update(update) => update.run(ctx).await,

@@ -1,9 +1,8 @@
 //! `anneal stack preview`: shows the plan for a submission without applying it.
 
-use anneal_client::{SubmitOptions, v1};
+use anneal_client::{Submission, SubmitOptions, v1};
 use clap::Args;
 
-use super::StackArgs;
 use crate::cli::{OutputFormat, RequestTimeout};
 use crate::command::change::{BaseRevision, TemplateArgs};
 use crate::command::plan::request::PlanRequest;
@@ -19,8 +18,8 @@ use crate::submission::TemplateBundle;
     after_help = "To apply exactly the previewed plan, pass --plan ID with the same files and parameters."
 )]
 pub(crate) struct Preview {
-    #[command(flatten)]
-    target: StackArgs,
+    /// Name of the stack
+    stack: String,
 
     #[command(flatten)]
     pub(crate) document: TemplateArgs,
@@ -44,14 +43,23 @@ impl Preview {
         } else {
             v1::Verb::Up
         };
-        let mut submission = bundle.submission(verb, ctx.stack(&self.target.stack));
-        submission.base_revision = self.base.base_revision;
-        let session = ctx.open_or_create(Purpose::RequestOnly).await?;
-        let request = PlanRequest::new(submission, SubmitOptions::default());
-        let outcome = preview(ctx, &session, &request).await;
-        session.close().await;
-        outcome.map(drop)
+        let submission = bundle.submission(verb, ctx.stack(&self.stack));
+        preview_submission(ctx, submission, &self.base).await
     }
+}
+
+/// Opens a session, and prints the plan of `submission`.
+pub(super) async fn preview_submission(
+    ctx: &CliContext,
+    mut submission: Submission,
+    base: &BaseRevision,
+) -> Outcome {
+    submission.base_revision = base.base_revision;
+    let request = PlanRequest::new(submission, SubmitOptions::default());
+    let session = request.open(ctx, Purpose::RequestOnly).await?;
+    let outcome = preview(ctx, &session, &request).await;
+    session.close().await;
+    outcome.map(drop)
 }
 
 /// Requests and prints a plan, with the id that `--plan` accepts. Returns the plan's summary.

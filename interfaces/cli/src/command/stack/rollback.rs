@@ -22,7 +22,7 @@ use crate::output;
 )]
 pub(crate) struct Rollback {
     #[command(flatten)]
-    target: StackArgs,
+    pub(super) target: StackArgs,
 
     /// Revision to roll back to [default: the last settled revision]
     #[arg(long, value_name = "N")]
@@ -65,7 +65,7 @@ impl Rollback {
 
     async fn run_without_plan(&self, ctx: &CliContext) -> Outcome {
         StackOperation {
-            target: &self.target,
+            stack: &self.target.stack,
             wait: &self.wait,
             verb: "rolling back",
             goal: converged,

@@ -1,6 +1,6 @@
 //! `anneal stack show`, `export`, `outputs`, `graph` and `explain`: read-only views of a stack.
 
-use std::path::PathBuf;
+use std::path::{self, Path, PathBuf};
 
 use anneal_client::{Client, StackName, v1};
 use clap::Args;
@@ -19,7 +19,7 @@ use crate::output::{self, Out, dot, json, table, text};
 #[derive(Debug, Args)]
 pub(crate) struct Show {
     #[command(flatten)]
-    target: StackArgs,
+    pub(super) target: StackArgs,
 
     /// Print the stack's template or .tf files. Templates are normalized and lose their comments
     #[arg(long)]
@@ -89,6 +89,16 @@ pub(crate) struct Export {
 }
 
 impl Export {
+    pub(super) async fn resolve(&mut self, ctx: &CliContext) -> Outcome {
+        // Resolving a directory may change the working directory.
+        if let Some(file) = self.tfstate.as_mut().filter(|file| file.as_os_str() != "-")
+            && Path::new(&self.target.stack).is_dir()
+        {
+            *file = path::absolute(&*file).map_err(|error| Failure::new(error.to_string()))?;
+        }
+        self.target.resolve(ctx).await
+    }
+
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         ctx.with_session(Purpose::RequestOnly, async |client| {
             let stack = ctx.stack(&self.target.stack);
@@ -115,7 +125,7 @@ impl Export {
 )]
 pub(crate) struct Outputs {
     #[command(flatten)]
-    target: StackArgs,
+    pub(super) target: StackArgs,
 
     /// Print only the value of this output
     key: Option<String>,
@@ -158,7 +168,7 @@ impl Outputs {
             return Err(Failure::with_hint(
                 format!("stack {} has no output {key}", self.target.stack),
                 format!(
-                    "to list the outputs, run `anneal stack outputs {}`",
+                    "to list the outputs, run `anneal output --stack {}`",
                     self.target.stack
                 ),
             ));
@@ -201,7 +211,7 @@ impl Outputs {
 #[command(after_help = "Example: anneal stack graph web | dot -Tsvg > web.svg")]
 pub(crate) struct Graph {
     #[command(flatten)]
-    target: StackArgs,
+    pub(super) target: StackArgs,
 
     #[command(flatten)]
     pub(crate) read: ReadArgs,
@@ -236,7 +246,7 @@ impl Graph {
 #[derive(Debug, Args)]
 pub(crate) struct Explain {
     #[command(flatten)]
-    target: StackArgs,
+    pub(super) target: StackArgs,
 
     #[command(flatten)]
     pub(crate) read: ReadArgs,

@@ -87,6 +87,15 @@ pub(crate) struct Delete {
 }
 
 impl Snapshot {
+    pub(super) fn target(&mut self) -> &mut StackArgs {
+        match self {
+            Self::Take(Take { target, .. })
+            | Self::List(List { target, .. })
+            | Self::Restore(Restore { target, .. })
+            | Self::Delete(Delete { target, .. }) => target,
+        }
+    }
+
     /// Returns the request timeout, if `--timeout` was given.
     pub(crate) fn call_timeout(&self) -> Option<Duration> {
         match self {
@@ -147,7 +156,7 @@ impl Take {
 impl Delete {
     async fn run(self, ctx: &CliContext) -> Outcome {
         StackOperation {
-            target: &self.target,
+            stack: &self.target.stack,
             // Deleting a snapshot changes no resources, so the command has nothing to wait for.
             wait: &WaitArgs::default(),
             verb: "snapshot deleted",
@@ -164,7 +173,7 @@ impl Delete {
 impl Restore {
     async fn run(self, ctx: &CliContext) -> Outcome {
         StackOperation {
-            target: &self.target,
+            stack: &self.target.stack,
             wait: &self.wait,
             verb: "restoring snapshot",
             goal: converged,

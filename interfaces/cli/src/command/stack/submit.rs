@@ -6,10 +6,11 @@ use anneal_client::{SubmitOptions, Text, v1};
 use clap::Args;
 
 use super::StackArgs;
+use super::preview::preview_submission;
 use crate::cli::TemplateInputs;
 use crate::cli::{RequestTimeout, WaitArgs};
 use crate::client_error::with_sources;
-use crate::command::change::{BaseRevision, Imports, Plan, StackOptions, TemplateArgs};
+use crate::command::change::{BaseRevision, Imports, KeptInputs, Plan, StackOptions, TemplateArgs};
 use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
@@ -21,8 +22,8 @@ use crate::submission::TemplateBundle;
 /// Arguments of `anneal stack create`.
 #[derive(Debug, Args)]
 pub(crate) struct Create {
-    #[command(flatten)]
-    target: StackArgs,
+    /// Name of the new stack
+    stack: String,
 
     #[command(flatten)]
     pub(crate) document: TemplateArgs,
@@ -45,7 +46,7 @@ impl Create {
         let bundle = TemplateBundle::read(&self.document.file, &self.document.inputs)?;
         SubmitCommand {
             verb: v1::Verb::Create,
-            target: self.target,
+            stack: self.stack,
             bundle,
             wait: self.wait,
             base: None,
@@ -67,7 +68,7 @@ impl Create {
 )]
 pub(crate) struct Update {
     #[command(flatten)]
-    target: StackArgs,
+    pub(super) target: StackArgs,
 
     /// Template file, or `-` for standard input. Included files are resolved relative to the
     /// template
@@ -84,13 +85,8 @@ pub(crate) struct Update {
     #[command(flatten)]
     pub(crate) inputs: TemplateInputs,
 
-    /// Keep the current value of any input that is not specified
-    #[arg(long)]
-    keep: bool,
-
-    /// Reset a parameter to its default when using --keep. May be repeated
-    #[arg(long = "clear-parameter", value_name = "KEY", requires = "keep")]
-    clear_parameters: Vec<String>,
+    #[command(flatten)]
+    kept: KeptInputs,
 
     #[command(flatten)]
     wait: WaitArgs,
@@ -116,14 +112,14 @@ impl Update {
         };
         SubmitCommand {
             verb: v1::Verb::Update,
-            target: self.target,
+            stack: self.target.stack,
             bundle,
             wait: self.wait,
             base: self.base.base_revision,
             plan: self.plan.plan,
             extra: SubmitOptions {
-                keep_absent: self.keep,
-                clear_parameters: self.clear_parameters,
+                keep_absent: self.kept.keep,
+                clear_parameters: self.kept.clear_parameters,
                 ..self.imports.into()
             },
             options: self.options,
@@ -142,8 +138,8 @@ impl Update {
         stacks do not manage the same objects."
 )]
 pub(crate) struct Adopt {
-    #[command(flatten)]
-    target: StackArgs,
+    /// Name of the new stack
+    stack: String,
 
     /// File containing the exported stack
     #[arg(short, long, value_name = "FILE")]
@@ -166,7 +162,7 @@ impl Adopt {
             .map_err(|error| Failure::new(format!("cannot read {name}: {error}")))?;
         SubmitCommand {
             verb: v1::Verb::Create,
-            target: self.target,
+            stack: self.stack,
             bundle: TemplateBundle::without_includes(Text::new(name, data), &self.inputs)?,
             wait: self.wait,
             base: None,
@@ -191,7 +187,7 @@ impl Adopt {
 )]
 pub(crate) struct Patch {
     #[command(flatten)]
-    target: StackArgs,
+    pub(super) target: StackArgs,
 
     /// Patch document, or `-` for standard input. Optional if only parameters change
     #[arg(
@@ -204,6 +200,10 @@ pub(crate) struct Patch {
 
     #[command(flatten)]
     pub(crate) inputs: TemplateInputs,
+
+    /// Show the planned changes without applying them
+    #[arg(long, conflicts_with_all = ["wait", "plan"])]
+    preview: bool,
 
     #[command(flatten)]
     wait: WaitArgs,
@@ -228,9 +228,13 @@ impl Patch {
                     .into_bundle()?
             }
         };
+        if self.preview {
+            let submission = bundle.submission(v1::Verb::Patch, ctx.stack(&self.target.stack));
+            return preview_submission(ctx, submission, &self.base).await;
+        }
         SubmitCommand {
             verb: v1::Verb::Patch,
-            target: self.target,
+            stack: self.target.stack,
             bundle,
             wait: self.wait,
             base: self.base.base_revision,
@@ -246,7 +250,7 @@ impl Patch {
 /// A submission built by `create`, `update`, `adopt` or `patch`.
 struct SubmitCommand {
     verb: v1::Verb,
-    target: StackArgs,
+    stack: String,
     bundle: TemplateBundle,
     wait: WaitArgs,
     base: Option<u64>,
@@ -258,7 +262,7 @@ struct SubmitCommand {
 impl SubmitCommand {
     async fn run(mut self, ctx: &CliContext) -> Outcome {
         let sources = self.bundle.sources();
-        let stack = ctx.stack(&self.target.stack);
+        let stack = ctx.stack(&self.stack);
         let mut submission = self.bundle.submission(self.verb, stack.clone());
         if let tags @ Some(_) = self.options.tags() {
             self.extra.tags = tags;

@@ -122,9 +122,8 @@ impl TfstateImport<'_> {
         if self.file.is_dir() {
             return Err(Failure::with_hint(
                 format!("{} is a directory", self.file.display()),
-                "pass the path of terraform.tfstate; for a remote state, go to the Terraform \
-                 configuration directory and run: terraform state pull | anneal stack import \
-                 STACK --tfstate -",
+                "pass the path of terraform.tfstate; for a remote state, pass `-` and pipe in the \
+                 output of `terraform state pull`",
             ));
         }
         let text = read_document(self.file, &self.inputs.limits.limits())?;

@@ -20,8 +20,8 @@ use crate::output::{self, Out, held, json, table, text};
 /// Arguments of `anneal stack delete` and `abandon`.
 #[derive(Debug, Args)]
 pub(crate) struct Delete {
-    #[command(flatten)]
-    target: StackArgs,
+    /// Name of the stack, or its template file or directory as ./PATH
+    pub(super) stack: String,
 
     #[command(flatten)]
     wait: WaitArgs,
@@ -37,7 +37,7 @@ impl Delete {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         let base = self.base.base_revision;
         StackOperation {
-            target: &self.target,
+            stack: &self.stack,
             wait: &self.wait,
             verb: "being deleted",
             goal: |_| Goal::Deleted,
@@ -52,7 +52,7 @@ impl Delete {
     pub(crate) async fn abandon(self, ctx: &CliContext) -> Outcome {
         let base = self.base.base_revision;
         StackOperation {
-            target: &self.target,
+            stack: &self.stack,
             wait: &self.wait,
             verb: "being abandoned",
             goal: |_| Goal::Deleted,
@@ -69,7 +69,7 @@ impl Delete {
 #[derive(Debug, Args)]
 pub(crate) struct StackActionArgs {
     #[command(flatten)]
-    target: StackArgs,
+    pub(super) target: StackArgs,
 
     #[command(flatten)]
     wait: WaitArgs,
@@ -81,7 +81,7 @@ pub(crate) struct StackActionArgs {
 impl StackActionArgs {
     pub(crate) async fn pause(self, ctx: &CliContext) -> Outcome {
         StackOperation {
-            target: &self.target,
+            stack: &self.target.stack,
             wait: &self.wait,
             verb: "paused",
             goal: |_| Goal::Quiet,
@@ -95,7 +95,7 @@ impl StackActionArgs {
 
     pub(crate) async fn suspend(self, ctx: &CliContext) -> Outcome {
         StackOperation {
-            target: &self.target,
+            stack: &self.target.stack,
             wait: &self.wait,
             verb: "being suspended",
             goal: converged,
@@ -109,7 +109,7 @@ impl StackActionArgs {
 
     pub(crate) async fn resume(self, ctx: &CliContext) -> Outcome {
         StackOperation {
-            target: &self.target,
+            stack: &self.target.stack,
             wait: &self.wait,
             verb: "resumed",
             goal: converged,
@@ -126,7 +126,7 @@ impl StackActionArgs {
 #[derive(Debug, Args)]
 pub(crate) struct Signal {
     #[command(flatten)]
-    target: StackArgs,
+    pub(super) target: StackArgs,
 
     /// Signal name. The signal is stored until the flow waits for this name
     #[arg(value_name = "SIGNAL", value_parser = clap::builder::NonEmptyStringValueParser::new())]
@@ -146,7 +146,7 @@ pub(crate) struct Signal {
 impl Signal {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         StackOperation {
-            target: &self.target,
+            stack: &self.target.stack,
             wait: &self.wait,
             verb: "signalled",
             goal: converged,
@@ -165,7 +165,7 @@ impl Signal {
 #[derive(Debug, Args)]
 pub(crate) struct Cancel {
     #[command(flatten)]
-    target: StackArgs,
+    pub(super) target: StackArgs,
 
     /// Roll back to the last settled revision instead of pausing
     #[arg(long)]
@@ -182,7 +182,7 @@ impl Cancel {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         let rollback = self.rollback;
         StackOperation {
-            target: &self.target,
+            stack: &self.target.stack,
             wait: &self.wait,
             verb: if rollback { "rolling back" } else { "paused" },
             goal: if rollback { converged } else { |_| Goal::Quiet },
@@ -198,7 +198,7 @@ impl Cancel {
 /// The shared implementation of simple stack commands, such as `pause` and `delete`. Sends a single
 /// request and, with `--wait`, waits until the stack reaches `goal`.
 pub(super) struct StackOperation<'a> {
-    pub(super) target: &'a StackArgs,
+    pub(super) stack: &'a str,
     pub(super) wait: &'a WaitArgs,
     pub(super) verb: &'static str,
     pub(super) goal: fn(&v1::ChangeReply) -> Goal,
@@ -211,7 +211,7 @@ impl StackOperation<'_> {
         ctx: &CliContext,
         send: impl AsyncFnOnce(&Client, &RequestId, &StackName) -> Result<v1::ChangeReply, Error>,
     ) -> Outcome {
-        let stack = ctx.stack(&self.target.stack);
+        let stack = ctx.stack(self.stack);
         let session = ctx.open_to_change(self.wait).await?;
         let outcome = async {
             let watch = if self.deletes {
@@ -244,7 +244,7 @@ impl StackOperation<'_> {
 )]
 pub(crate) struct Check {
     #[command(flatten)]
-    target: StackArgs,
+    pub(super) target: StackArgs,
 
     #[command(flatten)]
     wait: WaitArgs,
@@ -370,6 +370,7 @@ impl Check {
             verb: "checked",
             refresh_external: false,
             deletion_watch: None,
+            columns: Default::default(),
         };
         crate::follow::wait_quietly(ctx, session, change, REPAIRED, self.wait.mode()).await
     }

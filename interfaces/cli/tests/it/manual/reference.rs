@@ -11,6 +11,7 @@ use anneal_template::ProblemCode;
 use anneal_test_support::{Daemon, TEST_TIMEOUT, eventually, isolated_command};
 
 use super::{BINARY, assert_reference_page, stdout_of, table};
+use crate::program::commands::{HIDDEN, help, tree};
 
 /// Returns the indented lines that follow `heading` in a help text.
 fn help_section<'a>(help: &'a str, heading: &str) -> impl Iterator<Item = &'a str> {
@@ -31,42 +32,39 @@ fn help_entries(help: &str) -> Vec<String> {
     entries
 }
 
-/// Appends the help of a command and of its subcommands, leaving out the global options.
-fn append_command(page: &mut String, path: &[&str], global_entries: &[String]) {
-    let help = stdout_of(&[path, &["--help"]].concat());
-    let mut entries = help_entries(&help);
+/// Formats the help of `command`, leaving out the global options.
+fn command_section(command: &str, help: &str, global_entries: &[String]) -> String {
+    let mut entries = help_entries(help);
     // Recognize a global option by the first five words of its help entry, because the layout of
     // the entry differs between commands.
     let start = |entry: &str| entry.split_whitespace().take(5).collect::<String>();
     let is_global = |entry: &String| global_entries.iter().any(|it| start(it) == start(entry));
-    entries.retain(|entry| path.is_empty() || entry.trim() == "Options:" || !is_global(entry));
+    entries.retain(|entry| command.is_empty() || entry.trim() == "Options:" || !is_global(entry));
     let text = entries.concat();
     let text = text.trim_end().trim_end_matches("Options:").trim_end();
-    let name = [&["anneal"], path].concat().join(" ");
-    let level = "#".repeat(path.len().max(1) + 1);
-    *page += &format!("\n{level} {name}\n\n```text\n{text}\n```\n");
-
-    for line in help_section(&help, "Commands:").filter(|line| !line.starts_with("   ")) {
-        let subcommand = line.split_whitespace().next().unwrap();
-        if subcommand != "help" {
-            append_command(page, &[path, &[subcommand]].concat(), global_entries);
-        }
-    }
+    let is_nested = command.contains(' ') || HIDDEN.contains(&command);
+    let level = if is_nested { "###" } else { "##" };
+    format!("\n{level} anneal {command}\n\n```text\n{text}\n```\n")
 }
 
 #[test]
 fn command_reference_is_current() {
-    let mut page = "# Commands\n\nThe options of `anneal` are global: every subcommand accepts \
-                    them.\n"
-        .to_owned();
-    append_command(&mut page, &[], &help_entries(&stdout_of(&["--help"])));
-    assert!(page.contains("### anneal stack create\n"), "{page}");
+    let global_entries = help_entries(&help(""));
+    let section =
+        |(command, help): (String, String)| command_section(&command, &help, &global_entries);
+    let visible: String = tree("").into_iter().map(section).collect();
+    let hidden: String = HIDDEN.into_iter().flat_map(tree).map(section).collect();
+    let page = format!(
+        "# Commands\n\nThe options of `anneal` are global: every subcommand accepts them.\n{visible}\n\
+         ## Hidden commands\n\nThese commands still work, but the help does not list them. Each names \
+         the command to use instead.\n{hidden}"
+    );
     assert_reference_page("cli.md", &page);
 }
 
 #[test]
 fn exit_code_reference_is_current() {
-    let help = stdout_of(&["--help"]);
+    let help = help("");
     let rows = help_section(&help, "Exit codes:").map(|line| {
         let (code, meaning) = line.trim().split_once("  ").unwrap();
         [code.to_owned(), meaning.to_owned()]

@@ -85,7 +85,7 @@ fn apply_proceeds_only_if_the_answer_is_yes() {
     for keys in ["no\n", "\n", ctrl_c, ctrl_d] {
         let (code, screen) = project.terminal("apply shop.yaml").answer(keys);
         assert_eq!(code, 1, "{screen}");
-        assert_contains(&screen, &["2 to create", "cancelled; nothing was changed"]);
+        assert_contains(&screen, &["2 to add", "cancelled; nothing was changed"]);
         assert!(!project.has("data"));
     }
     let (code, screen) = project.terminal("apply shop.yaml").answer("yes\n");
@@ -99,7 +99,7 @@ fn destroy_warns_about_stateful_objects_and_asks() {
     let (code, screen) = project.terminal("destroy").answer("no\n");
     assert_eq!(code, 1, "{screen}");
     let warning = "WARNING: 1 stateful object will be DESTROYED:\n  data\n";
-    assert_contains(&screen, &[warning, "2 to delete", "Destroy stack shop"]);
+    assert_contains(&screen, &[warning, "2 to destroy", "Destroy stack shop"]);
     assert!(project.has("data"));
     let (code, screen) = project.terminal("destroy --stack shop").answer("yes\n");
     assert_eq!(code, 0, "{screen}");
@@ -182,7 +182,10 @@ resources:
     );
     let before = project.read("copy");
     let applied = project.run("apply --stack shop --replace secret --yes", 0);
-    assert_contains(&applied.stdout, &["1 to update, 1 to replace"]);
+    assert_contains(
+        &applied.stdout,
+        &["1 to add, 1 to change, 1 to destroy. 1 will be replaced."],
+    );
     assert_ne!(project.read("copy"), before);
     project.run("plan shop.yaml --detailed-exitcode", 0);
 }
@@ -192,7 +195,10 @@ fn rollback_can_be_previewed_and_pinned() {
     let project = Project::deployed(SHOP);
     project.run("up shop.yaml -p folder=new", 0);
     let preview = project.run("stack rollback shop --to 1 --preview", 0);
-    assert_contains(&preview.stdout, &["1 to replace", "will be DESTROYED"]);
+    assert_contains(
+        &preview.stdout,
+        &["1 will be replaced", "will be DESTROYED"],
+    );
     assert!(project.has("new"));
     project.run("stack rollback shop --to 1 --plan 0123", 1);
     let plan = project.json("stack rollback shop --to 1 --preview -o json");

@@ -48,7 +48,7 @@ fn template_of_another_project_asks_on_a_terminal_and_warns_in_a_script() {
     first.run("up shop.yaml", 0);
     let (code, screen) = second.terminal("up shop.yaml").answer("no\n");
     assert_eq!(code, 1, "{screen}");
-    assert_contains(&screen, &["may belong to another project", "2 to delete"]);
+    assert_contains(&screen, &["may belong to another project", "2 to destroy"]);
     assert!(first.has("data") && !second.has("posts"));
     assert_eq!(second.terminal("up shop.yaml").answer("yes\n").0, 0);
     assert!(second.has("posts"));
@@ -107,21 +107,14 @@ fn plan_and_apply_warn_about_a_template_of_another_project() {
         let result = project.run(arguments, code);
         assert_contains(
             &result.stdout,
-            &["Stack shop (at revision 1, named after other/shop.yaml):"],
+            &["Changes to shop (at revision 1, named after other/shop.yaml):"],
         );
         let advice = "anneal apply --stack NAME -f other/shop.yaml";
         assert_contains(&result.stderr, &["may belong to another project", advice]);
     }
     let result = project.run("plan --stack shop -f other/shop.yaml", 0);
-    assert_contains(&result.stdout, &["Stack shop (at revision 1):"]);
+    assert_contains(&result.stdout, &["Changes to shop (at revision 1):"]);
     assert_eq!(result.stderr, "");
-}
-
-#[test]
-fn plan_of_a_stack_name_uses_the_stored_template() {
-    let project = Project::deployed(SHOP);
-    let result = project.run("plan shop -p greeting=hi", 0);
-    assert_contains(&result.stdout, &["hello → hi"]);
 }
 
 #[test]
@@ -129,7 +122,6 @@ fn terraform_habits_get_a_tip() {
     let project = Project::new(SHOP);
     for (arguments, code, tip) in [
         ("plan shop.yaml -target=data", 1, "covers the whole stack"),
-        ("apply shop.yaml -var a=1", 1, "-p NAME=VALUE"),
         ("plan shop.yaml -var-file=a.tfvars", 1, "-e FILE"),
         ("init", 2, "anneal plan FILE, then: anneal apply FILE"),
     ] {

@@ -2,6 +2,7 @@
 
 mod apply;
 mod approvals;
+mod arguments;
 mod guesses;
 mod project;
 mod protection;

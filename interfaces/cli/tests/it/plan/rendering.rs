@@ -40,7 +40,7 @@ fn new_resources_show_known_and_unknown_values() {
             "environment.KNOWN: here",
             "environment.LATER: (known after apply)",
             r#"create: ["echo","(known after apply)"]"#,
-            "Plan: 3 to create, 0 to update, 0 to replace, 0 to delete.",
+            "Plan: 3 to add, 0 to change, 0 to destroy.",
         ];
         assert_contains(&plan, &expected);
         assert!(
@@ -57,6 +57,7 @@ fn unknown_value_that_forces_replacement_is_a_possible_replacement() {
     let expected = [
         "? may be replaced  data  (Anneal::Directory)",
         "(may force replacement)",
+        " may be replaced.",
         "may be DESTROYED:\n  data",
     ];
     assert_contains(&plan, &expected);
@@ -89,7 +90,7 @@ fn replacement_names_its_cause_and_fits_a_terminal() {
     assert_contains(&screen, &expected);
     let mut lines = screen
         .lines()
-        .skip_while(|line| !line.starts_with("Stack "));
+        .skip_while(|line| !line.starts_with("Changes to "));
     assert!(lines.all(|line| line.chars().count() <= 80), "{screen}");
 }
 

@@ -41,7 +41,7 @@ resources:
     assert!(!project.has("page"));
     let (code, screen) = project.terminal("apply plan.json").answer("yes\n");
     assert_eq!(code, 0, "{screen}");
-    assert_contains(&screen, &["1 to create"]);
+    assert_contains(&screen, &["1 to add"]);
     assert!(!(planned + &screen).contains("swordfish"));
     assert_eq!(project.read("page"), "hello world swordfish");
     let stack = project.json("stack show shop -o json");

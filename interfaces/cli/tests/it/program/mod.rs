@@ -1,5 +1,6 @@
 //! Helpers that run the `anneal` binary, isolated from the developer's own settings.
 
+pub(crate) mod commands;
 pub(crate) mod pty;
 
 use std::path::{Path, PathBuf};

@@ -7,18 +7,14 @@ mod answers;
 mod config;
 mod help_parser;
 
-#[path = "../../../../../tests/released/4b966fbe/client.rs"]
-mod client_of_4b966fbe;
-#[path = "../../../../../tests/released/9944062c/client.rs"]
-mod client_of_9944062c;
-#[path = "../../../../../tests/released/ece02ab/client.rs"]
-mod client_of_ece02ab;
+#[path = "../../../../../tests/released/clients.rs"]
+mod clients;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use crate::canned::CannedCluster;
-use crate::program::{anneal, anneal_in};
+use crate::program::{anneal, anneal_in, commands};
 
 /// Returns the recording directory of every release.
 fn releases() -> Vec<PathBuf> {
@@ -91,10 +87,10 @@ fn released_environment_variables_are_still_documented() {
     for release in releases() {
         let help = read_recording(&release, "help.txt");
         for (command, help_text) in blocks(&help) {
-            let words: Vec<&str> = command.split_whitespace().collect();
+            let name = command.trim_end_matches("--help").trim();
             let current = current_variables
                 .entry(command.to_owned())
-                .or_insert_with(|| help_parser::variables(&anneal(&words).stdout));
+                .or_insert_with(|| help_parser::variables(&commands::help(name)));
             for variable in help_parser::variables(help_text).difference(current) {
                 broken.push(format!("anneal {command}: {variable}"));
             }
@@ -156,10 +152,10 @@ fn released_exit_codes_and_json_fields_are_preserved() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn released_client_programs_still_compile_and_run() {
     let cluster = CannedCluster::start();
-    let result = client_of_ece02ab::run(&cluster.endpoint()).await;
-    result.expect("the client program of ece02ab succeeds");
+    let result = clients::v0_1_0::run(&cluster.endpoint()).await;
+    result.expect("the client program of 0.1.0 succeeds");
     // These programs only have to compile.
-    let _ = (client_of_4b966fbe::program, client_of_9944062c::program);
+    let _ = (clients::v0_1_1::program, clients::v0_2_0::program);
 }
 
 #[test]

@@ -57,7 +57,11 @@ fn held_replacement_is_explained_everywhere_and_leads_to_approve() {
     project.run("stack approve app --yes", 0);
     assert_says(&project.run("up app.yaml", 0), &[], &["approv"]);
     let events = project.run("stack events app", 0);
-    assert_says(&events, &["server  approved  approved by an operator"], &[]);
+    assert_says(
+        &events,
+        &["server  approved   approved by an operator"],
+        &[],
+    );
 }
 
 #[test]

@@ -145,7 +145,7 @@ fn commands_name_the_unfinished_work_of_other_stacks() {
 
     let note = [
         "stack app has an unfinished deletion (1 resource left)",
-        "anneal stack delete app --wait",
+        "anneal destroy app",
     ];
     assert_says(&project.run("apply other.yaml --yes", 0), &note, &[]);
 

@@ -1,8 +1,8 @@
 //! Plans a submission on the leader, and stores the result for review.
 
-use anneal_planner::submit::{ReceivedSubmission, StackReader as _, SubmitError, request_id};
 use anneal_proto::v1::{self, ReviewState, plan_document, text_part::Kind};
 use anneal_statemachine::{StateMachine, level::Feature};
+use anneal_submission::{ReceivedSubmission, StackReader as _, SubmitError, request_id};
 use anneal_telemetry::clock::now_ms;
 use tonic::Status;
 
@@ -79,7 +79,7 @@ impl Api {
                 expires_ms: created_ms + lifetime_ms,
                 destructive: is_destructive,
                 deletes_stack: plan::deletes_stack(&header),
-                changes: plan::counts(&plan),
+                changes: summary.changes,
                 namespace: header.namespace,
                 stack: header.name,
                 ..Default::default()

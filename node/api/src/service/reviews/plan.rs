@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use anneal_planner::submit::CurrentStack;
 use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
+use anneal_submission::CurrentStack;
 use anneal_template::ProblemCode;
 use prost::Message as _;
 use tonic::Status;
@@ -85,28 +85,6 @@ pub(super) fn is_stale(error: &Status) -> bool {
         &*detail.reason,
         "plan_stale" | "base_moved" | "stack_exists"
     )
-}
-
-/// Formats the number of resources for each action, such as `1 to create, 2 to delete`.
-pub(super) fn counts(plan: &v1::ReviewedPlan) -> String {
-    let count = |label: &str, matches: &dyn Fn(&v1::PreviewResource) -> bool| {
-        let count = plan.resources.iter().filter(|it| matches(it)).count();
-        (count > 0).then(|| format!("{count} {label}"))
-    };
-    let actions = ["import", "create", "update", "replace", "delete", "forget"];
-    let actions = actions.map(|action| count(&format!("to {action}"), &|it| it.action == action));
-    let others = [
-        count("to reuse", &|it| it.action == "take_back"),
-        count("at risk", &|it| {
-            it.may_be_replaced || it.may_be_deleted || it.delete_replaced > 0
-        }),
-    ];
-    let parts: Vec<String> = actions.into_iter().chain(others).flatten().collect();
-    if parts.is_empty() {
-        "no resource changes".to_owned()
-    } else {
-        parts.join(", ")
-    }
 }
 
 /// Formats the options of a submission, such as its timeout and failure policy, for reviewers.

@@ -42,7 +42,7 @@ fn configuration_is_replaced_and_destroyed_only_through_a_review() {
     let id = ann.request("app --var zone=south --var session=PLANTED");
     let shown = ben.ok(&format!("review show {id} --sources"));
     assert!(
-        shown.contains("1 to replace (destructive)") && shown.contains("must be replaced"),
+        shown.contains("1 will be replaced (destructive)") && shown.contains("must be replaced"),
         "{shown}"
     );
     assert!(!shown.contains("PLANTED"), "{shown}");

@@ -20,7 +20,10 @@ fn approved_plan_survives_failover_and_is_applied_exactly_once() {
     );
     team.declare("edited later", "data");
 
-    assert_eq!(team.ben.json("review list")[0]["changes"], "2 to create");
+    assert_eq!(
+        team.ben.json("review list")[0]["changes"],
+        "2 to add, 0 to change, 0 to destroy"
+    );
     team.ann.fails(&apply, "is not approved yet");
     team.ci.fails(&approve, "operator role");
     assert!(team.ben.ok(&approve).contains("reviewed"));

@@ -50,7 +50,7 @@ fn unknown_value_of_an_updated_resource_may_replace() {
     fixture.anneal().ok(&["up", "stack.yaml"]);
     fixture.declare("stack", &things("there"));
     let shown = preview(&fixture);
-    assert!(shown.contains("0 to replace"), "{shown}");
+    assert!(shown.contains("0 to destroy"), "{shown}");
     assert!(shown.contains("1 may be replaced"), "{shown}");
     let plan = fixture.plan();
     fixture.anneal().ok(&["up", "stack.yaml", "--plan", &plan]);

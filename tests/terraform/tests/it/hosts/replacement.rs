@@ -44,7 +44,7 @@ fn replaced_dependents_are_deleted_first_and_others_are_kept() {
     let fixture = MultiHostFixture::new(1, &[]);
     let deletion_order = prepare_replacement(&fixture, "");
     let shown = fixture.anneal().ok(&["up", "stack.yaml", "--preview"]).out;
-    assert!(shown.contains("3 to replace"), "{shown}");
+    assert!(shown.contains("3 will be replaced"), "{shown}");
     fixture.anneal().ok(&["up", "stack.yaml"]);
     assert_eq!(fixture.deleted(), deletion_order);
     assert_eq!(fixture.created().len(), 5 + 3);

@@ -21,6 +21,7 @@ use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
 use crate::follow::{CommittedChange, finish_with_goal, wait_quietly, watch_before_delete};
+use crate::output::events::EventColumns;
 use crate::output::{self, Out};
 
 /// Maximum number of follow-up plans for deferred blocks. A deferred block may depend on another
@@ -360,6 +361,7 @@ impl<'a> Applier<'a> {
         // the stack uses but does not manage. Skip that step here, because finding drift could
         // start repairs that were not in the plan.
         change.refresh_external = false;
+        change.columns = EventColumns::for_plan(&stack.name, &plan.resources);
         let goal = if destroys_stack(request) {
             Goal::Deleted
         } else {

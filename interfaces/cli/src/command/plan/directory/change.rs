@@ -3,16 +3,19 @@
 
 use std::path::Path;
 
-use anneal_client::{ConfigurationPlan, ConfigurationRequest, Text, v1};
-use anneal_tfconfig::identity::{Choice, INCOMPLETE_BACKEND, Related, StackIdentity, is_link_tag};
+use anneal_client::{ConfigurationPlan, ConfigurationRequest, StackName, Text, v1};
+use anneal_tfconfig::identity::{
+    Choice, INCOMPLETE_BACKEND, Related, StackIdentity, conflicting_workspace, is_link_tag,
+};
 use anneal_tfconfig::run::{RequestOptions, StorableVariables};
 
 use super::{absolute, refuse_duplicates, running};
 use crate::cli::OutputChoice;
 use crate::command::change::Imports;
-use crate::command::configuration::{self, PlanFlags};
+use crate::command::configuration::{self, PlanFlags, find_stack};
 use crate::command::plan::args::ChangeArgs;
 use crate::command::plan::file::SavedPlan;
+use crate::command::target;
 use crate::context::{CliContext, Session};
 use crate::embedded::Embedded;
 use crate::exit::{Failure, Outcome};
@@ -26,6 +29,8 @@ pub(super) struct Change {
     storable_variables: Option<StorableVariables>,
     identity: StackIdentity,
     choice: Choice,
+    /// The argument of a deletion, if that argument could also be the name of a stack.
+    ambiguous_name: Option<String>,
     /// The arguments of `--tag`, if any.
     tags: Option<Vec<String>>,
     /// Description of an existing Terraform state or local Anneal state in the directory, for use
@@ -81,6 +86,10 @@ impl Change {
             Some(name) if flags.move_identity => Choice::Move(name),
             Some(name) => Choice::Named(name),
         };
+        let is_positional = args.selection.file.is_none() && choice.name().is_none();
+        let ambiguous_name = (directory.to_str())
+            .filter(|name| args.destroy && is_positional && target::could_be_stack_name(name))
+            .filter(|_| ctx.has_endpoints());
         let stack = ctx.stack(
             choice
                 .name()
@@ -103,6 +112,7 @@ impl Change {
             storable_variables: prepared.storable_variables,
             identity,
             choice,
+            ambiguous_name: ambiguous_name.map(str::to_owned),
             tags: args.options.tags(),
             other_state: local_state.or(prepared.terraform_state),
             is_start_decided: state_file.is_some() || args.state.start_empty,
@@ -120,6 +130,15 @@ impl Change {
         let found =
             configuration::select_stack(client, &header.namespace, &self.identity, &self.choice);
         let found = found.await?;
+        if let Some(name) = &self.ambiguous_name
+            && found.exists
+            && found.name != *name
+            && let Some(other) = find_stack(client, &StackName::within(&header.namespace, name)).await?
+            // Selecting another workspace shows that the user does not mean the other stack.
+            && conflicting_workspace(&other).is_none()
+        {
+            return Err(target::ambiguous_directory(name));
+        }
         let settings = header.configuration.get_or_insert_default();
         settings.identity = found.identity;
         settings.moves_identity = matches!(self.choice, Choice::Move(_));
@@ -189,12 +208,7 @@ impl Change {
         // A plan in Terraform's JSON format contains secrets, and `anneal apply FILE` would print
         // them. Save a one-line summary as the plan's text instead.
         if has_setting(&self.request, |it| it.terraform_json) {
-            let (counts, replaced) = (&plan.summary, plan.summary.replace);
-            let (added, deleted) = (counts.create + replaced, counts.delete + replaced);
-            let changed = counts.update;
-            let text =
-                format!("Plan: {added} to add, {changed} to change, {deleted} to destroy.\n");
-            saved.text = text.into();
+            saved.text = format!("Plan: {}.\n", plan.summary.changes).into();
         }
         let settings = saved.header.configuration.as_mut();
         if let Some((settings, storable)) = settings.zip(self.storable_variables.clone()) {
@@ -211,8 +225,10 @@ impl Change {
 }
 
 fn check_flags(args: &ChangeArgs) -> Outcome {
-    let problem = if !args.selection.inputs.is_empty() {
-        configuration::TEMPLATE_INPUTS_ERROR
+    let problem = if !args.selection.inputs.environments.is_empty() {
+        configuration::ENVIRONMENT_ERROR
+    } else if args.kept.keep {
+        "--keep does not apply to a Terraform configuration, whose variables are not kept"
     } else if args.imports != Imports::default() {
         "--import and --adopt do not apply to a Terraform configuration\n  to import objects, \
          write an `import` block or pass --import-state FILE"

@@ -13,53 +13,14 @@ use anneal_node::submit::SubmitError;
 pub(super) use self::apply::{apply, apply_saved, refuse_duplicates};
 use self::change::Change;
 pub(super) use self::print::rejection;
-use super::args::ChangeArgs;
 use super::{Plan, cluster_id, file};
 use crate::cli::OutputChoice;
-use crate::command::configuration::{self, could_be_stack_name};
-use crate::command::target::DEFAULT_TEMPLATE;
 use crate::context::CliContext;
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
 
 const NO_STATE_NOTE: &str = "note: this directory has no local state, so the plan starts from an \
     empty stack\n  to plan against a cluster, pass --endpoints HOST:PORT or set ANNEAL_ENDPOINTS";
-
-/// Returns an error message if `argument` is neither a template, a stack name nor a directory of
-/// `.tf` files.
-fn wrong_argument(argument: &str) -> Option<String> {
-    let path = Path::new(argument);
-    if could_be_stack_name(argument) {
-        let is_only_a_file = path.is_file() && !Path::new(DEFAULT_TEMPLATE).exists();
-        return configuration::wrong_path(path).filter(|_| is_only_a_file);
-    }
-    let is_missing = !path.exists() && argument.contains('/') && path.extension().is_none();
-    configuration::wrong_path(path)
-        .or_else(|| is_missing.then(|| configuration::no_configuration(path)))
-}
-
-impl ChangeArgs {
-    /// Returns the selected directory, or `None` if the arguments select a template or a stack.
-    pub(super) async fn directory(
-        &self,
-        ctx: &CliContext,
-        argument: Option<&str>,
-    ) -> Outcome<Option<PathBuf>> {
-        let directory = self
-            .selection
-            .directory(ctx, argument, self.destroy)
-            .await?;
-        if directory.is_some() {
-            return Ok(directory);
-        }
-        let problem = match (self.selection.file.as_deref(), argument) {
-            (Some(file), _) => configuration::wrong_path(file),
-            (None, Some(argument)) => wrong_argument(argument),
-            (None, None) => None,
-        };
-        problem.map_or(Ok(None), |problem| Err(Failure::Usage(problem)))
-    }
-}
 
 impl Plan {
     /// Requests a review of the plan for the directory `path`. Returns whether the plan has changes.

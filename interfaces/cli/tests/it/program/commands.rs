@@ -1,0 +1,46 @@
+//! Finds every command of the binary.
+
+use super::anneal;
+
+/// The commands of earlier releases that still work, but that the help does not list.
+pub(crate) const HIDDEN: [&str; 8] = [
+    "up",
+    "down",
+    "stack create",
+    "stack update",
+    "stack preview",
+    "stack import",
+    "stack delete",
+    "stack outputs",
+];
+
+/// Returns the complete help of `command`, such as `stack show`, or of `anneal` if it is empty.
+pub(crate) fn help(command: &str) -> String {
+    let topic = if command.is_empty() { "all" } else { command };
+    let result = anneal(&Vec::from_iter(
+        ["help"].into_iter().chain(topic.split(' ')),
+    ));
+    assert_eq!(result.code, 0, "{command}: {}", result.stderr);
+    result.stdout
+}
+
+/// Returns the subcommand names in the `Commands:` section of `help`.
+pub(crate) fn subcommands(help: &str) -> Vec<&str> {
+    help.lines()
+        .skip_while(|line| *line != "Commands:")
+        .skip(1)
+        .take_while(|line| !line.is_empty())
+        .filter(|line| line.starts_with("  ") && !line.starts_with("    "))
+        .filter_map(|line| line.split_whitespace().next())
+        .collect()
+}
+
+/// Returns `command` and every listed command below it, each with its help.
+pub(crate) fn tree(command: &str) -> Vec<(String, String)> {
+    let text = help(command);
+    let mut all = vec![(command.to_owned(), text.clone())];
+    for name in subcommands(&text) {
+        all.extend(tree(format!("{command} {name}").trim()));
+    }
+    all
+}
