@@ -9,30 +9,37 @@
 //! applied), or the *outcome is unknown* (the request may still be committed; retry with the same
 //! request id).
 //!
+//! | To | Call |
+//! |---|---|
+//! | plan and apply a template | [`Client::plan`], then [`Client::apply`] |
+//! | plan and apply `.tf` files | [`Client::plan_configuration`], then [`Client::apply_configuration`] |
+//! | wait for a change to converge | [`Client::follow`] |
+//! | stream events | [`Client::watch`] |
+//! | implement resource types | [`worker`] |
+//!
 //! ```no_run
-//! use anneal_client::{Client, Ended, Goal, StackName, Submission};
+//! use anneal_client::{Client, Goal, PlanOptions, StackName, Submission};
 //!
 //! # async fn run() -> Result<(), anneal_client::Error> {
 //! let client = Client::connect("127.0.0.1:7400,127.0.0.1:7401")?;
-//! let name = StackName::new("web");
+//! let stack = StackName::new("web");
 //! let template = "heat_template_version: 2021-04-16\nresources: {}\n";
+//! let mut submission = Submission::up(stack.clone(), "web.yaml", template);
+//! let options = PlanOptions::default();
 //!
-//! let reply = client.submit(&Submission::up(name.clone(), "web.yaml", template)).await?;
-//! println!("revision {} is committed", reply.revision);
+//! let plan = client.plan(&submission, &options).await?;
+//! submission.plan_id = Some(plan.summary.plan_id);
+//! let reply = client.apply(&submission, &options).await?;
 //!
-//! let mut follow = client.follow(&name, Goal::Converged { revision: reply.revision }, reply.index);
-//! match follow.to_end(None).await? {
-//!     Ended::Reached(stack) => println!("{} is {}", stack.name, stack.status),
-//!     Ended::Failed(stack) => println!("failed: {}", stack.reason),
-//!     Ended::Gone => println!("the stack was deleted"),
-//!     Ended::DeadlinePassed(_) => unreachable!("no deadline was set"),
-//! }
+//! let goal = Goal::Converged { revision: reply.revision };
+//! let ended = client.follow(&stack, goal, reply.index).to_end(None).await?;
+//! println!("{ended:?}");
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! See `client/examples/up.rs` for a runnable version, and [`worker`] to implement custom resource
-//! types.
+//! `client/examples/apply.rs` is a complete program with TLS, a token and retries, and
+//! `docs/guides/grpc-api.md` explains that program.
 //!
 //! This crate depends only on the wire protocol, not on templates, the state machine or member
 //! internals.

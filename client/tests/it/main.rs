@@ -3,4 +3,5 @@
 mod crashes;
 mod failover;
 mod fake;
+mod guide;
 mod watching;

@@ -5,7 +5,9 @@
 
 use std::{fs, process::Stdio};
 
-use anneal_tests::{Cluster, Objects, TEST_TIMEOUT, eventually};
+use anneal_client::{Read, StackName};
+use anneal_test_support::isolated_command;
+use anneal_tests::{Cluster, Daemon, Objects, TEST_TIMEOUT, Variables, eventually};
 use serde_json::{Map, json};
 
 /// Depth and width of the stack, large enough that every member has actions in flight when a member
@@ -18,7 +20,10 @@ const WIDTH: usize = 12;
 const FLAGS: [&str; 0] = [];
 
 fn start() -> (Cluster, Objects) {
-    let cluster = Cluster::start(3, &FLAGS);
+    with_template(Cluster::start(3, &FLAGS))
+}
+
+fn with_template(cluster: Cluster) -> (Cluster, Objects) {
     let objects = Objects::new_in(cluster.dir());
     fs::write(
         cluster.dir().join("stack.yaml"),
@@ -88,15 +93,65 @@ fn converges_after_follower_is_killed() {
     assert_deletion_leaves_nothing(&cluster, &objects);
 }
 
+/// Starts `client/examples/apply.rs` with TLS and a token. The member `first` is the first
+/// endpoint, so the example connects to that member.
+fn start_client_example(cluster: &Cluster, first: usize) -> Daemon {
+    let create_token = ["token", "create", "example", "--role", "operator"];
+    let token = cluster.anneal().ok(&create_token).out;
+    let endpoints = [0, 1, 2].map(|n| cluster.members[(first + n) % 3].address());
+    let mut command = isolated_command(env!("CARGO_BIN_EXE_client-example"));
+    command
+        .args([&endpoints.join(","), "work", "stack.yaml"])
+        .envs(cluster.credentials().expect("TLS is enabled").variables())
+        .env("ANNEAL_TOKEN", token.trim())
+        .current_dir(cluster.dir());
+    Daemon::spawn(&command, &cluster.dir().join("example.log"))
+}
+
+/// Returns the stored events of the stack, formatted as the example prints them.
+fn events_before_convergence(cluster: &Cluster) -> Vec<String> {
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let events = runtime.block_on(async {
+        let client = cluster.connector().client(TEST_TIMEOUT).expect("a client");
+        let stack = StackName::new("work");
+        let events = client.list_events(&stack, None, Read::default());
+        events.all().await.expect("the stack has events")
+    });
+    events
+        .iter()
+        .take_while(|event| event.kind != "converged")
+        .map(|event| format!("{} {}", event.kind, event.resource))
+        .collect()
+}
+
 #[test]
-fn converges_after_leader_is_killed() {
-    let (mut cluster, objects) = start();
-    cluster
-        .anneal()
-        .ok(&["stack", "create", "work", "-f", "stack.yaml"]);
-    wait_until_in_flight(&objects);
+fn client_example_sees_the_stack_converge_after_leader_is_killed() {
+    let (mut cluster, objects) = with_template(Cluster::start_secure(Variables::new(), 3, &FLAGS));
     let leader = cluster.leader();
+    let mut example = start_client_example(&cluster, leader);
+    eventually("the example reports progress", TEST_TIMEOUT, || {
+        let log = example.log();
+        log.contains("\ncreated ").then_some(()).ok_or(log)
+    });
     cluster.members[leader].kill();
+    assert!(
+        objects.present().len() < LAYERS * WIDTH,
+        "the apply finished before the leader was killed"
+    );
+
+    let status = eventually("the example exits", TEST_TIMEOUT, || {
+        example.exit_status().ok_or_else(|| example.log())
+    });
+    let log = example.log();
+    assert!(status.success(), "{log}");
+    assert!(log.ends_with("\nstack work is converged\n"), "{log}");
+    let lines: Vec<_> = log.lines().collect();
+    let (plan, watched) = lines.split_at(LAYERS * WIDTH);
+    assert!(plan.iter().all(|line| line.starts_with("create ")), "{log}");
+    let stored = events_before_convergence(&cluster);
+    assert!(stored.len() > LAYERS * WIDTH, "{stored:?}");
+    let watched: Vec<_> = watched.iter().copied().take(stored.len()).collect();
+    assert_eq!(watched, stored, "the watch lost or repeated an event");
     assert_converges_without_duplicates(&cluster, &objects);
     cluster.members[leader].restart();
     assert_deletion_leaves_nothing(&cluster, &objects);
