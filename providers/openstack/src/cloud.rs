@@ -119,7 +119,7 @@ pub(crate) fn error_chain(error: &dyn std::error::Error) -> String {
 pub(crate) struct Clouds {
     /// Credentials of the trustee, the user to whom Keystone users delegate their roles.
     pub(crate) trustee: Option<CloudEntry>,
-    logins: Arc<Logins>,
+    pub(crate) logins: Arc<Logins>,
     sessions: Mutex<BTreeMap<String, Arc<OnceCell<Arc<Cloud>>>>>,
 }
 
@@ -190,7 +190,7 @@ pub(crate) fn format_names(names: &[String]) -> String {
 
 /// Formats a project and region, for example as `project 1f3a, region RegionOne`. The string is
 /// saved with each object as [`ObjectRecord::place`](crate::object::ObjectRecord::place). The
-/// format must not change, because older engines (release `4b966fbe`) compare the exact string.
+/// format must not change, because older engines (release 0.1.1) compare the exact string.
 pub(crate) fn description(project: Option<&str>, configured_region: Option<&str>) -> String {
     format!(
         "project {}, region {}",

@@ -86,21 +86,23 @@ impl<'a> Operation<'a> {
         Flow { call, kind }
     }
 
-    /// Returns why the session cannot tell whether the object exists. Swift and Designate show an
+    /// Fails if the session cannot tell whether the object exists. Swift and Designate show an
     /// administrator only the objects of the administrator's own project.
-    fn hidden_reason(&self) -> Option<String> {
+    fn require_reachable(&self) -> Result<(), Failure> {
         let (cloud, service) = (&self.call.cloud, self.kind.descriptor().collection.service);
-        let is_hidden = matches!(service, Service::ObjectStore | Service::Dns)
-            && cloud.owner != cloud.project_id();
-        is_hidden.then(|| "only a member of its project can reach it".to_owned())
+        if matches!(service, Service::ObjectStore | Service::Dns)
+            && cloud.owner != cloud.project_id()
+        {
+            return Err(Failure::refused(
+                "only a member of the stack's project can reach this object. Repeat the request as \
+                 a member, or leave the object in the cloud with `anneal resource resolve --absent`",
+            ));
+        }
+        Ok(())
     }
 
     async fn mismatch(&self) -> Result<Option<Mismatch>, Failure> {
-        if let Some(reason) = self.hidden_reason() {
-            return Err(Failure::refused(format!(
-                "cannot read the object, because {reason}"
-            )));
-        }
+        self.require_reachable()?;
         let mismatch = location::locate(self.clouds, &self.call, self.kind(), self.prior).await?;
         if mismatch.is_none() {
             location::require_visible(&self.call, self.kind(), self.prior).await?;
@@ -129,14 +131,12 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Returns whether the object no longer belongs to this instance, or is out of the user's reach.
-    /// If so, reports the reason as a warning. Fails if the session is for another location.
+    /// Returns whether the object no longer belongs to this instance, or is a key pair that the
+    /// user cannot reach. If so, reports the reason as a warning. Fails if the session is for
+    /// another location.
     pub(crate) async fn is_foreign(&self) -> Result<bool, Failure> {
-        let mut objection = self.hidden_reason();
-        if objection.is_none() {
-            self.require_same_location().await?;
-            objection = ownership::objection(&self.call, self.kind(), self.prior).await?;
-        }
+        self.require_same_location().await?;
+        let mut objection = ownership::objection(&self.call, self.kind(), self.prior).await?;
         // A Keystone user cannot give the stack other credentials, so waiting would not help.
         if let (Some(key_pair), Some(id)) = (&self.key_pair, self.prior.physical_id)
             && objection.is_none()
@@ -206,10 +206,15 @@ async fn as_owner(
     if config.get(delegation::KEY).is_none() || own.session.catalog.is_admin {
         return Ok(own);
     }
-    let config = Delegation::of_trust(trust).replace_in(config);
+    let config = Delegation::of_trust(trust.clone()).replace_in(config);
     match clouds.cloud(&config).await {
         Ok(cloud) if cloud.owner == own.owner => Ok(cloud),
-        Err(failure) if failure.class != FailureClass::Permanent => Err(failure),
-        _ => Ok(own),
+        Ok(_) => Ok(own),
+        Err(_) if clouds.logins.is_dead_trust(&trust) => Ok(own),
+        // Any other failure, such as a wrong trustee password, says nothing about the owner.
+        Err(failure) => Err(Failure::nothing_done(
+            FailureClass::Transient,
+            failure.message,
+        )),
     }
 }

@@ -42,6 +42,8 @@ struct Rejection {
     reason: String,
     at: Instant,
     pause: Duration,
+    /// The id of the trust, if Keystone rejected only the trust and not the trustee's password.
+    dead_trust: Option<String>,
 }
 
 impl Rejection {
@@ -54,6 +56,7 @@ impl Rejection {
             reason,
             at: now,
             pause: pause.min(LONGEST_PAUSE),
+            dead_trust: None,
         }
     }
 
@@ -64,7 +67,7 @@ impl Rejection {
 
     /// Returns the error message that callers receive while the credentials are blocked.
     fn message(&self) -> String {
-        if self.pause == TRUST_PAUSE {
+        if self.dead_trust.is_some() {
             return format!(
                 "{}. That user or the project is disabled or deleted, or the user has lost a role. \
                  To use your own credentials, update the stack",
@@ -109,9 +112,10 @@ impl History {
     }
 
     /// Shortens the pause of a rejected trust, and returns the error for its logins.
-    fn excuse_trust(&mut self, key: &CredentialsKey) -> Option<Failure> {
+    fn excuse_trust(&mut self, key: &CredentialsKey, trust: Option<&str>) -> Option<Failure> {
         let rejection = self.rejections.get_mut(key)?;
         rejection.pause = TRUST_PAUSE;
+        rejection.dead_trust = trust.map(str::to_owned);
         Some(Failure::refused(rejection.message()))
     }
 
@@ -180,7 +184,8 @@ impl Logins {
         // Keystone returns the same 401 for a wrong password and for an inaccessible project. Once
         // a trust or two different scopes, such as projects, have been rejected, try a login
         // without a scope. If that login is rejected too, the password is wrong.
-        let is_trust = settings.get("trust_id").is_some();
+        let trust = settings.get("trust_id");
+        let is_trust = trust.is_some();
         let is_rejected = |failure: &Failure| failure.class == FailureClass::Permanent;
         let needs_probe = result.as_ref().is_err_and(is_rejected) && {
             let history = account.history();
@@ -192,7 +197,7 @@ impl Logins {
         match account.attempt(&unscoped).await {
             Ok(_) if is_trust => account
                 .history()
-                .excuse_trust(&scope_key)
+                .excuse_trust(&scope_key, trust)
                 .map_or(result, Err),
             Ok(_) => result,
             Err(failure) => {
@@ -200,6 +205,16 @@ impl Logins {
                 result
             }
         }
+    }
+
+    /// Returns whether the last login with `trust` failed because of the trust itself.
+    pub(crate) fn is_dead_trust(&self, trust: &str) -> bool {
+        let accounts = self.0.lock().expect("lock poisoned");
+        accounts.values().any(|account| {
+            let history = account.history();
+            let mut rejections = history.rejections.values();
+            rejections.any(|rejection| rejection.dead_trust.as_deref() == Some(trust))
+        })
     }
 
     fn account(&self, key: CredentialsKey) -> Arc<Account> {

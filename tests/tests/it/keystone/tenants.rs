@@ -120,6 +120,9 @@ fn stack_is_checked_and_deleted_with_the_callers_credentials() {
     let with_key = |name: &str| network(name) + &KEY_PAIR.replace("KEY", name);
     let [shared, left, foreign] =
         ["shared", "left", "foreign"].map(|name| ann.created(name, &with_key(name)));
+    let hidden = "heat_template_version: 2021-04-16\nresources:\n  \
+        first: { type: OS::Swift::Container }\n  second: { type: OS::Swift::Container }\n";
+    let hidden = ann.created("hidden", hidden);
 
     // Only its owner's trust reaches a key pair.
     demo.update(
@@ -149,6 +152,20 @@ fn stack_is_checked_and_deleted_with_the_callers_credentials() {
     let mut admin = KeystoneUser::log_in(&cloud, "admin", &demo.member);
     admin.project = demo.project.clone();
     admin.delete(&foreign);
+
+    // Swift hides containers from an administrator, who must not forget them by accident.
+    admin.call(Method::DELETE, &hidden, Value::Null);
+    admin.wait_for("hidden", "DELETE_FAILED");
+    let reason = admin.state("hidden").1;
+    assert!(reason.contains("resource resolve --absent"), "{reason}");
+    let abandon = ["resource", "resolve", "hidden", "first", "--absent"];
+    let abandon = [&abandon[..], &["--namespace", &demo.project]].concat();
+    eventually("the container is abandoned", TEST_TIMEOUT, || {
+        let resolved = cluster.anneal().run(&abandon);
+        (resolved.code == 0).then_some(()).ok_or(resolved.err)
+    });
+    demo.delete(&hidden);
+    assert_eq!(cloud.inventory()["containers"].as_array().unwrap().len(), 1);
     assert!(networks(&cloud, "left").is_empty() && networks(&cloud, "foreign").is_empty());
     assert_eq!(
         key_pairs(&cloud),
