@@ -219,17 +219,17 @@ impl Migration<'_> {
             Some(_) => self.submit(name, backup).await?,
         };
         self.converge(name, revision, index).await?;
-        // Anneal manages the stack now, so a later run must not apply the changes again.
-        self.backups.remove(name)?;
         if backup.state.accepted.is_empty() {
-            return Ok(());
+            return self.backups.remove(name);
         }
         self.apply_accepted_changes(name, backup).await
     }
 
-    /// Repairs the differences that the user has accepted, unless the stack has others too.
+    /// Repairs the differences that the user has accepted, unless the stack has others too. The
+    /// move stays unfinished for as long as drift repair may be on, so that another run ends it.
     async fn apply_accepted_changes(&self, name: &str, backup: &Backup) -> Result<(), Error> {
         let stack = self.stack_name(name);
+        let before = self.set_drift(name, v1::DriftPolicy::Report, None).await?;
         let checked = self.client.check(&RequestId::fresh(), &stack).await?;
         let is_accepted = |drift: &&v1::Drift| {
             let accepted = backup.state.accepted.get(&drift.resource);
@@ -246,6 +246,7 @@ impl Migration<'_> {
         let changed = checked.drifts.iter().filter(|drift| !is_accepted(drift));
         let unread = checked.failures.iter().map(|failure| &failure.resource);
         if let Some(resource) = changed.map(|drift| &drift.resource).chain(unread).next() {
+            self.backups.remove(name)?;
             return Err(Error::refused(
                 format!(
                     "{name} is now in Anneal, but the accepted changes were not applied, because \
@@ -255,26 +256,34 @@ impl Migration<'_> {
             ));
         }
         // The first revision starts the repair of the reported drift, which the second does not stop.
-        let mut reply = v1::SubmitReply::default();
-        for policy in [v1::DriftPolicy::Heal, v1::DriftPolicy::Report] {
-            let mut submission =
-                Submission::new(v1::Verb::Update, stack.clone(), Text::new("", ""));
-            submission.options.set_drift(policy);
-            let options = SubmitOptions {
-                keep_absent: true,
-                ..SubmitOptions::default()
-            };
-            let submitted = self.client.submit_with(&submission, &options).await;
-            reply = submitted.map_err(|error| {
-                Error::refused(
-                    format!(
-                        "{name} is now in Anneal, but drift repair may still be turned on: {error}"
-                    ),
-                    format!("run `anneal stack update {name} --keep --drift report`"),
-                )
-            })?;
-        }
+        self.set_drift(name, v1::DriftPolicy::Heal, Some(before.revision))
+            .await?;
+        let reply = self.set_drift(name, v1::DriftPolicy::Report, None).await?;
+        self.backups.remove(name)?;
         self.converge(name, reply.revision, reply.index).await
+    }
+
+    async fn set_drift(
+        &self,
+        name: &str,
+        policy: v1::DriftPolicy,
+        base_revision: Option<u64>,
+    ) -> Result<v1::SubmitReply, Error> {
+        let stack = self.stack_name(name);
+        let mut submission = Submission::new(v1::Verb::Update, stack, Text::new("", ""));
+        submission.options.set_drift(policy);
+        submission.base_revision = base_revision;
+        let options = SubmitOptions {
+            keep_absent: true,
+            ..SubmitOptions::default()
+        };
+        let submitted = self.client.submit_with(&submission, &options).await;
+        submitted.map_err(|error| {
+            Error::refused(
+                format!("{name} is now in Anneal, but drift repair may be turned on: {error}"),
+                "run the command again to finish the move",
+            )
+        })
     }
 
     async fn converge(&self, name: &str, revision: u64, index: u64) -> Result<(), Error> {

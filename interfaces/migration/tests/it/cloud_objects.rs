@@ -229,7 +229,38 @@ async fn preview_blocks_a_stack_whose_objects_would_change() {
     let mut migration = fixture.migration().await;
     migration.accept_changes = true;
     let plan = migration.plan_import("web-server").await.unwrap();
+    let last_backup = async {
+        loop {
+            if let Some(path) = migration.backup_file("web-server") {
+                let text = std::fs::read(&path).unwrap();
+                let backup: Value = serde_json::from_slice(&text).unwrap();
+                if backup["anneal_move"]["adopted_id"].is_u64() {
+                    break (path, text);
+                }
+            }
+            tokio::task::yield_now().await;
+        }
+    };
+    let (applied, (path, text)) = tokio::join!(migration.apply(plan), last_backup);
+    applied.unwrap();
+    assert_eq!(fixture.planned_changes("web-server").await, []);
+    // A run that is killed while drift repair is on leaves its backup, and the next run finishes.
+    std::fs::write(&path, text).unwrap();
+    let mut repairing = Submission::new(
+        anneal_client::v1::Verb::Update,
+        StackName::new("web-server"),
+        Text::new("", ""),
+    );
+    (repairing.options).set_drift(anneal_client::v1::DriftPolicy::Heal);
+    let options = SubmitOptions {
+        keep_absent: true,
+        ..SubmitOptions::default()
+    };
+    let submitted = fixture.client.submit_with(&repairing, &options).await;
+    submitted.unwrap();
+    let plan = migration.plan_import("web-server").await.unwrap();
     migration.apply(plan).await.unwrap();
+    assert!(!path.exists());
     drop(migration);
     // The accepted change is applied, and later drift is only reported.
     assert_eq!(fixture.planned_changes("web-server").await, []);
