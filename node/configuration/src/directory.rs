@@ -8,6 +8,7 @@
 //!     plan/           rebuilt for each plan from the upload and the generated files in apply/
 //!     staged/UPLOAD/  the changes to apply/ of a submitted plan, until the plan is committed
 //!     apply/          used by engines
+//!     retained/ID/    the files that an earlier stack of this name left in apply/
 //!     manifest.json   the upload that apply/ contains, and the stack that owns apply/
 //!     destroyed.json  the stack whose destroy was requested; its events decide on the removal
 //!     lock            held during a plan
@@ -35,8 +36,8 @@ use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use anneal_planner::configuration::ConfigurationRequest;
-use anneal_planner::submit::SubmitError;
 use anneal_proto::v1;
+use anneal_submission::SubmitError;
 
 use self::copies::{Copies, Upload};
 pub(crate) use self::head::Pin;

@@ -7,12 +7,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anneal_planner::configuration::StoredStacks;
-use anneal_planner::submit::stored_head;
+use anneal_submission::stored_head;
 use anneal_terraform::{CONFIGURATIONS_DIR, directory_name};
 
 use super::head::Pin;
 use super::storage::{
-    APPLY, DESTROYED, LOCK, MANIFEST, Manifest, PLAN, STAGED, StackKey, Storage, read_json,
+    APPLY, DESTROYED, LOCK, MANIFEST, Manifest, PLAN, RETAINED, STAGED, StackKey, Storage,
+    read_json,
 };
 use super::tree;
 
@@ -233,6 +234,11 @@ impl Candidate {
             if is_obsolete && storage.manifest()?.is_some_and(|it| it.stack == *destroyed) {
                 tree::remove(&storage.path(APPLY))?;
                 tree::remove(&storage.path(MANIFEST))?;
+            }
+            if is_obsolete {
+                tree::remove(&storage.retained(destroyed.id))?;
+                // Fails harmlessly while the files of other stacks are retained.
+                let _ = fs::remove_dir(storage.path(RETAINED));
             }
             if read_json(&storage.path(DESTROYED))?.as_ref() == Some(destroyed) {
                 tree::remove(&storage.path(DESTROYED))?;

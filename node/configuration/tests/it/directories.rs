@@ -4,9 +4,9 @@ use std::fs::{self, File};
 use std::time::SystemTime;
 
 use anneal_configuration::WorkingDirectories;
-use anneal_planner::submit::SubmitError;
 use anneal_policy::Policy;
 use anneal_proto::v1;
+use anneal_submission::SubmitError;
 
 use crate::project::{CLUSTER, HOST, Project, actions, assert_invalid, assert_stale, text};
 
@@ -113,6 +113,19 @@ fn only_a_committed_apply_changes_the_files_of_actions() {
     assert_eq!(read(&project, "apply/script").unwrap(), "new");
     assert_eq!(read(&project, "apply/generated").unwrap(), "kept");
     assert_eq!(read(&project, "apply/obsolete"), None);
+}
+
+#[test]
+fn new_stack_keeps_the_files_that_an_earlier_stack_of_its_name_left() {
+    let mut project = installed();
+    fs::write(project.storage("apply/generated"), "only copy").unwrap();
+    project.stack = None;
+    project.converge();
+    project.stack().id = 2;
+    project.preview().unwrap();
+    assert_eq!(read(&project, "apply/generated"), None);
+    assert_eq!(read(&project, "apply/script").unwrap(), "old");
+    assert_eq!(read(&project, "retained/1/generated").unwrap(), "only copy");
 }
 
 #[test]
