@@ -6,7 +6,7 @@ use anneal_client::{Goal, RequestId};
 use clap::Args;
 
 use super::change::BaseRevision;
-use super::configuration::check_deletion_by_name;
+use super::configuration::{check_deletion_by_name, find_stack};
 use super::guess::confirm_only_stack;
 use super::target::{self, DEFAULT_TEMPLATE, default_stack_name, only_stack_name};
 use crate::cli::{RequestTimeout, WaitLimitArgs};
@@ -14,7 +14,7 @@ use crate::client_error::failure;
 use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
-use crate::exit::Outcome;
+use crate::exit::{Failure, Outcome};
 use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
 
 /// Arguments of `anneal down`.
@@ -57,6 +57,7 @@ pub(crate) struct Down {
 
 impl Down {
     pub(crate) async fn run(mut self, ctx: &CliContext) -> Outcome {
+        let is_named = (self.name.as_deref()).is_some_and(|name| !target::is_template(name));
         match &mut self.name {
             Some(file) if target::is_template(file) => target::resolve_name(ctx, file).await?,
             Some(name) => target::resolve_name_to_remove(ctx, name).await?,
@@ -66,6 +67,16 @@ impl Down {
         let outcome = async {
             let name = self.stack_name(ctx, &session).await?;
             let stack = ctx.stack(&name);
+            // A default or a template file never stands for a stack of `.tf` files.
+            if !is_named
+                && let Some(found) = find_stack(&session.client, &stack).await?
+                && !found.language.is_empty()
+            {
+                return Err(Failure::with_hint(
+                    format!("stack {stack} is declared in .tf files; nothing was deleted"),
+                    format!("run `anneal destroy {name}`"),
+                ));
+            }
             check_deletion_by_name(&session.client, &stack).await?;
             let wait_mode = self.wait.mode();
             let watch = watch_before_delete(&session.client, &stack, wait_mode).await?;

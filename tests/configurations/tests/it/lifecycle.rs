@@ -302,6 +302,8 @@ fn stack_refuses_the_operations_that_its_language_lacks() {
     project.assert_no_changes();
     assert!(project.cloud.take_changes().is_empty());
 
+    let error = project.fails(&["down"]);
+    assert!(error.contains("nothing was deleted"), "{error}");
     project.ok(&["down", ROOT]);
     assert!(project.cloud.names().is_empty());
 }
