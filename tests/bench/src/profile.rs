@@ -47,7 +47,7 @@ const THREADS: [(&str, &str); 4] = [
 
 /// Rules for attributing profiler samples to processing stages, as `(substring of a function name,
 /// stage)`. The first match wins.
-const FUNCTIONS: [(&str, &str); 25] = [
+const FUNCTIONS: [(&str, &str); 26] = [
     ("codec::command::decode", "apply: decode"),
     ("codec::row::encode", "apply: encode rows"),
     ("codec::event::encode", "apply: encode rows"),
