@@ -27,11 +27,6 @@ use crate::token;
 /// default `--listen` address of `anneal serve`.
 const DEFAULT_ENDPOINT: &str = "127.0.0.1:7400";
 
-/// Notice printed when the embedded cluster is created. Without it, a user who also runs `anneal
-/// serve` might assume that the running member manages the stack.
-const LOCAL_STATE_NOTICE: &str =
-    "Using local state in ./.anneal. To use a cluster, pass --endpoints HOST:PORT.";
-
 /// Tells the user that a running `anneal ui` process will execute this command's actions. That
 /// process has its own environment variables, and may therefore use different credentials.
 const SHARED_MEMBER_NOTICE: &str = "note: `anneal ui` is running in this directory, so the actions run in that process, with its \
@@ -203,9 +198,15 @@ impl CliContext {
         let is_new = !Embedded::exists();
         let embedded = Embedded::open_or_create(purpose, self.template_limits).await?;
         if is_new && self.format() == OutputFormat::Table {
+            // A user who also runs `anneal serve` might assume that that member manages the stack.
+            let state = std::env::current_dir().unwrap_or_default().join(".anneal");
+            let notice = format!(
+                "Using local state in {}. To use a cluster, pass --endpoints.",
+                state.display()
+            );
             let mut out = Out::new();
             // Ignore write errors: a closed stdout must not prevent the stack from being created.
-            let _ = out.line(LOCAL_STATE_NOTICE).and_then(|()| out.finish());
+            let _ = out.line(&notice).and_then(|()| out.finish());
         }
         self.connect_to_embedded(embedded, purpose).await
     }

@@ -124,7 +124,7 @@ fn local_state_notice_is_printed_only_once() {
         first.stdout
     );
     assert!(
-        first.stdout.contains("Using local state in ./.anneal"),
+        first.stdout.contains("/.anneal. To use a cluster"),
         "{}",
         first.stdout
     );
