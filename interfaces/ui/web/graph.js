@@ -243,7 +243,7 @@ function content(node) {
     const { title, detail } = labels(node);
     return [
       el("span", { class: "title" }, name(title)),
-      el("span", { class: "kind" }, name(detail)),
+      el("span", { class: "kind" }, name(detail, "type")),
     ];
   }
   const groupLabel = node.name ? [" in ", resourceName(node.name)] : [];

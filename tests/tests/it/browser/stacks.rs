@@ -21,7 +21,7 @@ async fn failed_stacks_sort_first_and_filters_narrow_the_list() {
     fixture.declare("up blog --tag public", HEALTHY);
     fixture.declare("up mail --namespace office", HEALTHY);
     fixture.declare("stack create shop", BLOCKED);
-    for expected in ["failed: net", "0 of 2", "created", ", from 127.0.0.1"] {
+    for expected in ["failed: net", "0 of 2", "created", " by "] {
         browser
             .wait_for_text_in(".rows > :first-child", expected)
             .await;

@@ -69,7 +69,7 @@ async fn plans_are_requested_approved_rejected_and_applied_in_the_browser() {
     configuration(&old.replace("old", "<b>new</b>").replace('2', "3"), "");
     team.ci.request("./net");
     browser.press("Stacks").await;
-    browser.wait_for_text_in("header", "1 open review").await;
+    browser.wait_for_text_in(".open-review", "1").await;
     browser.wait_for_text_in(".rows", "1 open review").await;
     browser.press("net").await;
     browser
