@@ -73,7 +73,7 @@ impl Language {
         Ok(Self::of(&head.transpose()?.unwrap_or_default()))
     }
 
-    /// The table. Returns `None` if this language supports `operation`, and otherwise what the user
+    /// Returns `None` if this language supports `operation`, and otherwise what the user
     /// can do instead.
     fn alternative(self, operation: Operation) -> Option<&'static str> {
         use Operation::{
@@ -88,7 +88,7 @@ impl Language {
             // no longer be planned. `check_prevent_destroy` still applies.
             (Self::Template, _) | (Self::Configuration, ApplyConfiguration | Delete) => None,
             (Self::Configuration, ApplyTemplate | Suspend) => {
-                Some("edit the configuration and run `anneal apply` in its directory")
+                Some("edit the configuration and run `anneal apply .` in its directory")
             }
             // Restoring an earlier revision would disregard later imports, `removed` blocks and
             // `prevent_destroy`.

@@ -10,6 +10,7 @@ use clap::{Args, ValueEnum};
 
 use crate::cli::TemplateInputs;
 use crate::duration;
+use crate::exit::{Failure, Outcome};
 
 /// A template file and its inputs.
 #[derive(Debug, Clone, Args)]
@@ -129,9 +130,17 @@ pub(crate) struct KeptInputs {
     #[arg(long)]
     pub(crate) keep: bool,
 
-    /// With --keep, reset a parameter to its default. May be repeated
-    #[arg(long = "clear-parameter", value_name = "KEY", requires = "keep")]
+    /// Reset a kept parameter to its default. May be repeated
+    #[arg(long = "clear-parameter", value_name = "KEY")]
     pub(crate) clear_parameters: Vec<String>,
+}
+
+/// Fails if `options` clears a parameter although no parameter is kept.
+pub(crate) fn check_cleared_parameters(options: &SubmitOptions) -> Outcome {
+    if options.keep_absent || options.clear_parameters.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::Usage("--clear-parameter needs --keep".into()))
 }
 
 /// Options for importing existing objects.

@@ -8,7 +8,7 @@ use clap::Args;
 use super::change::BaseRevision;
 use super::configuration::{check_deletion_by_name, find_stack};
 use super::guess::confirm_only_stack;
-use super::target::{self, DEFAULT_TEMPLATE, default_stack_name, only_stack_name};
+use super::target::{self, DEFAULT_TEMPLATE, Target, default_stack_name, only_stack_name};
 use crate::cli::{RequestTimeout, WaitLimitArgs};
 use crate::client_error::failure;
 use crate::confirm::Confirmation;
@@ -28,7 +28,7 @@ use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
         limit the wait."
 )]
 pub(crate) struct Down {
-    /// Name of the stack, its template file, or its directory as ./DIR
+    /// Name of the stack, or its template file
     #[arg(value_name = "STACK", conflicts_with = "file")]
     pub(crate) name: Option<String>,
 
@@ -57,17 +57,17 @@ pub(crate) struct Down {
 
 impl Down {
     pub(crate) async fn run(mut self, ctx: &CliContext) -> Outcome {
-        let is_named = (self.name.as_deref()).is_some_and(|name| !target::is_template(name));
+        let is_named = (self.name.as_deref()).is_some_and(|name| Target::of_path(name).is_none());
         match &mut self.name {
             Some(file) if target::is_template(file) => target::resolve_name(ctx, file).await?,
-            Some(name) => target::resolve_name_to_remove(ctx, name).await?,
+            Some(name) => target::require_name(name)?,
             None => {}
         }
         let session = ctx.open(Purpose::ChangeThenExecute).await?;
         let outcome = async {
             let name = self.stack_name(ctx, &session).await?;
             let stack = ctx.stack(&name);
-            // A default or a template file never stands for a stack of `.tf` files.
+            // Neither a default nor a word that is also a path may select a `.tf` stack.
             if !is_named
                 && let Some(found) = find_stack(&session.client, &stack).await?
                 && !found.language.is_empty()

@@ -40,8 +40,8 @@ pub(super) fn mistaken_path(argument: &str, intent: Intent) -> Option<Failure> {
 /// Builds the error for a command that needs a template or `.tf` files, and has neither.
 pub(crate) fn no_template() -> Failure {
     Failure::Usage(
-        "no template specified and no anneal.yaml in this directory; pass the path of a .yaml or \
-         .json file, or use -f FILE for a file with any other name"
+        "no template specified and no anneal.yaml in this directory; pass a .yaml or .json file \
+         or a directory of .tf files, or use -f FILE for a file with any other name"
             .into(),
     )
 }

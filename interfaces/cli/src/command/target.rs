@@ -34,7 +34,7 @@ pub(crate) enum Target {
     },
     /// A directory of `.tf` files.
     Directory(PathBuf),
-    /// A stack, with the template that the cluster stores.
+    /// An existing stack, selected by name.
     Stack(String),
     /// No argument was given, and the working directory has no default.
     Unspecified,
@@ -90,7 +90,10 @@ impl Target {
         };
         let session = ctx.open(purpose).await?;
         let name = match (self, identity) {
-            (_, Some(identity)) => configuration::existing_stack(ctx, &session, &identity).await,
+            (_, Some(identity)) => {
+                let may_guess = session.is_embedded();
+                configuration::existing_stack(ctx, &session.client, &identity, may_guess).await
+            }
             (Self::Template { file, stack: None }, _) => default_stack_name(file),
             (
                 Self::Template {
@@ -130,7 +133,8 @@ pub(crate) async fn resolve(ctx: &CliContext, argument: &str, intent: Intent) ->
     if !could_be_stack_name(argument) {
         return Ok(path);
     }
-    // Each command prefers the meaning that the word had in earlier releases.
+    // An existing stack wins, except that a plan prefers a template file to a stack, and a `.tf`
+    // directory to a `.tf` stack. Beside `anneal.yaml`, the word names the stack of that file.
     let is_stack = match (&path, intent) {
         (Target::Directory(_), Intent::Submit | Intent::Destroy) if has_default_template() => true,
         (Target::Directory(_), Intent::Submit | Intent::Destroy) => {
@@ -201,28 +205,47 @@ pub(crate) async fn select(
     }
 }
 
-/// Replaces `argument` with the name of the existing stack that the argument refers to.
+/// Replaces `argument` with the name of the stack that the argument refers to. A path selects only
+/// a stack of its own language, and a directory only the stack that `anneal apply` would change.
 pub(crate) async fn resolve_name(ctx: &CliContext, argument: &mut String) -> Outcome {
-    *argument = match resolve(ctx, argument, Intent::Manage).await? {
-        Target::Stack(name) => name,
-        Target::Template { file, .. } => default_stack_name(&file)?,
-        target => {
-            let variables = Variables::default();
-            let (session, stack) = target.open(ctx, &variables, Purpose::RequestOnly).await?;
-            session.close().await;
-            stack.name
+    let target = resolve(ctx, argument, Intent::Manage).await?;
+    let (identity, mut name) = match &target {
+        Target::Template { file, .. } => (None, default_stack_name(file)?),
+        Target::Directory(path) => {
+            let identity = configuration::locate(ctx, path, &Variables::default())?;
+            (Some(identity), String::new())
         }
+        Target::Stack(_) | Target::Unspecified => return Ok(()),
     };
+    ctx.with_session(Purpose::RequestOnly, async |client| {
+        if let Some(identity) = &identity {
+            name = configuration::existing_stack(ctx, client, identity, false).await?;
+        }
+        match find_stack(client, &ctx.stack(&name)).await? {
+            Some(stack) if stack.language.is_empty() == identity.is_some() => {
+                Err(Failure::with_hint(
+                    format!("stack {name} is not declared by {argument}; nothing was changed"),
+                    format!("to select that stack, pass its name, {name}"),
+                ))
+            }
+            _ => Ok(()),
+        }
+    })
+    .await?;
+    *argument = name;
     Ok(())
 }
 
-/// Like [`resolve_name`], for a command that removes a stack without a plan. A valid stack name is
-/// never a path, or else repeating the command could remove a second stack.
-pub(crate) async fn resolve_name_to_remove(ctx: &CliContext, argument: &mut String) -> Outcome {
-    if could_be_stack_name(argument) {
+/// Fails unless `argument` is a stack name. A command that removes a stack without a plan takes no
+/// path, because the user would not see which stack the path selects.
+pub(crate) fn require_name(argument: &str) -> Outcome {
+    if could_be_stack_name(argument) || Target::of_path(argument).is_none() {
         return Ok(());
     }
-    resolve_name(ctx, argument).await
+    Err(Failure::with_hint(
+        format!("this command shows no plan, so it needs a stack's name instead of {argument}"),
+        format!("to see the name, run `anneal stack show {argument}`"),
+    ))
 }
 
 /// Returns `false` if no stack is called `name`. Returns `true` if the lookup fails, so that an

@@ -90,9 +90,8 @@ impl Up {
                     directory.display()
                 )));
             }
-            Target::Stack(name) if !target::may_be_stack(ctx, name).await => {
-                return Err(target::no_template());
-            }
+            // Without a plan, a forgotten extension must not resubmit the stored template.
+            Target::Stack(_) => return Err(target::no_template()),
             _ => {}
         }
         let options = self.imports.into();

@@ -35,7 +35,7 @@ impl Planner<'_> {
             if matching.peek().is_none() {
                 return Err(SubmitError::Argument(format!(
                     "cannot replace {name}: the template declares no such resource; run `anneal \
-                     resource list` to see the names"
+                     stack resources` to see the names"
                 )));
             }
             for resource in matching {

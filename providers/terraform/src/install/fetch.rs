@@ -279,11 +279,11 @@ fn too_long(url: &Url, max_bytes: u64) -> Error {
     Error::permanent(message, DOWNLOAD_HINT)
 }
 
-/// Formats a URL for messages, without the query string and password, which may be secret.
+/// Formats a URL for messages, without the query string and credentials, which may be secret.
 pub(super) fn redacted_url(url: &Url) -> String {
     let mut url = url.clone();
     url.set_query(None);
-    let _ = url.set_password(None);
+    let _ = (url.set_password(None), url.set_username(""));
     url.to_string()
 }
 

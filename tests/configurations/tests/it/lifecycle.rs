@@ -302,6 +302,7 @@ fn stack_refuses_the_operations_that_its_language_lacks() {
     project.assert_no_changes();
     assert!(project.cloud.take_changes().is_empty());
 
+    project.ok(&["down", "hot"]);
     let error = project.fails(&["down"]);
     assert!(error.contains("nothing was deleted"), "{error}");
     project.ok(&["down", ROOT]);

@@ -8,7 +8,7 @@ use anneal_tfconfig::identity::{Choice, Related, Selection, StackIdentity, confl
 
 use super::environment::variable_with_targets;
 use crate::client_error::failure;
-use crate::context::{CliContext, Session};
+use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
 
 /// Without cluster endpoints, changes into `directory`, because the local state is stored there.
@@ -85,21 +85,18 @@ pub(crate) fn related_hint(stack: &Related) -> String {
 }
 
 /// Returns the name of the stack of a configuration, for a command that does not create the stack.
+/// With `may_guess`, falls back to the only stack that `--stack` could select, which is safe only
+/// for a command that changes nothing.
 pub(crate) async fn existing_stack(
     ctx: &CliContext,
-    session: &Session,
+    client: &Client,
     identity: &StackIdentity,
+    may_guess: bool,
 ) -> Outcome<String> {
-    let found = select_stack(
-        &session.client,
-        ctx.namespace(),
-        identity,
-        &Choice::ByIdentity,
-    )
-    .await?;
+    let found = select_stack(client, ctx.namespace(), identity, &Choice::ByIdentity).await?;
     match &found.related[..] {
         [] => Ok(found.name),
-        [only] if only.is_selectable && session.is_embedded() => Ok(only.name.clone()),
+        [only] if only.is_selectable && may_guess => Ok(only.name.clone()),
         [first, ..] => Err(Failure::with_hint(
             "this configuration has no stack",
             related_hint(first),

@@ -70,7 +70,7 @@ pub(crate) struct Import {
 
 #[derive(Debug, Args)]
 pub(crate) struct Export {
-    /// Name of the stack in Anneal, or its template file as ./FILE
+    /// Name of the stack in Anneal
     stack: String,
 
     #[command(flatten)]
@@ -107,9 +107,9 @@ impl Heat {
         self.common().limit.timeout
     }
 
-    pub(crate) async fn run(mut self, ctx: &CliContext) -> Outcome {
-        if let Self::Export(export) = &mut self {
-            super::target::resolve_name_to_remove(ctx, &mut export.stack).await?;
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        if let Self::Export(export) = &self {
+            super::target::require_name(&export.stack)?;
         }
         let project = Project::log_in().await?;
         let purpose = if self.common().preview {

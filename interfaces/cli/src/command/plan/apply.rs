@@ -288,7 +288,11 @@ impl Destroy {
             let problem = "--refresh and --parallelism need a directory of .tf files";
             return Err(Failure::Usage(problem.into()));
         }
-        let opened = open_deletion(ctx, target, Purpose::ChangeThenExecute);
+        let opened = open_deletion(
+            ctx,
+            (target, &self.selection.inputs),
+            Purpose::ChangeThenExecute,
+        );
         let (session, request) = opened.await?;
         self.execution.plan_and_apply(ctx, session, request).await
     }

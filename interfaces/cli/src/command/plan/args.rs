@@ -101,12 +101,21 @@ impl Selection {
 /// Opens a session and builds the request to delete the stack of a template, or a named stack.
 pub(super) async fn open_deletion(
     ctx: &CliContext,
-    target: Target,
+    (target, inputs): (Target, &TemplateInputs),
     purpose: Purpose,
 ) -> Outcome<(Session, PlanRequest)> {
     let (session, stack) = target.open(ctx, &Variables::default(), purpose).await?;
     let prepared = async {
         configuration::check_deletion_by_name(&session.client, &stack).await?;
+        // Variables can select a backend, and with it another stack.
+        if !inputs.parameters.0.is_empty()
+            && let Some(found) = configuration::find_stack(&session.client, &stack).await?
+            && !found.language.is_empty()
+        {
+            return Err(Failure::Usage(format!(
+                "--var needs the directory of stack {stack}, not its name; nothing was deleted"
+            )));
+        }
         let mut request = PlanRequest::new(Submission::delete(stack), SubmitOptions::default());
         if let Target::Template { file, stack } = target {
             request.protected = Some(ProtectedResources::read(&file, &ctx.template_limits())?);
@@ -159,7 +168,7 @@ impl ChangeArgs {
                         .into(),
                 ));
             }
-            true => open_deletion(ctx, target, purpose).await?,
+            true => open_deletion(ctx, (target, &self.selection.inputs), purpose).await?,
             false => {
                 let request = self.into_request(ctx, target)?;
                 (request.open(ctx, purpose).await?, request)

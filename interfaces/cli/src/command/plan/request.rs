@@ -9,7 +9,7 @@ use anneal_client::{
 use super::protection::ProtectedResources;
 use crate::cli::{OutputFormat, TemplateInputs, WaitMode};
 use crate::client_error::{failure, with_sources};
-use crate::command::change::StackOptions;
+use crate::command::change::{StackOptions, check_cleared_parameters};
 use crate::command::target::{self, Target};
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
@@ -87,6 +87,7 @@ impl PlanRequest {
             }
             Target::Directory(_) | Target::Unspecified => return Err(target::no_template()),
         };
+        check_cleared_parameters(&options)?;
         let verb = if options.keep_absent {
             v1::Verb::Update
         } else {

@@ -191,7 +191,7 @@ impl Stack {
             | Self::Preview(_)
             | Self::Import(_) => return Ok(()),
             Self::Delete(command) | Self::Abandon(command) => {
-                return target::resolve_name_to_remove(ctx, &mut command.stack).await;
+                return target::require_name(&command.stack);
             }
             Self::Export(command) => return command.resolve(ctx).await,
             Self::Snapshot(command) => command.target(),

@@ -10,7 +10,9 @@ use super::preview::preview_submission;
 use crate::cli::TemplateInputs;
 use crate::cli::{RequestTimeout, WaitArgs};
 use crate::client_error::with_sources;
-use crate::command::change::{BaseRevision, Imports, KeptInputs, Plan, StackOptions, TemplateArgs};
+use crate::command::change::{
+    BaseRevision, Imports, KeptInputs, Plan, StackOptions, TemplateArgs, check_cleared_parameters,
+};
 use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
@@ -110,6 +112,12 @@ impl Update {
             Some(file) => TemplateBundle::read(file, &self.inputs)?,
             None => TemplateBundle::without_template(&self.inputs)?,
         };
+        let extra = SubmitOptions {
+            keep_absent: self.kept.keep,
+            clear_parameters: self.kept.clear_parameters,
+            ..self.imports.into()
+        };
+        check_cleared_parameters(&extra)?;
         SubmitCommand {
             verb: v1::Verb::Update,
             stack: self.target.stack,
@@ -117,11 +125,7 @@ impl Update {
             wait: self.wait,
             base: self.base.base_revision,
             plan: self.plan.plan,
-            extra: SubmitOptions {
-                keep_absent: self.kept.keep,
-                clear_parameters: self.kept.clear_parameters,
-                ..self.imports.into()
-            },
+            extra,
             options: self.options,
         }
         .run(ctx)

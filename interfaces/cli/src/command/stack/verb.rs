@@ -20,7 +20,7 @@ use crate::output::{self, Out, held, json, table, text};
 /// Arguments of `anneal stack delete` and `abandon`.
 #[derive(Debug, Args)]
 pub(crate) struct Delete {
-    /// Name of the stack, or its template file or directory as ./PATH
+    /// Name of the stack
     pub(super) stack: String,
 
     #[command(flatten)]

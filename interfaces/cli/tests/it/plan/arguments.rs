@@ -30,14 +30,13 @@ fn template_and_stack_name_select_the_same_stack() {
     let patch = project.run("stack patch shop.yaml -var greeting=yo --preview", 0);
     assert_contains(&patch.stdout, &["hi → yo"]);
 
-    project.run(
-        "plan shop.yaml --keep --clear-parameter greeting --out saved",
-        0,
-    );
+    project.run("plan shop --clear-parameter greeting --out saved", 0);
     project.run("apply saved --yes", 0);
     assert_eq!(project.read("page"), "hello");
     assert!(project.has("kept"));
 
+    project.run("plan shop.yaml --clear-parameter greeting", 1);
+    project.run("up shop", 2);
     let malformed = project.run("plan shop -p hunter2", 1).stderr;
     assert!(malformed.contains("NAME=VALUE") && !malformed.contains("hunter2"));
     project.write_template("anneal.yaml", "\n");
@@ -52,6 +51,7 @@ fn directory_selects_the_stack_in_its_own_local_state() {
     let project = Project::deployed(SHOP);
     write_configuration(&project, "net");
     project.run("apply net -p zone=b --yes", 0);
+    project.run("apply net --clear-parameter zone --yes", 1);
     assert_eq!(project.run("output net zone --raw", 0).stdout, "b");
     project.run("stack export net --tfstate state --show-secrets", 0);
     assert!(project.has("state"));
@@ -72,6 +72,21 @@ fn ambiguous_argument_never_removes_another_stack() {
 
     let refused = project.run("destroy net --yes", 1);
     assert_contains(&refused.stderr, &["pass ./net", "--stack net"]);
+    project.write_template("net.yaml", "\n");
+    for (command, code, reason) in [
+        ("down net", 1, "nothing was deleted"),
+        ("down ./net", 1, "needs a stack's name"),
+        ("stack delete ./net.yaml", 1, "needs a stack's name"),
+        ("stack abandon ./net", 1, "needs a stack's name"),
+        ("stack pause net.yaml", 1, "not declared by net.yaml"),
+        (
+            "destroy --stack net -var zone=b --yes",
+            1,
+            "needs the directory",
+        ),
+    ] {
+        assert_contains(&project.run(command, code).stderr, &[reason]);
+    }
     project.run("stack abandon net --wait", 0);
     for repeated in ["stack abandon net", "stack delete net", "down net"] {
         project.run(repeated, 1);

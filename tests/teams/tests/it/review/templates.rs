@@ -184,7 +184,7 @@ async fn planner_changes_nothing_and_reads_no_secret() {
     ] {
         let shown = ci.json(command).to_string();
         assert!(
-            shown.contains("update") && !shown.contains("PLANTED"),
+            shown.contains("web") && !shown.contains("PLANTED"),
             "{shown}"
         );
     }

@@ -227,8 +227,8 @@ impl Change {
 fn check_flags(args: &ChangeArgs) -> Outcome {
     let problem = if !args.selection.inputs.environments.is_empty() {
         configuration::ENVIRONMENT_ERROR
-    } else if args.kept.keep {
-        "--keep does not apply to a Terraform configuration, whose variables are not kept"
+    } else if args.kept.keep || !args.kept.clear_parameters.is_empty() {
+        "--keep and --clear-parameter do not apply to .tf files, whose variables are not kept"
     } else if args.imports != Imports::default() {
         "--import and --adopt do not apply to a Terraform configuration\n  to import objects, \
          write an `import` block or pass --import-state FILE"
