@@ -33,7 +33,7 @@
 //!    and that is a bug.
 //! 3. **In-memory state is derived from the rows.** A state loaded from rows behaves like the state
 //!    that wrote them.
-//! 4. **Drift is the only cause of work.** An action starts only when the desired state differs
+//! 4. **Only a difference causes work.** An action starts only when the desired state differs
 //!    from the observed or anticipated state.
 //! 5. **Level-triggered.** Rules depend on the current state, never on its history, so no graph
 //!    traversal can be lost.
