@@ -1,4 +1,4 @@
-//! Lists everything that can change a [`Grant`](crate::row::Grant). `rules::grant` gives the effect
+//! Lists everything that can change a [`Grant`]. `rules::grant` gives the effect
 //! of each case.
 
 use crate::command::{Approval, ConsentScope, Difference};
