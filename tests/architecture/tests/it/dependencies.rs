@@ -44,6 +44,9 @@ const RULES: &[Rule] = &[
     ),
     ("anneal-hcl-value", &["anneal-budget"]),
     ("anneal-hcl-syntax", &[]),
+    ("anneal-hcl-format", &["anneal-hcl-syntax"]),
+    ("anneal-backend", &[]),
+    ("anneal-tofu", &[]),
     (
         "anneal-hcl-functions",
         &["anneal-budget", "anneal-hcl-value"],

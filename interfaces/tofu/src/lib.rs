@@ -1,0 +1,1 @@
+//! OpenTofu's command line: its arguments, texts and machine-readable output.

@@ -1,0 +1,1 @@
+//! Rewrites Terraform configuration files in the canonical style.

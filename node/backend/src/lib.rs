@@ -1,0 +1,1 @@
+//! Reads and writes state files in Terraform's remote backends.
