@@ -25,6 +25,7 @@ from support import TIMEOUT_SECONDS
 
 import anneal
 import anneal.testing
+from anneal._stacks._stack import StackClient
 from anneal._values import decode, encode
 
 T = TypeVar("T")
@@ -244,6 +245,17 @@ def test_model_is_not_validated_twice_and_keeps_its_secret() -> None:
     flow.wait(TIMEOUT_SECONDS)
     assert (received["model"], received["model"].model_fields_set) == (account, account.model_fields_set)
     assert "hunter2" not in json.dumps(flow.template)
+
+
+def test_result_with_a_secret_is_masked() -> None:
+    returned["account"] = Account(userId=1, home="https://example.com/a", password="hunter2")
+    with anneal.flow("secret-result") as flow:
+        account = give("account")
+        take("passed", account)
+    assert flow.wait(TIMEOUT_SECONDS)[account].password.get_secret_value() == "hunter2"
+    assert received["passed"].password.get_secret_value() == "hunter2"
+    attributes = StackClient(flow.cluster, flow.name).resource("give(account)").attributes
+    assert {item.name: item.sensitive for item in attributes if "hunter2" in item.json} == {"password": True, "result": True}
 
 
 def test_signal_payloads_are_typed() -> None:

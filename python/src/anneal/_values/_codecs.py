@@ -160,6 +160,11 @@ def is_pydantic_secret(cls: type[Any]) -> bool:
     return "pydantic" in sys.modules and hasattr(cls, "get_secret_value")
 
 
+def is_secret_class(name: str) -> bool:
+    """Return whether a stored class name refers to one of pydantic's secret types, or to a known subclass."""
+    return name.startswith("pydantic.types.Secret") or is_pydantic_secret(KNOWN_CLASSES.get(name, object))
+
+
 def is_record(cls: type[Any]) -> bool:
     """Return whether the instances of a class are stored field by field."""
     return dataclasses.is_dataclass(cls) or is_model(cls)

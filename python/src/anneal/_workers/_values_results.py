@@ -8,9 +8,22 @@ import logging
 import types
 from typing import TYPE_CHECKING, Any
 
+from anneal._values._codecs import is_secret_class
 from anneal._values._decode import decode
 from anneal._values._encode import encode
-from anneal._values._format import MARKER, PlainIndex, canonical, is_equivalent, plain, select, split_sequence, tag_of, without_layout
+from anneal._values._format import (
+    CLASS,
+    MARKER,
+    OBJECT,
+    PlainIndex,
+    canonical,
+    is_equivalent,
+    plain,
+    select,
+    split_sequence,
+    tag_of,
+    without_layout,
+)
 from anneal._values._signature import Stored
 from anneal._wire import work
 
@@ -49,7 +62,7 @@ def encode_result(
     """
     if isinstance(result, Stored):
         if call.known.attributes_json:
-            return work.Made(attributes_json=call.known.attributes_json)
+            return _message(call.known.attributes_json)
         data = result.data
     else:
         data = encode(result)
@@ -57,7 +70,7 @@ def encode_result(
         raise TypeError(f"the step returns None and has no undo function to receive a {type(result).__name__}")
     if stored := stored_result(call):
         if _is_same_value(data, stored.data, step.result_hint):
-            return work.Made(attributes_json=call.known.attributes_json)
+            return _message(call.known.attributes_json)
         data = _keep_unchanged(data, stored.data)
     for path in paths:
         _prepare_path(data, path)
@@ -71,7 +84,19 @@ def encode_result(
     attributes = {**fields, "result": data} if isinstance(fields, dict) else {"result": data}
     if step.may_serve_template(call.resource) and fields != data:
         attributes |= {"result": fields, _TYPED_RESULT: data}
-    return work.Made(attributes_json=json.dumps(attributes))
+    return _message(json.dumps(attributes))
+
+
+def _message(attributes_json: str) -> Any:
+    """Return the message that stores the attributes. A pydantic secret anywhere in a result makes the whole result secret."""
+    attributes = json.loads(attributes_json)
+    return work.Made(attributes_json=attributes_json, secret=list(attributes) if _has_secret(attributes) else [])
+
+
+def _has_secret(data: Any) -> bool:
+    if isinstance(data, dict):
+        return (tag_of(data) == OBJECT and is_secret_class(data.get(CLASS, ""))) or any(map(_has_secret, data.values()))
+    return isinstance(data, list) and any(map(_has_secret, data))
 
 
 def _has_tuple(data: Any) -> bool:
