@@ -37,7 +37,9 @@ impl SecretSet {
         for text in lines.chain([whole]).filter(|text| !text.trim().is_empty()) {
             self.add_pattern(text);
             let json = serde_json::Value::from(text).to_string();
-            for quoted in [json, format!("{text:?}")] {
+            let ascii = escape(&json, |character| !character.is_ascii());
+            let html = escape(&json, |character| "<>&\u{2028}\u{2029}".contains(character));
+            for quoted in [json, ascii, html, format!("{text:?}")] {
                 self.add_pattern(&quoted[1..quoted.len() - 1]);
             }
         }
@@ -84,6 +86,15 @@ impl SecretSet {
         self.replace(text, MASK)
     }
 
+    /// Like [`Self::mask`], for a piece of a longer text. A secret may continue beyond the end of
+    /// the piece, and beyond its start unless the piece `is_first`.
+    pub fn mask_piece(&self, piece: &str, is_first: bool) -> String {
+        let before = if is_first { "" } else { ELLIPSIS };
+        let marked = self.mask(&format!("{before}{}{ELLIPSIS}", self.mask(piece)));
+        let masked = marked.strip_prefix(before).unwrap_or(&marked);
+        masked.strip_suffix(ELLIPSIS).unwrap_or(masked).to_owned()
+    }
+
     /// Like [`Self::mask`], for the released function that takes its placeholder as an argument.
     pub fn replace(&self, text: &str, placeholder: &str) -> String {
         let (mut masked, mut end) = (String::new(), 0);
@@ -127,6 +138,22 @@ impl<S: AsRef<str>> FromIterator<S> for SecretSet {
         }
         set
     }
+}
+
+/// Writes the selected characters of `json` as `\uXXXX`. By default, Python's encoder does so for
+/// non-ASCII characters, and Go's for the characters of HTML.
+fn escape(json: &str, is_selected: impl Fn(char) -> bool) -> String {
+    let mut escaped = String::with_capacity(json.len());
+    for character in json.chars() {
+        if is_selected(character) {
+            let mut units = [0; 2];
+            let units = character.encode_utf16(&mut units).iter();
+            escaped.extend(units.map(|unit| format!("\\u{unit:04x}")));
+        } else {
+            escaped.push(character);
+        }
+    }
+    escaped
 }
 
 /// Finds the remainders of patterns that were cut. A placeholder counts as a cut, because an earlier

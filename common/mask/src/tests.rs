@@ -4,12 +4,13 @@ use super::*;
 
 #[test]
 fn examples_of_the_rule() {
-    let cases: [(&[&str], &str, &str); 12] = [
+    let cases: [(&[&str], &str, &str); 13] = [
         (&["12", ""], "exit code 12", "exit code 12"),
         (&["12"], "12", "******"),
         (&["123"], "exit code 123", "exit code ******"),
         (&["key\n", "    "], "bad    key", "bad    ******"),
         (&["abcd", "cdef"], "<abcdef> abcd", "<******> ******"),
+        (&["ä&😀"], r"\u00e4&\ud83d\ude00 ä\u0026😀", "****** ******"),
         (&["abab"], "ababab", "******"),
         (&["a\"\u{1}"], r#"a\"\u0001 a\"\u{1}"#, "****** ******"),
         (&["short\r\n longer\r\n"], "short longer", "short ******"),
@@ -21,6 +22,14 @@ fn examples_of_the_rule() {
     for (secrets, text, expected) in cases {
         assert_eq!(SecretSet::from_iter(secrets).mask(text), expected);
     }
+}
+
+#[test]
+fn secret_that_spans_two_pieces_is_masked_in_both() {
+    let set = SecretSet::from_iter(["swordfish"]);
+    assert_eq!(set.mask_piece("fish and sword", true), "fish and ******");
+    assert_eq!(set.mask_piece("fish, sword\n", false), "******, sword\n");
+    assert_eq!(set.mask_piece("", false), "");
 }
 
 /// A secret of one or more lines. All its letters are upper case, and no other text has any.

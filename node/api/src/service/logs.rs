@@ -10,10 +10,11 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
+use anneal_mask::SecretSet;
 use anneal_proto::v1::{self, resources_client::ResourcesClient};
 use anneal_provider_core::{Logs, LogsRequest, Values as Properties};
 use anneal_resource::config::hidden_texts;
-use anneal_resource::secrets::{masked, texts_at, texts_of};
+use anneal_resource::secrets::{texts_at, texts_of};
 use anneal_statemachine::{
     StateMachine,
     digest::Digest,
@@ -220,7 +221,9 @@ async fn read_local_logs(
     let text = if disclosure.shows_all() {
         Some(text)
     } else {
-        mask_if_instance_exists(api, log_source, text).map_err(storage_error_status)?
+        // A line that is longer than a response is split, possibly inside a secret.
+        let secrets = secrets_if_instance_exists(api, log_source).map_err(storage_error_status)?;
+        secrets.map(|secrets| secrets.mask_piece(&text, message.after.is_empty()))
     };
     let Some(text) = text else {
         return Ok(None);
@@ -243,25 +246,20 @@ pub(super) fn mask_message(api: &Api, object: &ResourceObject, text: String) -> 
     let found = api
         .replica
         .read(|state| find_log_source(state, object.stack, &object.resource));
-    let masked_text = found
+    let secrets = found
         .flatten()
-        .map(|it| mask_if_instance_exists(api, &it, text));
-    let masked_text = masked_text.transpose()?.flatten();
+        .map(|source| secrets_if_instance_exists(api, &source));
+    let masked_text = (secrets.transpose()?.flatten()).map(|secrets| secrets.mask(&text));
     Ok(masked_text.unwrap_or_else(|| "the resource has been deleted".to_owned()))
 }
 
-/// Masks secrets in `text`. Returns `None` if the instance was deleted in the meantime, because its
-/// secrets are then unknown.
-fn mask_if_instance_exists(
-    api: &Api,
-    log_source: &LogSource,
-    text: String,
-) -> io::Result<Option<String>> {
+/// Returns `None` if the instance was deleted in the meantime, because its secrets are then unknown.
+fn secrets_if_instance_exists(api: &Api, log_source: &LogSource) -> io::Result<Option<SecretSet>> {
     api.replica.read_then(
         |state| state.instance(log_source.object.instance).is_some(),
         |exists, rows| {
             if exists {
-                Ok(Some(masked(text, &secrets(api, rows, log_source)?)))
+                Ok(Some(SecretSet::from_iter(secrets(api, rows, log_source)?)))
             } else {
                 Ok(None)
             }
