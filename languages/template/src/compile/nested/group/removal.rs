@@ -60,6 +60,7 @@ pub(super) fn apply(
     }
     let is_name = |it: &str| was_removed.contains(it) || number_of(it).is_some_and(|it| it < end);
     let mut unmatched = BTreeSet::new();
+    let (mut existing_members, mut new_unmatched) = (Vec::new(), None);
     for entry in &entries {
         let resolved = before.state.map(|state| &state[RESOLVED][digest(entry)]);
         match resolved.and_then(Json::as_str) {
@@ -73,9 +74,10 @@ pub(super) fn apply(
         && existing > 0
     {
         let names = all_names().filter(|name| !was_removed.contains(name));
-        let existing: Vec<String> = names.take(existing).collect();
-        let references = deployed.references(before.path, &existing);
+        existing_members.extend(names.take(existing));
+        let references = deployed.references(before.path, &existing_members);
         unmatched.retain(|entry| !removals.match_reference(entry, &references, &label(entry)));
+        new_unmatched = unmatched.difference(&references.listed).next().cloned();
     }
     // If a physical id in `removal_policies` cannot be resolved, keep all previously removed names
     // reserved. The id could belong to any of those members, because imported and older stacks have
@@ -90,6 +92,18 @@ pub(super) fn apply(
         removals.removed.extend(was_removed);
     }
     removals.choose_members(count, &unmatched);
+    // The entry was probably meant to choose the member that the smaller group loses.
+    if let Some(entry) = new_unmatched
+        && let Some(member) = removals.deleted_by_count(&existing_members)
+    {
+        let message = format!(
+            "{} matches no member of {}, so member {member} would be deleted instead; use a \
+             member's name or its value in the group's `refs_map` attribute, or remove the entry",
+            label(&entry),
+            before.path
+        );
+        return Err((REMOVAL_POLICIES, message.into()));
+    }
     for entry in &unmatched {
         let effect = if removals.removed.contains(entry) {
             "this name will not be given to new group members"
@@ -98,7 +112,7 @@ pub(super) fn apply(
                  `refs_map` attribute"
         };
         removals.warnings.push(format!(
-            "{} matches no member of {}, so no group member is removed; {effect}",
+            "{} matches no member of {}, so the entry removes no member; {effect}",
             label(entry),
             before.path
         ));
@@ -108,6 +122,13 @@ pub(super) fn apply(
 }
 
 impl Removals {
+    /// Returns a member of `existing` that the group loses although no entry names the member.
+    fn deleted_by_count<'a>(&self, existing: &'a [String]) -> Option<&'a String> {
+        let mut unnamed = existing.iter().rev();
+        let highest = unnamed.find(|member| !self.removed.contains(*member))?;
+        (!self.members.contains(highest)).then_some(highest)
+    }
+
     fn remove_by_reference(&mut self, reference: &str, member: &str) {
         self.removed.insert(member.to_owned());
         self.resolved.insert(digest(reference), member.to_owned());

@@ -178,15 +178,37 @@ fn removal_by_name_or_reference_is_stable_in_both_modes() {
 #[test]
 fn unmatched_entry_warns_without_revealing_a_secret() {
     let (stack, state) = (FakeStack::default(), resource_group(3));
-    let shrunk = stack.remove(2, &["typo"], "append", Some(&state));
-    assert_eq!(names(&shrunk), "0 1");
-    assert!(shrunk.warnings[0].starts_with("\"typo\" matches no member of g"));
-    let Value::Map(mut properties) = removing(2, &["typo"], "append") else {
+    let same = stack.remove(3, &["typo"], "append", Some(&state));
+    assert_eq!(names(&same), "0 1 2");
+    assert!(same.warnings[0].starts_with("\"typo\" matches no member of g"));
+    let Value::Map(mut properties) = removing(3, &["typo"], "append") else {
         panic!("properties are a map");
     };
     properties[REMOVAL_POLICIES] = properties[REMOVAL_POLICIES].clone().marked(true);
     let hidden = stack.update(Group::Resource, Value::Map(properties), Some(&state));
     assert!(hidden.unwrap().warnings[0].starts_with("a hidden entry matches no member"));
+}
+
+#[test]
+fn new_unmatched_entry_does_not_delete_another_member() {
+    let (stack, state) = (FakeStack::default(), resource_group(3));
+    for entry in ["typo", "12"] {
+        let shrunk = stack.update(
+            Group::Resource,
+            removing(2, &[entry], "append"),
+            Some(&state),
+        );
+        let message = shrunk.unwrap_err().1.text;
+        assert!(message.contains("member 2 would be deleted"), "{message}");
+    }
+    let named = stack.remove(2, &["typo", "2"], "append", Some(&state));
+    assert_eq!(names(&named), "0 1");
+    let stack = FakeStack {
+        listed: vec!["gone"],
+        ..FakeStack::default()
+    };
+    let leftover = stack.remove(2, &["gone"], "append", Some(&state));
+    assert_eq!(names(&leftover), "0 1");
 }
 
 #[test]
