@@ -51,6 +51,8 @@ pub(crate) struct CliContext {
     common: GlobalArgs,
     /// The working directory before `--chdir` was applied. `None` without that flag.
     pub(crate) original_directory: Option<std::path::PathBuf>,
+    /// Set if the command came from the OpenTofu-compatible command line.
+    pub(crate) compatible: Option<anneal_tofu::Mode>,
     request_timeout: Duration,
     /// The template size limits from this command's flags. With local state, the member that runs
     /// inside this process uses these limits too.
@@ -71,6 +73,7 @@ impl CliContext {
         Self {
             common,
             original_directory: None,
+            compatible: None,
             request_timeout: limit,
             template_limits: templates,
         }

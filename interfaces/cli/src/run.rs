@@ -4,10 +4,11 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use anneal_tofu::{Invocation, Program};
 use clap::{CommandFactory, FromArgMatches};
 
 use crate::cli::OutputChoice;
-use crate::command::{Cli, Command, help, settings};
+use crate::command::{Cli, Command, help, settings, tofu};
 use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
 use crate::{exit, log, suggestions, terraform_arguments};
@@ -72,7 +73,11 @@ const TERRAFORM_COMMANDS: [&str; 7] = [
 
 /// Parses `arguments`, runs the selected command and returns its exit code.
 pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
-    let arguments = suggestions::rewrite_help(arguments.into_iter().collect());
+    let arguments: Vec<_> = arguments.into_iter().collect();
+    if let Some((program, arguments)) = Program::of(&arguments) {
+        return run_compatible(program, arguments);
+    }
+    let arguments = suggestions::rewrite_help(arguments);
     if matches!(&arguments[..], [_, topic, flag] if topic == "all" && flag == "--help") {
         // Ignore a closed pipe, as in `anneal help all | head -1`.
         let _ = Cli::command().print_long_help();
@@ -110,7 +115,7 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
             };
         }
     };
-    match execute(cli) {
+    match execute(cli, None) {
         Ok(()) => 0,
         Err(failure) => {
             if !failure.is_silent() {
@@ -120,6 +125,30 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
                 Failure::Silent(code) => code,
                 _ => adjust_exit_code(failure.code(), &arguments),
             }
+        }
+    }
+}
+
+/// Runs a command of the OpenTofu-compatible command line, in which every error exits with code 1.
+fn run_compatible(program: Program, arguments: &[OsString]) -> u8 {
+    let invocation = anneal_tofu::parse(program, arguments, &|name| std::env::var_os(name));
+    let outcome = invocation.and_then(|invocation| {
+        // Only environment variables select the cluster and set the limits.
+        let mut cli = tofu::parse_native(vec!["plan".into()])?;
+        cli.chdir.clone_from(&invocation.directory);
+        if invocation.mode.json && matches!(invocation.command, anneal_tofu::Command::Validate) {
+            cli.common.output = OutputChoice::Json;
+        }
+        execute(cli, Some(invocation))
+    });
+    match outcome {
+        Ok(()) => 0,
+        Err(Failure::Silent(exit::PLAN_HAS_CHANGES)) => exit::PLAN_HAS_CHANGES,
+        Err(failure) => {
+            if !failure.is_silent() {
+                crate::output::print_failure(&failure);
+            }
+            failure.code().min(exit::FAILURE)
         }
     }
 }
@@ -265,7 +294,8 @@ fn change_directory(directory: &Path, command: &Command) -> Outcome<PathBuf> {
         .map_err(|error| Failure::new(format!("cannot change to {}: {error}", directory.display())))
 }
 
-fn execute(mut cli: Cli) -> Outcome {
+/// Runs the command of `cli`, or else `compatible` with the options of `cli`.
+fn execute(mut cli: Cli, compatible: Option<Invocation>) -> Outcome {
     if cli.common.output == OutputChoice::TerraformJson {
         if !matches!(cli.command, Command::Plan(_)) {
             return Err(exit::unsupported_terraform_json());
@@ -288,11 +318,15 @@ fn execute(mut cli: Cli) -> Outcome {
         templates,
     );
     ctx.original_directory = original_directory;
+    ctx.compatible = compatible.as_ref().map(|invocation| invocation.mode);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
         .map_err(|error| Failure::new(format!("cannot start the runtime: {error}")))?;
-    let outcome = runtime.block_on(cli.command.run(&ctx));
+    let outcome = match compatible {
+        Some(invocation) => runtime.block_on(Box::pin(tofu::run(&ctx, invocation))),
+        None => runtime.block_on(cli.command.run(&ctx)),
+    };
     // Do not wait for the runtime's threads. A thread may be blocked on the terminal or on an
     // unresponsive peer, and would delay the exit.
     runtime.shutdown_background();

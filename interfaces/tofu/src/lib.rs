@@ -1,1 +1,14 @@
 //! OpenTofu's command line: its arguments, texts and machine-readable output.
+//!
+//! The crate sends no request to a cluster. The CLI translates each [`Command`] to its own commands.
+
+pub mod command;
+mod help;
+mod mode;
+mod parse;
+pub mod version;
+
+pub use self::command::{Command, Invocation};
+pub use self::help::help;
+pub use self::mode::{Mode, Program};
+pub use self::parse::parse;

@@ -29,6 +29,7 @@ pub(crate) mod stack;
 mod stack_name;
 mod target;
 pub(crate) mod tls;
+pub(crate) mod tofu;
 pub(crate) mod token;
 pub(crate) mod ui;
 pub(crate) mod up;

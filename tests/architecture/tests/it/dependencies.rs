@@ -46,7 +46,7 @@ const RULES: &[Rule] = &[
     ("anneal-hcl-syntax", &[]),
     ("anneal-hcl-format", &["anneal-hcl-syntax"]),
     ("anneal-backend", &[]),
-    ("anneal-tofu", &[]),
+    ("anneal-tofu", &["anneal-output", "anneal-tfconfig"]),
     (
         "anneal-hcl-functions",
         &["anneal-budget", "anneal-hcl-value"],
@@ -377,6 +377,7 @@ const RULES: &[Rule] = &[
             "anneal-terraform",
             "anneal-tfconfig",
             "anneal-tfstate",
+            "anneal-tofu",
         ],
     ),
     (

@@ -43,7 +43,7 @@ struct VariableFlags {
 
 /// The `--var` and `--var-file` flags in command-line order, which determines their precedence.
 #[derive(Debug, Default)]
-pub(crate) struct Variables(pub(super) Vec<VariableOption>);
+pub(crate) struct Variables(pub(crate) Vec<VariableOption>);
 
 impl Variables {
     /// Adds the values of ephemeral Terraform variables to `saved`, the variables of a saved plan.

@@ -168,9 +168,8 @@ pub(super) fn prepare(
     prepared.ok_or(Failure::Silent(FAILURE))
 }
 
-/// Returns the identity of the existing stack of the `.tf` files in `directory`, and [`enter`]s the
-/// directory.
-pub(super) fn locate(
+/// Returns the identity of the stack of the `.tf` files in `directory`, and [`enter`]s the directory.
+pub(super) fn identify(
     ctx: &CliContext,
     directory: &Path,
     variables: &Variables,
@@ -186,6 +185,16 @@ pub(super) fn locate(
             Failure::new(format!("cannot return to the working directory: {error}"))
         })?;
     enter(ctx, directory)?;
+    Ok(identity)
+}
+
+/// Like [`identify`], but fails if the stack cannot exist, because there is no state at all.
+pub(super) fn locate(
+    ctx: &CliContext,
+    directory: &Path,
+    variables: &Variables,
+) -> Outcome<StackIdentity> {
+    let identity = identify(ctx, directory, variables)?;
     if !ctx.has_endpoints() && !Embedded::exists() {
         return Err(Failure::with_hint(
             "this directory has no local state",
@@ -195,7 +204,7 @@ pub(super) fn locate(
     Ok(identity)
 }
 
-fn invocation(
+pub(super) fn invocation(
     ctx: &CliContext,
     directory: &Path,
     variables: &Variables,

@@ -1,0 +1,160 @@
+//! The commands and their parsed arguments.
+
+use std::path::PathBuf;
+
+pub use anneal_tfconfig::run::VariableOption;
+
+use crate::Mode;
+
+/// A parsed command line.
+#[derive(Debug)]
+pub struct Invocation {
+    /// `-chdir`.
+    pub directory: Option<PathBuf>,
+    pub mode: Mode,
+    /// `-var` and `-var-file`, in order. Every command that selects a stack takes these flags,
+    /// because the `backend` block may use variables.
+    pub variables: Vec<VariableOption>,
+    pub command: Command,
+}
+
+/// A command with its own flags.
+#[derive(Debug)]
+pub enum Command {
+    /// `-help`, with the name of the command, if any.
+    Help(Option<String>),
+    Version,
+    Init(Init),
+    Validate,
+    Plan(Plan),
+    /// `apply`, `destroy` and `refresh`.
+    Apply(Apply),
+    Output(Output),
+    Console,
+    Workspace(Workspace),
+    ForceUnlock,
+    Inspect(Inspect),
+    Edit(Edit),
+    Fmt(Fmt),
+}
+
+/// Arguments of `init`.
+#[derive(Debug)]
+pub struct Init {
+    /// The flags in the syntax of `anneal init`.
+    pub native: Vec<String>,
+    /// Cleared by `-backend=false`.
+    pub backend: bool,
+    /// `-migrate-state` or `-force-copy`.
+    pub migrate_state: bool,
+}
+
+/// Arguments of `plan`.
+#[derive(Debug)]
+pub struct Plan {
+    /// The flags in the syntax of `anneal plan`, except for variables.
+    pub native: Vec<String>,
+}
+
+/// Arguments of `apply`.
+#[derive(Debug)]
+pub struct Apply {
+    /// The flags in the syntax of `anneal apply`, except for variables.
+    pub native: Vec<String>,
+    pub saved_plan: Option<PathBuf>,
+    /// `-request-review`, which stores the plan instead of applying it. `native` then has the syntax
+    /// of `anneal plan`.
+    pub request_review: bool,
+}
+
+/// Arguments of `output`.
+#[derive(Debug)]
+pub struct Output {
+    pub name: Option<String>,
+    pub raw: bool,
+    pub show_sensitive: bool,
+}
+
+/// Subcommands of `workspace`.
+#[derive(Debug)]
+pub enum Workspace {
+    List,
+    Show,
+    New(String),
+    Select { name: String, or_create: bool },
+    Delete(String),
+}
+
+/// The commands that describe a plan, the state or the providers.
+#[derive(Debug)]
+pub enum Inspect {
+    /// `show`. Without `plan`, shows the state.
+    Show {
+        plan: Option<String>,
+        show_sensitive: bool,
+    },
+    StateList {
+        addresses: Vec<String>,
+        id: Option<String>,
+    },
+    StateShow {
+        address: String,
+        show_sensitive: bool,
+    },
+    StatePull,
+    ProvidersSchema,
+    ProvidersLock {
+        providers: Vec<String>,
+        platforms: Vec<String>,
+        fs_mirror: Option<PathBuf>,
+        net_mirror: Option<String>,
+    },
+}
+
+/// A command that changes the state instead of objects.
+#[derive(Debug)]
+pub struct Edit {
+    pub action: EditAction,
+    /// `-request-review`.
+    pub request_review: bool,
+    /// Further flags in the syntax that `anneal plan` and `apply` share, such as `--start-empty`.
+    pub native: Vec<String>,
+}
+
+/// The change that an [`Edit`] makes.
+#[derive(Debug)]
+pub enum EditAction {
+    Import {
+        address: String,
+        id: String,
+    },
+    Taint {
+        address: String,
+        allow_missing: bool,
+    },
+    Untaint {
+        address: String,
+        allow_missing: bool,
+    },
+    Move {
+        from: String,
+        to: String,
+        dry_run: bool,
+    },
+    Remove {
+        addresses: Vec<String>,
+        dry_run: bool,
+    },
+}
+
+/// Arguments of `fmt`.
+#[derive(Debug)]
+pub struct Fmt {
+    /// Files, directories or `-`. Empty for the working directory.
+    pub targets: Vec<String>,
+    pub list: bool,
+    pub write: bool,
+    pub diff: bool,
+    pub check: bool,
+    pub recursive: bool,
+}

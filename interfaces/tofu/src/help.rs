@@ -1,0 +1,79 @@
+//! The list of supported commands, and their help.
+
+use std::fmt::Write as _;
+
+use crate::Program;
+
+const PLANNING: &str = "\
+  -var NAME=VALUE, -var-file FILE    Set variables
+  -target ADDRESS, -exclude ADDRESS  Plan only some resources
+  -replace ADDRESS                   Replace an object that has not changed
+  -destroy, -refresh-only            Delete all objects, or only record their drift
+  -refresh=BOOL                      Read every object first, or none
+  -parallelism N                     Limit the number of concurrent actions
+  -input=false, -no-color, -json     Choose prompts and output
+
+Anneal's own flags:
+  -import-state[=FILE]               Start from Terraform's state
+  -accept-changes                    Let that first apply change objects
+  -start-empty                       Start without Terraform's state
+  -publish-state[=false]             Write the state to the backend after each apply
+  -request-review                    Store the plan for `anneal review`
+  -stack NAME [-move-identity]       Select another stack
+";
+
+/// The name, the arguments and the purpose of each command.
+#[rustfmt::skip]
+const COMMANDS: &[(&str, &str, &str)] = &[
+    ("init", "[-upgrade] [-reconfigure] [-backend=false] [-backend-config FILE|NAME=VALUE] [-lockfile=readonly]", "Install modules and providers, and select the backend's stack"),
+    ("validate", "[-json]", "Check the configuration"),
+    ("plan", "[-out FILE] [-detailed-exitcode] [FLAGS]", "Show the changes that the configuration requires"),
+    ("apply", "[-auto-approve] [FLAGS] [PLAN]", "Plan and apply the changes, or apply a saved plan"),
+    ("destroy", "[-auto-approve] [FLAGS]", "Delete all objects"),
+    ("refresh", "[FLAGS]", "Record drift, like `apply -refresh-only -auto-approve`"),
+    ("output", "[-json|-raw] [-show-sensitive] [NAME]", "Print outputs"),
+    ("show", "[-json] [PLAN]", "Print a saved plan or the state"),
+    ("console", "[-var NAME=VALUE] [-var-file FILE]", "Evaluate expressions"),
+    ("fmt", "[-check] [-diff] [-recursive] [-list=false] [-write=false] [PATH...]", "Format configuration files"),
+    ("import", "ADDRESS ID", "Start managing an existing object"),
+    ("taint", "[-allow-missing] ADDRESS", "Have the next plan replace an object"),
+    ("untaint", "[-allow-missing] ADDRESS", "Keep a tainted object"),
+    ("state list", "[-id ID] [ADDRESS...]", "List the objects"),
+    ("state show", "ADDRESS", "Print an object"),
+    ("state mv", "[-dry-run] SOURCE DESTINATION", "Give objects another address"),
+    ("state rm", "[-dry-run] ADDRESS...", "Stop managing objects, without deleting them"),
+    ("state pull", "", "Print the state file"),
+    ("workspace list", "", "List the workspaces"),
+    ("workspace show", "", "Print the selected workspace"),
+    ("workspace new", "NAME", "Create and select a workspace"),
+    ("workspace select", "[-or-create] NAME", "Select a workspace"),
+    ("workspace delete", "NAME", "Delete a workspace that has no objects"),
+    ("providers lock", "[-platform OS_ARCH] [PROVIDER...]", "Record the providers' checksums"),
+    ("providers schema", "-json", "Print the providers' schemas"),
+    ("force-unlock", "ID", "Do nothing, because a stack has no lock"),
+    ("version", "[-json]", "Print the version"),
+];
+
+pub(crate) fn is_command(name: &str) -> bool {
+    COMMANDS.iter().any(|command| command.0 == name)
+}
+
+/// Returns the help of the command `name`, or else the list of commands.
+pub fn help(program: Program, name: Option<&str>) -> String {
+    if let Some((name, usage, purpose)) = COMMANDS.iter().find(|command| Some(command.0) == name) {
+        let text = format!("Usage: {program} [-chdir=DIR] {name} {usage}\n\n{purpose}.\n");
+        if usage.contains("[FLAGS]") {
+            return format!("{text}\nFlags:\n  {PLANNING}");
+        }
+        return text;
+    }
+    let mut text = format!(
+        "Usage: {program} [-chdir=DIR] COMMAND [ARGUMENTS]\n\n\
+         This is Anneal, with a command line that is compatible with OpenTofu.\n\nCommands:\n"
+    );
+    for (name, _, purpose) in COMMANDS {
+        let _ = writeln!(text, "  {name:<17} {purpose}");
+    }
+    text + "\nThe state is kept on the cluster in ANNEAL_ENDPOINTS, in ANNEAL_STATE_DIR, or in \
+            ./.anneal.\n"
+}

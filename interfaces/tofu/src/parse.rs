@@ -1,0 +1,303 @@
+//! Parses the command line, together with the arguments in `TF_CLI_ARGS*`.
+
+mod change;
+mod flags;
+
+use std::ffi::OsString;
+
+use anneal_output::exit::{Failure, Outcome};
+
+use self::flags::{Flags, boolean, split};
+use crate::command::{Edit, EditAction, Fmt, Inspect, Output, VariableOption, Workspace};
+use crate::help::is_command;
+use crate::{Command, Invocation, Mode, Program};
+
+/// Looks up an environment variable.
+type Environment<'a> = &'a dyn Fn(&str) -> Option<OsString>;
+
+/// The commands that have subcommands.
+const GROUPS: [&str; 3] = ["state", "workspace", "providers"];
+
+/// The commands that accept `-json`.
+const JSON_COMMANDS: [&str; 9] = [
+    "version",
+    "validate",
+    "plan",
+    "apply",
+    "destroy",
+    "refresh",
+    "output",
+    "show",
+    "providers schema",
+];
+
+const STATE_FILE_HINT: &str = "the state is a stack: set ANNEAL_ENDPOINTS or ANNEAL_STATE_DIR to \
+    choose where it is kept, and pass -import-state=FILE to the first apply to import a file";
+
+/// Parses the `arguments` that follow the name of the program.
+///
+/// # Errors
+///
+/// Refuses every command and flag that Anneal would not honour.
+pub fn parse(
+    program: Program,
+    arguments: &[OsString],
+    environment: Environment<'_>,
+) -> Outcome<Invocation> {
+    let words: Option<Vec<_>> = arguments.iter().map(|word| word.to_str()).collect();
+    let words = words.ok_or_else(|| Failure::Usage("an argument is not valid UTF-8".into()))?;
+    let (directory, name, words) = split_command(&words)?;
+    let setting = |name| environment(name).filter(|value| !value.is_empty());
+    let input = setting("TF_INPUT").and_then(|value| boolean(value.to_str()?));
+    let mut invocation = Invocation {
+        directory: directory.map(Into::into),
+        mode: Mode {
+            program,
+            input: input != Some(false),
+            json: false,
+            color: true,
+            in_automation: setting("TF_IN_AUTOMATION").is_some(),
+        },
+        variables: Vec::new(),
+        command: Command::Help(None),
+    };
+    let is_help = |word: &String| matches!(split(word), Some(("h" | "help", None)));
+    let wants_help = words.iter().take_while(|word| *word != "--").any(is_help);
+    if wants_help && (name.is_empty() || GROUPS.contains(&name.as_str())) {
+        return Ok(invocation);
+    }
+    if !is_command(&name) {
+        return Err(unsupported(program, &name));
+    }
+    if wants_help {
+        invocation.command = Command::Help(Some(name));
+        return Ok(invocation);
+    }
+    let mut all = environment_words(&name, environment)?;
+    all.extend(words);
+    let mut flags = Flags::new(&name, &all)?;
+    // Tools read the version before anything else, so `TF_CLI_ARGS` must not make the command fail.
+    if name == "version" {
+        invocation.mode.json = flags.is_set("json")?;
+        invocation.command = Command::Version;
+        return Ok(invocation);
+    }
+    common_flags(&mut flags, &mut invocation)?;
+    invocation.command = command(&mut flags, invocation.mode)?;
+    flags.finish().map(|()| invocation)
+}
+
+/// Returns the value of `-chdir`, the name of the command with its subcommand, and the other words.
+fn split_command<'a>(words: &[&'a str]) -> Outcome<(Option<&'a str>, String, Vec<String>)> {
+    let (mut directory, mut name, mut rest) = (None, String::new(), Vec::new());
+    let mut words = words.iter().copied();
+    for word in words.by_ref() {
+        match split(word) {
+            Some(("chdir", Some(path))) if !path.is_empty() => directory = Some(path),
+            Some(("chdir", _)) => return Err(Failure::Usage("write -chdir=DIR".into())),
+            Some(("v" | "version", None)) => name = "version".into(),
+            Some(("h" | "help" | "no-color", None)) => rest.push(word),
+            Some((flag, _)) => {
+                return Err(Failure::Usage(format!("put -{flag} after the command")));
+            }
+            None if word == "help" => rest.push("-help"),
+            None if GROUPS.contains(&name.as_str()) => name = format!("{name} {word}"),
+            None => name = word.into(),
+        }
+        if !name.is_empty() && !GROUPS.contains(&name.as_str()) {
+            break;
+        }
+    }
+    rest.extend(words);
+    Ok((directory, name, rest.into_iter().map(Into::into).collect()))
+}
+
+/// Returns the arguments that the environment adds to `command`. The command line comes later, and
+/// so overrides these arguments.
+fn environment_words(command: &str, environment: Environment<'_>) -> Outcome<Vec<String>> {
+    let own = format!("TF_CLI_ARGS_{}", command.replace([' ', '-'], "_"));
+    let mut words = Vec::new();
+    for name in [own.as_str(), "TF_CLI_ARGS"] {
+        let text = environment(name).unwrap_or_default();
+        let split = text.to_str().and_then(|text| shell_words::split(text).ok());
+        let problem = format!("{name} has an unclosed quote, or is not valid UTF-8");
+        words.extend(split.ok_or(Failure::Usage(problem))?);
+    }
+    Ok(words)
+}
+
+fn unsupported(program: Program, name: &str) -> Failure {
+    let list = format!("to list the commands, run: {program} -help");
+    if name.is_empty() || GROUPS.contains(&name) {
+        let command = format!("{program} {name}");
+        return Failure::with_hint(format!("`{}` needs a command", command.trim_end()), list);
+    }
+    let hint = match name {
+        "test" => "run the tests with OpenTofu, which needs no stack for them".into(),
+        "get" => format!("to install modules, run: {program} init"),
+        "state push" => format!("to import a state, run: {program} apply -import-state=FILE"),
+        "login" | "logout" => format!("for a cluster, run: anneal {name}"),
+        _ => list,
+    };
+    let message = format!("this is Anneal, which does not support `{program} {name}`");
+    Failure::with_hint(message, hint)
+}
+
+fn common_flags(flags: &mut Flags, invocation: &mut Invocation) -> Outcome {
+    let mode = &mut invocation.mode;
+    mode.color = !flags.is_set("no-color")?;
+    mode.json = JSON_COMMANDS.contains(&flags.command.as_str()) && flags.is_set("json")?;
+    mode.input &= flags.switch("input")? != Some(false) && !mode.json;
+    for (name, value) in flags.take(&["var", "var-file"]) {
+        let value = value.unwrap_or_default();
+        invocation.variables.push(if name == "var" {
+            VariableOption::Assignment(value)
+        } else {
+            VariableOption::File(value.into())
+        });
+    }
+    if flags.command != "show" {
+        flags.refuse("state", STATE_FILE_HINT)?;
+    }
+    flags.refuse("state-out", STATE_FILE_HINT)?;
+    // The value `-` asks for no backup.
+    if flags.value("backup").is_some_and(|path| path != "-") {
+        let hint = "to copy the state first, redirect the output of `state pull` to a file";
+        return Err(Failure::with_hint("Anneal does not support -backup", hint));
+    }
+    Ok(())
+}
+
+fn command(flags: &mut Flags, mode: Mode) -> Outcome<Command> {
+    Ok(match flags.command.as_str() {
+        "init" => Command::Init(change::init(flags)?),
+        "validate" => {
+            flags.take(&["no-tests", "test-directory"]);
+            flags.operands.retain(|directory| directory != ".");
+            Command::Validate
+        }
+        "plan" => Command::Plan(change::plan(flags)?),
+        "apply" | "destroy" | "refresh" => Command::Apply(change::apply(flags, mode)?),
+        "output" => Command::Output(output(flags, mode)?),
+        "console" => flags.accept_lock().map(|()| Command::Console)?,
+        "force-unlock" => {
+            flags.switch("force")?;
+            flags.optional_operand();
+            Command::ForceUnlock
+        }
+        "fmt" => Command::Fmt(Fmt {
+            targets: std::mem::take(&mut flags.operands),
+            list: flags.switch("list")? != Some(false),
+            write: flags.switch("write")? != Some(false),
+            diff: flags.is_set("diff")?,
+            check: flags.is_set("check")?,
+            recursive: flags.is_set("recursive")?,
+        }),
+        "import" | "taint" | "untaint" | "state mv" | "state rm" => {
+            flags.accept_lock()?;
+            Command::Edit(Edit {
+                action: edit(flags)?,
+                request_review: flags.is_set("request-review")?,
+                native: change::stack_flags(flags)?,
+            })
+        }
+        name if name.starts_with("workspace") => Command::Workspace(workspace(flags)?),
+        _ => Command::Inspect(inspect(flags, mode)?),
+    })
+}
+
+fn output(flags: &mut Flags, mode: Mode) -> Outcome<Output> {
+    let output = Output {
+        name: flags.optional_operand(),
+        raw: flags.is_set("raw")?,
+        show_sensitive: flags.is_set("show-sensitive")?,
+    };
+    if output.raw && (mode.json || output.name.is_none()) {
+        let problem = "-raw needs the name of an output, and cannot be combined with -json";
+        return Err(Failure::Usage(problem.into()));
+    }
+    Ok(output)
+}
+
+fn workspace(flags: &mut Flags) -> Outcome<Workspace> {
+    flags.accept_lock()?;
+    let command = flags.command.clone();
+    let mut name = || flags.exactly(["NAME"]).map(|[name]| name);
+    Ok(match command.as_str() {
+        "workspace list" => Workspace::List,
+        "workspace show" => Workspace::Show,
+        "workspace new" => Workspace::New(name()?),
+        "workspace select" => Workspace::Select {
+            name: name()?,
+            or_create: flags.is_set("or-create")?,
+        },
+        _ => {
+            let name = name()?;
+            // A workspace that has objects is refused even with this flag.
+            flags.switch("force")?;
+            Workspace::Delete(name)
+        }
+    })
+}
+
+fn edit(flags: &mut Flags) -> Outcome<EditAction> {
+    Ok(match flags.command.as_str() {
+        "import" => {
+            let [address, id] = flags.exactly(["ADDRESS", "ID"])?;
+            EditAction::Import { address, id }
+        }
+        "state mv" => {
+            let [from, to] = flags.exactly(["SOURCE", "DESTINATION"])?;
+            let dry_run = flags.is_set("dry-run")?;
+            EditAction::Move { from, to, dry_run }
+        }
+        "state rm" if flags.operands.is_empty() => {
+            return Err(Failure::Usage("`state rm` needs an ADDRESS".into()));
+        }
+        "state rm" => EditAction::Remove {
+            addresses: std::mem::take(&mut flags.operands),
+            dry_run: flags.is_set("dry-run")?,
+        },
+        "taint" => EditAction::Taint {
+            address: flags.exactly(["ADDRESS"]).map(|[address]| address)?,
+            allow_missing: flags.is_set("allow-missing")?,
+        },
+        _ => EditAction::Untaint {
+            address: flags.exactly(["ADDRESS"]).map(|[address]| address)?,
+            allow_missing: flags.is_set("allow-missing")?,
+        },
+    })
+}
+
+fn inspect(flags: &mut Flags, mode: Mode) -> Outcome<Inspect> {
+    Ok(match flags.command.as_str() {
+        "show" => {
+            let plan = flags.value("plan").or_else(|| flags.optional_operand());
+            if flags.is_set("state")? && plan.is_some() {
+                return Err(Failure::Usage("pass either -state or a plan".into()));
+            }
+            let show_sensitive = flags.is_set("show-sensitive")?;
+            Inspect::Show {
+                plan,
+                show_sensitive,
+            }
+        }
+        "state list" => Inspect::StateList {
+            addresses: std::mem::take(&mut flags.operands),
+            id: flags.value("id"),
+        },
+        "state show" => Inspect::StateShow {
+            address: flags.exactly(["ADDRESS"]).map(|[address]| address)?,
+            show_sensitive: flags.is_set("show-sensitive")?,
+        },
+        "state pull" => Inspect::StatePull,
+        "providers schema" if mode.json => Inspect::ProvidersSchema,
+        "providers schema" => return Err(Failure::Usage("`providers schema` needs -json".into())),
+        _ => Inspect::ProvidersLock {
+            providers: std::mem::take(&mut flags.operands),
+            platforms: flags.values("platform"),
+            fs_mirror: flags.value("fs-mirror").map(Into::into),
+            net_mirror: flags.value("net-mirror"),
+        },
+    })
+}

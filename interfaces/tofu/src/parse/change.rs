@@ -1,0 +1,134 @@
+//! Translates the flags of `init`, `plan` and `apply` to those of Anneal's own commands.
+
+use anneal_output::exit::{Failure, Outcome};
+
+use super::flags::Flags;
+use crate::Mode;
+use crate::command::{Apply, Init, Plan};
+
+/// Copies each of the `switches` that is set to `native`.
+fn copy_switches(flags: &mut Flags, switches: &[&str], native: &mut Vec<String>) -> Outcome {
+    for name in switches {
+        native.extend(flags.is_set(name)?.then(|| format!("--{name}")));
+    }
+    Ok(())
+}
+
+fn copy_value(flags: &mut Flags, name: &str, native: &mut Vec<String>) {
+    native.extend(flags.value(name).map(|value| format!("--{name}={value}")));
+}
+
+fn copy_values(flags: &mut Flags, name: &str, native: &mut Vec<String>) {
+    let values = flags.values(name).into_iter();
+    native.extend(values.map(|value| format!("--{name}={value}")));
+}
+
+pub(super) fn init(flags: &mut Flags) -> Outcome<Init> {
+    flags.accept_lock()?;
+    flags.take(&["test-directory"]);
+    flags.refuse("from-module", "copy the module into the directory first")?;
+    flags.refuse(
+        "plugin-dir",
+        "add a `filesystem_mirror` to the file that TF_CLI_CONFIG_FILE names",
+    )?;
+    let mut native = Vec::new();
+    copy_switches(flags, &["upgrade", "reconfigure"], &mut native)?;
+    // Every command installs missing modules, so `-get=false` matters only to an upgrade.
+    if flags.switch("get")? == Some(false) && native.iter().any(|flag| flag == "--upgrade") {
+        let problem = "-upgrade also upgrades modules, and cannot be combined with -get=false";
+        return Err(Failure::Usage(problem.into()));
+    }
+    copy_value(flags, "lockfile", &mut native);
+    copy_values(flags, "backend-config", &mut native);
+    let backend = flags.switch("backend")?.or(flags.switch("cloud")?) != Some(false);
+    native.push(format!("--backend={backend}"));
+    Ok(Init {
+        native,
+        backend,
+        migrate_state: flags.is_set("migrate-state")? | flags.is_set("force-copy")?,
+    })
+}
+
+/// Reads Anneal's own flags, which select a stack and decide how a new stack starts.
+pub(super) fn stack_flags(flags: &mut Flags) -> Outcome<Vec<String>> {
+    let mut native = Vec::new();
+    copy_value(flags, "stack", &mut native);
+    copy_value(flags, "parallelism", &mut native);
+    copy_switches(flags, &["start-empty"], &mut native)?;
+    Ok(native)
+}
+
+/// Reads the flags that `plan` and `apply` share.
+fn planning_flags(flags: &mut Flags) -> Outcome<Vec<String>> {
+    flags.accept_lock()?;
+    let mut native = stack_flags(flags)?;
+    let switches = ["destroy", "refresh-only", "accept-changes", "move-identity"];
+    copy_switches(flags, &switches, &mut native)?;
+    for name in [
+        "target",
+        "target-file",
+        "exclude",
+        "exclude-file",
+        "replace",
+    ] {
+        copy_values(flags, name, &mut native);
+    }
+    native.extend(
+        flags
+            .switch("refresh")?
+            .map(|value| format!("--refresh={value}")),
+    );
+    for optional in ["import-state", "publish-state"] {
+        native.extend(flags.take(&[optional]).pop().map(|flag| match flag {
+            (name, Some(value)) => format!("--{name}={value}"),
+            (name, None) => format!("--{name}"),
+        }));
+    }
+    Ok(native)
+}
+
+pub(super) fn plan(flags: &mut Flags) -> Outcome<Plan> {
+    let mut native = planning_flags(flags)?;
+    copy_value(flags, "out", &mut native);
+    copy_switches(flags, &["detailed-exitcode", "request-review"], &mut native)?;
+    Ok(Plan { native })
+}
+
+pub(super) fn apply(flags: &mut Flags, mode: Mode) -> Outcome<Apply> {
+    let mut native = planning_flags(flags)?;
+    let mut is_approved = flags.is_set("auto-approve")?;
+    let request_review = flags.is_set("request-review")?;
+    let (mut saved_plan, mut implied) = (None, None);
+    match flags.command.as_str() {
+        "destroy" => implied = Some("--destroy"),
+        "refresh" => (implied, is_approved) = (Some("--refresh-only"), true),
+        _ => saved_plan = flags.optional_operand(),
+    }
+    native.retain(|flag| Some(flag.as_str()) != implied);
+    native.extend(implied.map(str::to_owned));
+    if saved_plan.is_some() {
+        if request_review {
+            let message = "-request-review does not take a saved plan";
+            return Err(Failure::with_hint(
+                message,
+                "run: anneal review request FILE",
+            ));
+        }
+        // Wrappers pass these flags to both commands. A saved plan has already read the objects, and
+        // holds its own parallelism.
+        native.retain(|flag| !flag.starts_with("--refresh=") && !flag.starts_with("--parallelism"));
+    } else if mode.json && !is_approved && !request_review {
+        let problem = "-json cannot ask for approval, so it needs -auto-approve or a saved plan";
+        return Err(Failure::Usage(problem.into()));
+    }
+    if request_review {
+        native.push("--request-review".into());
+    } else if is_approved {
+        native.push("--yes".into());
+    }
+    Ok(Apply {
+        native,
+        saved_plan: saved_plan.map(Into::into),
+        request_review,
+    })
+}
