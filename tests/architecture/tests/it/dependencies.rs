@@ -45,7 +45,7 @@ const RULES: &[Rule] = &[
     ("anneal-hcl-value", &["anneal-budget"]),
     ("anneal-hcl-syntax", &[]),
     ("anneal-hcl-format", &["anneal-hcl-syntax"]),
-    ("anneal-backend", &[]),
+    ("anneal-backend", &["anneal-provider-core"]),
     ("anneal-tofu", &["anneal-output", "anneal-tfconfig"]),
     (
         "anneal-hcl-functions",
@@ -98,6 +98,7 @@ const RULES: &[Rule] = &[
         "anneal-tfconfig",
         &[
             "anneal-atomic-file",
+            "anneal-backend",
             "anneal-budget",
             "anneal-hcl-config",
             "anneal-hcl-eval",
@@ -137,6 +138,7 @@ const RULES: &[Rule] = &[
         "anneal-configuration",
         &[
             "anneal-atomic-file",
+            "anneal-backend",
             "anneal-definition",
             "anneal-hcl-compile",
             "anneal-hcl-config",
