@@ -72,6 +72,27 @@ impl ApplyContext<'_> {
         }
     }
 
+    /// Marks the object of a Terraform configuration as tainted. Only a plan replaces the object.
+    pub(crate) fn mark_for_next_plan(&mut self, id: InstanceId) {
+        let mark = HealthMark {
+            reason: Text::default(),
+            with_next_change: true,
+        };
+        self.mark_unhealthy(id, &mark);
+    }
+
+    /// Clears both reasons for which a plan replaces an object: a mark and a failed create.
+    pub(crate) fn clear_taints(&mut self, id: InstanceId) {
+        if self.state.instance(id).row.delete_begun {
+            return;
+        }
+        self.edit_metadata(id, |row| row.drift = None);
+        self.track_drift(id, false);
+        self.untaint(id);
+        let message = Message::MarkedHealthy { reason: None };
+        self.emit_instance(id, EventKind::Drifted, message);
+    }
+
     fn replace_on_request(&mut self, id: InstanceId) {
         let actions = ActionSet::REPLACE | ActionSet::CREATE | ActionSet::UPDATE;
         self.update_grants(GrantUpdate::Requested(

@@ -87,6 +87,8 @@ impl ApplyContext<'_> {
                 self.retain_instance(Permit::to_forget(self.state, id, Evidence::Requested));
             }
             Directive::Restore => drop(self.cancel_deletion(id)),
+            Directive::Mark => self.mark_for_next_plan(id),
+            Directive::Unmark => self.clear_taints(id),
             Directive::Recreate => {
                 self.track_drift(id, false);
                 self.release_hold(id);
@@ -182,9 +184,10 @@ pub(crate) fn check_plan_items<'p>(
     state: &State,
     items: impl Iterator<Item = &'p PlanItem>,
 ) -> Result<(), Rejection> {
-    use Directive::{Forget, Restore, Taint};
+    use Directive::{Forget, Mark, Restore, Taint, Unmark};
     let directives = items.filter_map(|item| item.directive);
-    let urgent = directives.filter(|(_, kind)| matches!(kind, Forget | Taint | Restore));
+    let urgent =
+        directives.filter(|(_, kind)| matches!(kind, Forget | Taint | Restore | Mark | Unmark));
     check_idle(state, urgent.map(|(id, _)| id))
 }
 

@@ -93,7 +93,7 @@ fn movable_instance(state: &State, from: ResourceId, to: ResourceId) -> Option<I
         let row = &state.instance(*instance).row;
         !row.is_absent()
             && !row.delete_begun
-            && !row.tainted
+            && (!row.tainted || state.is_left_alone(*instance))
             && state.type_name(row.definition) == state.type_name(definition)
     })
 }

@@ -233,10 +233,18 @@ impl State {
 
     /// Returns whether the stack's last plan, such as a targeted plan, left the instance out. Such
     /// an instance counts as up to date, whatever work is pending for it.
+    ///
+    /// A plan that only imports an object cannot list an instance that does not exist yet. Such a
+    /// plan forbids updates in the resource's policy instead.
     pub fn is_left_alone(&self, id: InstanceId) -> bool {
-        let stack = self.resource(self.instance(id).row.resource).row.stack;
-        let plan = self.stack(stack).row.consent.plan.as_ref();
-        plan.is_some_and(|plan| plan.skipped.binary_search(&id).is_ok())
+        let resource = self.resource(self.instance(id).row.resource);
+        let is_only_imported = || {
+            resource.current == Some(id)
+                && resource.definition().is_some()
+                && resource.policy().is_some_and(|it| it.restricted.update)
+        };
+        let plan = self.stack(resource.row.stack).row.consent.plan.as_ref();
+        plan.is_some_and(|plan| plan.skipped.binary_search(&id).is_ok() || is_only_imported())
             && self.has(anneal_model::level::Feature::Permits)
     }
 

@@ -1,5 +1,6 @@
 //! Imports an existing object. A failed import leaves the object unchanged.
 
+use anneal_definition::body::TERRAFORM_PROPERTY;
 use anneal_provider_core::{
     Applied, ApplyRequest, CallContext, Failure, FailureClass, FailureEffect, IgnoredPaths,
     ImportRequest, LookUpRequest, PlanRequest, PlannedAction, Prior, PropertyPath, Provider,
@@ -22,14 +23,17 @@ pub(super) const NO_PROPERTIES: &[u8] = b"null";
 pub(crate) enum Mismatch<'a> {
     /// Only differences in the properties that `ignore_changes` lists.
     Ignored(&'a IgnoredPaths),
-    /// Any difference, because the plan that imports a state file also showed the replacement.
+    /// Any difference, because the plan that imports a state file also showed the replacement, or
+    /// because the plan of a configuration only imports the object.
     Planned,
 }
 
 impl<'a> Mismatch<'a> {
     pub(super) fn permitted(snapshot: &'a ActionSnapshot, request: &ImportRequest<'_>) -> Self {
+        let is_only_imported =
+            snapshot.no_update && request.properties.contains_key(TERRAFORM_PROPERTY);
         // An object that is imported by its id was not part of the plan that left the permit.
-        if snapshot.is_approved && !request.private.is_empty() {
+        if (snapshot.is_approved || is_only_imported) && !request.private.is_empty() {
             return Self::Planned;
         }
         Self::Ignored(&snapshot.ignored)

@@ -102,6 +102,8 @@ pub(super) fn item(item: &PlanItem) -> proto::PlanItem {
         Some(Directive::Recreate) => proto::Directive::Recreate,
         Some(Directive::Restore) => proto::Directive::Restore,
         Some(Directive::Forget) => proto::Directive::Forget,
+        Some(Directive::Mark) => proto::Directive::Mark,
+        Some(Directive::Unmark) => proto::Directive::Unmark,
     };
     proto::PlanItem {
         name: parts::text(&item.name),
@@ -126,6 +128,8 @@ pub(super) fn read_item(item: proto::PlanItem) -> Result<PlanItem, DecodeError> 
         proto::Directive::Recreate => Some(Directive::Recreate),
         proto::Directive::Restore => Some(Directive::Restore),
         proto::Directive::Forget => Some(Directive::Forget),
+        proto::Directive::Mark => Some(Directive::Mark),
+        proto::Directive::Unmark => Some(Directive::Unmark),
     };
     Ok(PlanItem {
         name: item.name.into(),

@@ -58,6 +58,10 @@ pub enum Directive {
     Restore,
     /// Remove the instance from the state without deleting its object.
     Forget,
+    /// Mark the object, so that the next plan replaces the object.
+    Mark,
+    /// Clear the object's mark, and the taint of a failed create.
+    Unmark,
 }
 
 /// The parts of a plan that only Terraform configurations have. See the fields of the same name in
