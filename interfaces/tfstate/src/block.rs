@@ -10,8 +10,10 @@ use anneal_hcl_syntax::StepKind;
 #[derive(Debug)]
 pub(crate) struct ResourceBlock {
     pub(crate) arguments: TracedArguments,
-    /// Value of `prevent_destroy`.
+    /// Value of `prevent_destroy`. An expression other than a constant counts as true.
     pub(crate) protect: bool,
+    /// Whether the block has `destroy = false`.
+    pub(crate) retain: bool,
     /// Names of the arguments that appear in Terraform's `lifecycle.ignore_changes`, even if only a
     /// nested field is listed. Contains `all` for `ignore_changes = all`.
     ignored: BTreeSet<String>,
@@ -45,7 +47,8 @@ impl ResourceBlock {
         let rules = rules.iter().filter(|(_, count)| *count > 0);
         Self {
             arguments,
-            protect: lifecycle.prevent_destroy,
+            protect: lifecycle.constant_prevent_destroy().unwrap_or(true),
+            retain: lifecycle.skip_destroy,
             ignored,
             unconverted: provisioners.chain(rules.map(|it| it.0.into())).collect(),
         }

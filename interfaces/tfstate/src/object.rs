@@ -40,6 +40,8 @@ pub(crate) struct ImportedObject {
     /// The blocks that the object depends on, directly or transitively.
     pub(crate) dependencies: Vec<String>,
     pub(crate) create_first: bool,
+    /// Whether the state records `destroy = false`.
+    pub(crate) retain: bool,
     /// The attributes that the state marks as sensitive, in whole or in part.
     pub(crate) sensitive: BTreeSet<String>,
     /// `None` if the configuration is unavailable or does not declare the object.
@@ -168,6 +170,7 @@ async fn object(
         stored_state,
         dependencies: instance.dependencies.clone(),
         create_first: instance.create_before_destroy,
+        retain: instance.skip_destroy,
         sensitive: instance.sensitive().into_iter().map(Into::into).collect(),
         block: None,
         included: BTreeMap::new(),

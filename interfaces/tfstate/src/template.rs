@@ -178,6 +178,9 @@ fn resource(
     if object.create_first {
         set("replacement_policy", "create_first".into());
     }
+    if object.retain || object.block.as_ref().is_some_and(|block| block.retain) {
+        set("deletion_policy", "retain".into());
+    }
     if object.block.as_ref().is_some_and(|it| it.protect) {
         set("protect", true.into());
     }

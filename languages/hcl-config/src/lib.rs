@@ -13,6 +13,7 @@ mod decode;
 mod inputs;
 mod load;
 mod module;
+mod newer;
 mod version;
 
 pub use config::{Config, ModuleNode, ResolvedProvider};

@@ -3,5 +3,6 @@
 pub use anneal_hcl_value::version::VersionConstraints;
 use semver::Version;
 
-/// The version of OpenTofu whose language is implemented. `required_version` must allow it.
-pub const LANGUAGE_VERSION: Version = Version::new(1, 11, 5);
+/// The version of OpenTofu whose language is implemented. A module's constraints on OpenTofu's
+/// version must allow it.
+pub const LANGUAGE_VERSION: Version = Version::new(1, 12, 6);

@@ -59,6 +59,9 @@ pub struct Plan {
     pub provider_data_arguments: BTreeMap<ProviderConfigAddress, BTreeSet<Name>>,
     /// The blocks that have `create_before_destroy`, or inherit the setting from a dependent.
     pub create_before_destroy: BTreeSet<ConfigResource>,
+    /// The value of `prevent_destroy` for each resource that sets the argument. `None` if the value
+    /// is null or unknown.
+    pub prevent_destroy: BTreeMap<AbsResource, Option<bool>>,
     /// Old objects that have been replaced but not deleted yet. The planner leaves this list empty;
     /// the caller fills it in so that the objects are displayed with the plan.
     pub deposed: Vec<DeposedObject>,
@@ -77,6 +80,8 @@ pub struct DeposedObject {
     pub address: InstanceAddress,
     /// Distinguishes multiple deposed objects at the same address.
     pub key: String,
+    /// Whether `destroy = false` keeps the apply from deleting the object.
+    pub skip_destroy: bool,
 }
 
 impl Plan {
@@ -181,8 +186,11 @@ pub struct ResourceChange {
     pub after: Value,
     /// The changed attributes that force a replacement.
     pub replace_paths: Vec<Path>,
-    /// The id from the `import` block, if the object is being imported.
+    /// The id from the `import` block, if the object is being imported. For an import by
+    /// identity, the identity as JSON.
     pub import_id: Option<String>,
+    /// The `identity` from the `import` block.
+    pub import_identity: Option<Value>,
     /// The provider's opaque data for the apply request.
     pub private: Vec<u8>,
 }
@@ -197,6 +205,8 @@ pub enum Action {
     Update,
     DeleteThenCreate,
     CreateThenDelete,
+    /// Replaces an object that has `destroy = false`, and leaves the old object in place.
+    ForgetThenCreate,
     Delete,
     /// Removes an object from the state without deleting the object.
     Forget,
@@ -206,7 +216,10 @@ pub enum Action {
 
 impl Action {
     pub fn is_replace(self) -> bool {
-        matches!(self, Self::DeleteThenCreate | Self::CreateThenDelete)
+        matches!(
+            self,
+            Self::DeleteThenCreate | Self::CreateThenDelete | Self::ForgetThenCreate
+        )
     }
 
     /// Returns the `actions` list of Terraform's JSON plan.
@@ -218,6 +231,7 @@ impl Action {
             Self::Update => &["update"],
             Self::DeleteThenCreate => &["delete", "create"],
             Self::CreateThenDelete => &["create", "delete"],
+            Self::ForgetThenCreate => &["forget", "create"],
             Self::Delete => &["delete"],
             Self::Forget => &["forget"],
             Self::Open => &["open"],
@@ -239,6 +253,8 @@ pub enum ActionReason {
     DeleteBecauseEachKey,
     DeleteBecauseEnabledFalse,
     DeleteBecauseNoMoveTarget,
+    ForgotBecauseDestroyInConfig,
+    ForgotBecauseDestroyInState,
     ReadBecauseConfigUnknown,
     ReadBecauseDependencyPending,
     ReadBecauseCheckNested,
@@ -259,6 +275,8 @@ impl ActionReason {
             Self::DeleteBecauseEachKey => "delete_because_each_key",
             Self::DeleteBecauseEnabledFalse => "delete_because_enabled_false",
             Self::DeleteBecauseNoMoveTarget => "delete_because_no_move_target",
+            Self::ForgotBecauseDestroyInConfig => "forgot_because_lifecycle_destroy_in_config",
+            Self::ForgotBecauseDestroyInState => "forgot_because_lifecycle_destroy_in_state",
             Self::ReadBecauseConfigUnknown => "read_because_config_unknown",
             Self::ReadBecauseDependencyPending => "read_because_dependency_pending",
             Self::ReadBecauseCheckNested => "read_because_check_nested",

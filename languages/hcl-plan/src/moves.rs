@@ -79,15 +79,12 @@ impl<'a> Refactorings<'a> {
         })
     }
 
-    /// Returns whether the objects of `block` must be dropped from the state without being deleted.
-    /// A `removed` block for the resource or an enclosing module requests this, unless it sets
-    /// `destroy = true`.
-    pub(crate) fn is_forgotten(&self, block: &ConfigResource) -> bool {
+    /// Returns the `removed` block for `block`, or for the closest enclosing module that has one.
+    pub(crate) fn removed(&self, block: &ConfigResource) -> Option<&'a Removed> {
         let own = (block.module.clone(), Some(block.resource.clone()));
         let modules = std::iter::successors(Some(block.module.clone()), ModulePath::parent);
         let mut declarations = [own].into_iter().chain(modules.map(|path| (path, None)));
-        let removed = declarations.find_map(|declaration| self.removed.get(&declaration));
-        removed.is_some_and(|removed| !removed.destroy)
+        declarations.find_map(|declaration| self.removed.get(&declaration).copied())
     }
 
     /// Applies all moves to the managed objects of `state`, and returns the objects keyed by their

@@ -221,6 +221,8 @@ pub struct ImportRequest {
     pub provider: Arc<ProviderInstance>,
     pub address: InstanceAddress,
     pub id: String,
+    /// If set, identifies the object instead of `id`. Not yet checked against the identity schema.
+    pub identity: Option<Value>,
 }
 
 /// Asks a provider to convert a stored object from `source_type` to the resource type of `address`,

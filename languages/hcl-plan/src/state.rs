@@ -28,6 +28,11 @@ pub struct StateObject {
     /// Whether the creation failed partway, so that the object must be replaced.
     pub tainted: bool,
     pub create_before_destroy: bool,
+    /// Whether the object was last applied with `destroy = false`, which outlives its block.
+    pub skip_destroy: bool,
+    /// Whether the object was last applied with `prevent_destroy`. Counts only if the block still
+    /// has that argument, and the plan cannot evaluate it.
+    pub prevent_destroy: bool,
     /// The resources that the object depended on when it was last applied.
     pub dependencies: Arc<BTreeSet<ConfigResource>>,
 }

@@ -7,15 +7,15 @@ use anneal_hcl_plan::{Action, DeposedObject, Plan};
 /// deleted.
 ///
 /// Normally returns [`Action::Delete`]. Returns [`Action::Forget`] (remove from the state without
-/// deleting) if the resource at the same address is being forgotten or moved to another resource
-/// type.
+/// deleting) for `destroy = false`, or if the resource at the same address is being forgotten or
+/// moved to another resource type.
 pub(crate) fn action(plan: &Plan, object: &DeposedObject) -> Action {
     let is_forgotten = plan.resources.iter().any(|change| {
         let previous = change.previous_address.as_ref().unwrap_or(&change.address);
         let changes_type = previous.resource.type_name != change.address.resource.type_name;
         *previous == object.address && (change.action == Action::Forget || changes_type)
     });
-    if is_forgotten {
+    if is_forgotten || object.skip_destroy {
         Action::Forget
     } else {
         Action::Delete

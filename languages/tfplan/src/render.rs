@@ -103,6 +103,10 @@ fn legend(printer: &mut Printer, changes: &[&ResourceChange]) {
             Action::CreateThenDelete,
             "create the replacement, then destroy",
         ),
+        (
+            Action::ForgetThenCreate,
+            "create a replacement, but keep the old object",
+        ),
         (Action::Read, "read during apply"),
         (Action::Forget, "stop managing, but keep the object"),
     ];
@@ -132,6 +136,10 @@ pub fn totals(plan: &Plan) -> Totals {
             Action::Create => totals.create += 1,
             Action::Update => totals.update += 1,
             Action::DeleteThenCreate | Action::CreateThenDelete => totals.replace += 1,
+            Action::ForgetThenCreate => {
+                totals.create += 1;
+                totals.forget += 1;
+            }
             Action::Delete => totals.delete += 1,
             Action::Forget => totals.forget += 1,
             _ => {}
@@ -190,7 +198,7 @@ fn deposed(printer: &mut Printer, plan: &Plan) {
     ] {
         let objects = plan.deposed.iter();
         let objects = objects.filter(|it| deposed::action(plan, it) == action);
-        for (index, DeposedObject { address, key }) in objects.enumerate() {
+        for (index, DeposedObject { address, key, .. }) in objects.enumerate() {
             if index == 0 {
                 printer.blank();
                 printer.heading(heading);

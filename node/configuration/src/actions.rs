@@ -52,12 +52,17 @@ pub(crate) fn add_unfinished_deletions(
             previous_address: None,
             provider: Arc::new(provider),
             schema,
-            action: Action::Delete,
-            reason: None,
+            action: if instance.is_retained {
+                Action::Forget
+            } else {
+                Action::Delete
+            },
+            reason: (instance.is_retained).then_some(ActionReason::ForgotBecauseDestroyInState),
             before: Value::object(nulls),
             after: Value::null(ty),
             replace_paths: Vec::new(),
             import_id: None,
+            import_identity: None,
             private: Vec::new(),
         });
     }
@@ -152,9 +157,12 @@ fn action(change: &ResourceChange) -> InstanceAction {
         Action::NoOp | Action::Read | Action::Open => InstanceAction::Unchanged,
         Action::Create => InstanceAction::Create,
         Action::Update => InstanceAction::Update,
-        Action::DeleteThenCreate | Action::CreateThenDelete => InstanceAction::Replace {
-            is_forced: change.reason != Some(ActionReason::ReplaceBecauseCannotUpdate),
-        },
+        // The resource's deletion policy makes the engine forget the old object.
+        Action::DeleteThenCreate | Action::CreateThenDelete | Action::ForgetThenCreate => {
+            InstanceAction::Replace {
+                is_forced: change.reason != Some(ActionReason::ReplaceBecauseCannotUpdate),
+            }
+        }
         Action::Delete => InstanceAction::Delete,
         Action::Forget => InstanceAction::Forget,
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io::Write as _;
 
 use anneal_hcl_config::InputValues;
-use anneal_hcl_config::address::ResourceMode;
+use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
 use anneal_hcl_plan::{Action, Context, DeposedObject, Plan};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_planner::configuration::{PlannedInstance, StoredStack};
@@ -14,12 +14,24 @@ use anneal_tfplan::{json, render};
 use crate::stored::managed_address;
 
 /// Returns the replaced objects that still await their deletion, except for those in `postponed`.
-pub(crate) fn deposed(stack: &StoredStack, postponed: &BTreeSet<u64>) -> Vec<DeposedObject> {
+pub(crate) fn deposed(
+    context: Context<'_>,
+    plan: &Plan,
+    stack: &StoredStack,
+    postponed: &BTreeSet<u64>,
+) -> Vec<DeposedObject> {
+    let is_declared_retained = |address: &InstanceAddress| {
+        let block = context.config.resource(&address.config_resource());
+        plan.configs.contains_key(address)
+            && block.is_some_and(|block| block.lifecycle.skip_destroy)
+    };
     let instances = stack.instances.iter();
     let instances = instances.filter(|it| it.is_deposed && !postponed.contains(&it.id));
     let objects = instances.filter_map(|instance| {
+        let address = managed_address(&instance.name)?;
         Some(DeposedObject {
-            address: managed_address(&instance.name)?,
+            skip_destroy: instance.is_retained || is_declared_retained(&address),
+            address,
             key: format!("{:08x}", instance.id),
         })
     });
@@ -35,11 +47,11 @@ pub(crate) fn counts(plan: &Plan, instances: &[PlannedInstance]) -> v1::PreviewS
         managed.filter(|change| wanted(change.action)).count() as u64
     };
     v1::PreviewSummary {
-        create: count(|action| action == Action::Create),
+        create: count(|action| matches!(action, Action::Create | Action::ForgetThenCreate)),
         update: count(|action| action == Action::Update),
-        replace: count(Action::is_replace),
+        replace: count(|action| action.is_replace() && action != Action::ForgetThenCreate),
         delete: count(|action| action == Action::Delete),
-        forget: count(|action| action == Action::Forget),
+        forget: count(|action| matches!(action, Action::Forget | Action::ForgetThenCreate)),
         unchanged: count(|action| action == Action::NoOp),
         import: instances.iter().filter(|it| it.import.is_some()).count() as u64,
         changes: render::totals(plan).to_string(),

@@ -40,6 +40,8 @@ pub(crate) fn add(
             identity: None,
             tainted: false,
             create_before_destroy: record.create_before_destroy,
+            skip_destroy: instance.is_retained,
+            prevent_destroy: instance.prevents_destroy,
             dependencies: Arc::new(record.dependency_blocks()),
         };
         Some((address, object))

@@ -37,8 +37,8 @@ pub(crate) fn keep_remainder(
 
 /// Returns the names of the resources that stay declared after a targeted destroy.
 ///
-/// A resource is dropped if the plan deletes it or if it has no instance. Data sources and
-/// conditions that reference a dropped resource are dropped too.
+/// A resource is dropped if the plan deletes or forgets it, or if it has no instance. Data sources
+/// and conditions that reference a dropped resource are dropped too.
 fn retained(plan: &Plan, stored: &Stored<'_>) -> BTreeSet<String> {
     let mut retained = stored.stack.declared.clone();
     retained.retain(|name| stored.current.contains_key(&**name));
@@ -49,7 +49,8 @@ fn retained(plan: &Plan, stored: &Stored<'_>) -> BTreeSet<String> {
         .iter()
         .filter(|it| plan.covers_instance(&it.address));
     let changes = plan.resources.iter().chain(vanished);
-    for change in changes.filter(|change| change.action == Action::Delete) {
+    for change in changes.filter(|change| matches!(change.action, Action::Delete | Action::Forget))
+    {
         retained.remove(&plan.stored_address(change).to_resource_name());
     }
     let others = stored.current.values();

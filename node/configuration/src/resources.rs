@@ -22,7 +22,7 @@ pub(crate) fn list(plan: &Plan, instances: &[PlannedInstance]) -> Vec<v1::Previe
         resource
     }));
     let mut deposed = BTreeMap::<String, u64>::new();
-    for object in &plan.deposed {
+    for object in plan.deposed.iter().filter(|object| !object.skip_destroy) {
         *deposed
             .entry(object.address.to_resource_name())
             .or_default() += 1;
@@ -68,6 +68,10 @@ fn entry(planned: &PlannedInstance) -> v1::PreviewResource {
 fn describe(resource: &mut v1::PreviewResource, change: &ResourceChange, budget: &mut usize) {
     let cause = change.reason.and_then(anneal_tfplan::render::cause);
     resource.because = cause.unwrap_or_default().to_owned();
+    if change.action == Action::ForgetThenCreate {
+        let kept = "the old object is retained and will no longer be managed";
+        resource.because = cause.map_or(kept.to_owned(), |cause| format!("{cause}; {kept}"));
+    }
     let is_secret = change.before.marks().sensitive || change.after.marks().sensitive;
     for (name, after) in change.after.entries() {
         let Some(before) = change.before.get(name) else {

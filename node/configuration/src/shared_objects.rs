@@ -27,9 +27,8 @@ pub(crate) fn spare(plan: &mut Plan, is_destroy: bool) -> Diagnostics {
     {
         // A replaced resource still needs its object until its own deletion.
         ended.extend(ends(change.action).then_some(&change.address));
-        if let Some(key) =
-            key(&change.address, &change.before).filter(|_| change.action != Action::Forget)
-        {
+        let is_kept = matches!(change.action, Action::Forget | Action::ForgetThenCreate);
+        if let Some(key) = key(&change.address, &change.before).filter(|_| !is_kept) {
             deletions.entry(key).or_default().push(index);
         }
     }

@@ -113,6 +113,8 @@ impl Reader<'_> {
                 Some(other) => return Err(format!("unknown status {other:?}")),
             },
             create_before_destroy: instance.create_before_destroy,
+            skip_destroy: instance.skip_destroy,
+            prevent_destroy: false,
             dependencies: Arc::new(dependencies.collect::<Result<_, _>>()?),
         })
     }

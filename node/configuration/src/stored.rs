@@ -254,6 +254,8 @@ fn state_object(instance: &StoredInstance) -> Result<StateObject, String> {
     Ok(StateObject {
         tainted: instance.is_tainted || (portable.half_made && !instance.is_untainted),
         create_before_destroy: record.as_ref().is_some_and(|it| it.create_before_destroy),
+        skip_destroy: instance.is_retained,
+        prevent_destroy: instance.prevents_destroy,
         dependencies: Arc::new(record.map(|it| it.dependency_blocks()).unwrap_or_default()),
         ..decode_object(&portable, Arc::new(provider))?
     })
@@ -276,6 +278,8 @@ pub(crate) fn decode_object(
         }),
         tainted: false,
         create_before_destroy: false,
+        skip_destroy: false,
+        prevent_destroy: false,
         dependencies: Arc::default(),
     })
 }

@@ -1,5 +1,7 @@
 //! Converts resource identities between the JSON of a state file and the wire encoding.
 
+use anneal_hcl_value::convert;
+
 use crate::value::{Type, TypeExt as _, Value, ValueExt as _};
 use crate::wire::{IdentitySchema, RawState, ResourceIdentityData, UpgradeResourceIdentityRequest};
 
@@ -24,6 +26,35 @@ impl IdentitySchema {
         Some(ResourceIdentityData {
             identity_data: Some(value.to_wire(&ty).ok()?),
         })
+    }
+
+    /// Encodes the `identity` of an `import` block. Omitted optional attributes become null.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason if `given` does not conform to this schema.
+    pub fn for_import(&self, given: &Value) -> Result<ResourceIdentityData, String> {
+        let ty = self
+            .implied_type()
+            .ok_or("the provider's identity schema is invalid")?;
+        let mut entries = given.entries().clone();
+        let names = Vec::from_iter(self.identity_attributes.iter().map(|it| it.name.as_str()));
+        if let Some(name) = entries.keys().find(|name| !names.contains(&&***name)) {
+            return Err(format!(
+                "`{name}` is not one of its attributes: {}",
+                names.join(", ")
+            ));
+        }
+        for attribute in &self.identity_attributes {
+            let value = entries.entry(attribute.name.as_str().into());
+            let value = value.or_insert_with(|| Value::null(Type::Dynamic));
+            if attribute.required_for_import && value.is_null() {
+                return Err(format!("the attribute `{}` is required", attribute.name));
+            }
+        }
+        let value = convert(&Value::object(entries), &ty).map_err(|error| error.to_string())?;
+        let identity_data = Some(value.to_wire(&ty).map_err(|error| error.to_string())?);
+        Ok(ResourceIdentityData { identity_data })
     }
 
     fn implied_type(&self) -> Option<Type> {

@@ -33,7 +33,7 @@ use crate::working_directory::WorkingDirectory;
 
 /// The Terraform version reported to providers, some of which reject old versions. This is the
 /// newest version whose calls Anneal fully supports.
-pub const TERRAFORM_VERSION: &str = "1.11.0";
+pub const TERRAFORM_VERSION: &str = "1.12.0";
 
 /// Maximum number of acknowledged idempotency keys that a session remembers. Limits memory use to a
 /// few MiB. Forgetting a key only causes a duplicate acknowledgement to the plugin supervisor.

@@ -153,6 +153,9 @@ pub struct Instance {
     /// Whether a replacement is created before this object is deleted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub create_before_destroy: bool,
+    /// Whether the object has `destroy = false`. Only OpenTofu 1.12 and later read this field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skip_destroy: bool,
 }
 
 impl Instance {

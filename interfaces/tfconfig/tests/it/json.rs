@@ -38,6 +38,8 @@ fn prior_state() -> State {
             identity: None,
             tainted: false,
             create_before_destroy: false,
+            skip_destroy: false,
+            prevent_destroy: false,
             dependencies: Arc::default(),
         };
         let address = format!("terraform_data.{name}").parse().unwrap();

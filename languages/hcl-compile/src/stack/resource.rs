@@ -40,7 +40,15 @@ impl<'a> Compiler<'a> {
             _ => address.resource.type_name.clone(),
         };
         let record = self.record(instance);
-        let meta = settings::meta(block, record.create_before_destroy, &self.meta);
+        // A null or unknown `prevent_destroy` does not allow a deletion, so it protects the object.
+        let protection = self.plan.prevent_destroy.get(&address.abs_resource());
+        let prevents_destroy = protection.is_some_and(|value| *value != Some(false));
+        let meta = settings::meta(
+            block,
+            record.create_before_destroy,
+            prevents_destroy,
+            &self.meta,
+        );
         let mut definition =
             self.definition(type_name, instance.provider, members, reserved, meta)?;
         let references = definition.references.iter().cloned().collect();

@@ -1,11 +1,18 @@
 //! Translates `lifecycle` settings.
 
-use anneal_definition::{Meta, ReplacementPolicy, push_pointer};
+use anneal_definition::{DeletionPolicy, Meta, ReplacementPolicy, push_pointer};
 use anneal_hcl_config::{IgnoreChanges, Resource};
 use anneal_hcl_syntax::StepKind;
 
 /// Converts a block's `lifecycle` settings to `Meta`, starting from the stack-wide settings `base`.
-pub(super) fn meta(block: &Resource, creates_first: bool, base: &Meta) -> Meta {
+/// `prevents_destroy` is the evaluated `prevent_destroy`.
+pub(super) fn meta(
+    block: &Resource,
+    creates_first: bool,
+    prevents_destroy: bool,
+    base: &Meta,
+) -> Meta {
+    let is_protected = prevents_destroy && !block.lifecycle.skip_destroy;
     let pointer = |steps: &[StepKind]| {
         let mut pointer = String::new();
         for StepKind::Attr(name) | StepKind::Index(name) | StepKind::Key(name) in steps {
@@ -14,6 +21,11 @@ pub(super) fn meta(block: &Resource, creates_first: bool, base: &Meta) -> Meta {
         pointer.into()
     };
     Meta {
+        deletion_policy: if block.lifecycle.skip_destroy {
+            DeletionPolicy::Retain
+        } else {
+            DeletionPolicy::Delete
+        },
         replacement_policy: if creates_first {
             ReplacementPolicy::CreateFirst
         } else {
@@ -24,8 +36,8 @@ pub(super) fn meta(block: &Resource, creates_first: bool, base: &Meta) -> Meta {
         //
         // Planned deletions are checked by the planner instead. A stored setting would be wrong for
         // those, because the protection must end when the block is removed from the configuration.
-        stateful: block.lifecycle.prevent_destroy.then_some(true),
-        allow_destructive_repair: block.lifecycle.prevent_destroy.then_some(false),
+        stateful: is_protected.then_some(true),
+        allow_destructive_repair: is_protected.then_some(false),
         ignore_changes: match &block.lifecycle.ignore_changes {
             IgnoreChanges::All => [pointer(&[])].into(),
             IgnoreChanges::Paths(paths) => paths.iter().map(|(steps, _)| pointer(steps)).collect(),

@@ -25,6 +25,11 @@ pub(super) fn is_override(path: &str) -> bool {
     stem(name).is_some_and(|stem| stem == "override" || stem.ends_with("_override"))
 }
 
+/// Returns whether only OpenTofu reads the file.
+pub(super) fn is_opentofu_only(path: &str) -> bool {
+    EXTENSIONS.iter().any(|(_, tofu)| path.ends_with(tofu))
+}
+
 fn stem(name: &str) -> Option<&str> {
     EXTENSIONS
         .iter()

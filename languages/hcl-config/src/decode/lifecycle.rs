@@ -6,8 +6,9 @@ use super::Decoder;
 use crate::address::ResourceMode;
 use crate::module::{IgnoreChanges, Lifecycle};
 
-const ARGUMENTS: [&str; 5] = [
+const ARGUMENTS: [&str; 6] = [
     "enabled",
+    "destroy",
     "create_before_destroy",
     "prevent_destroy",
     "ignore_changes",
@@ -55,12 +56,28 @@ impl Decoder {
             create_before_destroy: self
                 .flag(&content, "create_before_destroy")
                 .unwrap_or(false),
-            prevent_destroy: self.flag(&content, "prevent_destroy").unwrap_or(false),
+            prevent_destroy: self.prevent_destroy(&content),
+            skip_destroy: self.flag(&content, "destroy") == Some(false),
             ignore_changes: self.ignore_changes(&content),
             preconditions: self.conditions(&content, "precondition"),
             postconditions: self.conditions(&content, "postcondition"),
         };
         (lifecycle, content.attribute("enabled").cloned())
+    }
+
+    fn prevent_destroy(&mut self, content: &Content) -> Option<Expr> {
+        let expr = content.expr("prevent_destroy")?;
+        for traversal in expr.traversals() {
+            if matches!(traversal.root.as_str(), "count" | "each") {
+                self.error(
+                    &traversal.span(),
+                    format!("`prevent_destroy` cannot refer to `{traversal}`"),
+                    "The setting also protects the instances that `count` or `for_each` no longer \
+                     declares, so it must be the same for all instances.",
+                );
+            }
+        }
+        Some(expr.clone())
     }
 
     fn ignore_changes(&mut self, content: &Content) -> IgnoreChanges {

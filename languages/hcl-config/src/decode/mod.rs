@@ -3,6 +3,7 @@
 mod arguments;
 mod calls;
 mod files;
+mod language;
 mod lifecycle;
 mod overrides;
 mod providers;
@@ -23,10 +24,12 @@ pub use files::select_files;
 
 use crate::address::ResourceMode;
 use crate::module::Module;
+use crate::newer;
 
 /// Each top-level block type, and the number of labels that the type takes. For example, `resource
 /// "TYPE" "NAME"` has two.
-const TOP_LEVEL: [(&str, usize); 13] = [
+const TOP_LEVEL: [(&str, usize); 14] = [
+    ("language", 0),
     ("terraform", 0),
     ("provider", 1),
     ("variable", 1),
@@ -44,7 +47,18 @@ const TOP_LEVEL: [(&str, usize); 13] = [
 
 /// Decodes the files that [`select_files`] chose. After errors, the module is incomplete.
 pub fn decode_module(sources: Vec<Source>, diagnostics: &mut Diagnostics) -> Module {
+    decode(sources, true, diagnostics)
+}
+
+/// Like [`decode_module`]. Unless `checks_versions` is set, the module may exclude the implemented
+/// version of OpenTofu.
+pub(crate) fn decode(
+    sources: Vec<Source>,
+    checks_versions: bool,
+    diagnostics: &mut Diagnostics,
+) -> Module {
     let mut decoder = Decoder::default();
+    let mut too_new = Diagnostics::new();
     let mut syntax_errors = Diagnostics::new();
     let (mut primary, mut overrides) = (Vec::new(), Vec::new());
     for source in &sources {
@@ -53,6 +67,10 @@ pub fn decode_module(sources: Vec<Source>, diagnostics: &mut Diagnostics) -> Mod
         let blocks = body
             .decode(&[], &TOP_LEVEL, &mut decoder.diagnostics)
             .blocks;
+        too_new.extend(newer::find(&body, &blocks));
+        // An excluded version often explains the other errors, so it is reported first.
+        let excluded = decoder.version_requirements(source.name(), &blocks);
+        diagnostics.extend(excluded.into_iter().filter(|_| checks_versions));
         if files::is_override(source.name()) {
             overrides.push(blocks);
         } else {
@@ -63,8 +81,7 @@ pub fn decode_module(sources: Vec<Source>, diagnostics: &mut Diagnostics) -> Mod
         sources,
         ..Module::default()
     };
-    // An unsupported `required_version` often explains the other errors, so it is reported first.
-    diagnostics.extend(decoder.settings(&primary, &overrides, &mut module));
+    decoder.settings(&primary, &overrides, &mut module);
     let overrides = overrides.concat();
     decoder.locals(&primary, &overrides, &mut module);
     decoder.apply_overrides(&mut primary, &overrides);
@@ -76,6 +93,9 @@ pub fn decode_module(sources: Vec<Source>, diagnostics: &mut Diagnostics) -> Mod
     // misleading follow-up errors.
     if has_errors(&syntax_errors) {
         diagnostics.extend(syntax_errors);
+    } else if !too_new.is_empty() {
+        // The decoder has reported the same constructs as unknown names.
+        diagnostics.extend(too_new);
     } else {
         diagnostics.extend(syntax_errors.into_iter().chain(decoder.diagnostics));
     }

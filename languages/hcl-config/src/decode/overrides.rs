@@ -22,7 +22,7 @@ impl Decoder {
             if matches!(kind, "terraform" | "locals") {
                 continue;
             }
-            if matches!(kind, "moved" | "import" | "removed" | "check") {
+            if matches!(kind, "moved" | "import" | "removed" | "check" | "language") {
                 let summary = format!("`{kind}` blocks are not allowed in override files");
                 self.error(
                     &block.span,

@@ -37,13 +37,22 @@ impl Decoder {
     }
 
     pub(super) fn import(&mut self, block: &Block) -> Option<Import> {
-        let attributes = ["to", "id", "for_each", "provider"];
+        let attributes = ["to", "id", "identity", "for_each", "provider"];
         let content = block.body.decode(&attributes, &[], &mut self.diagnostics);
-        let [to, id] = ["to", "id"].map(|name| self.required(block, &content, name));
+        let to = self.required(block, &content, "to");
+        let id = match (content.expr("id"), content.expr("identity")) {
+            (Some(expr), None) | (None, Some(expr)) => Some(expr.clone()),
+            _ => {
+                let summary = "an `import` block requires exactly one of `id` and `identity`";
+                self.error(&block.span, summary, "");
+                None
+            }
+        };
         Some(Import {
             provider: (content.expr("provider")).and_then(|expr| self.provider_ref(expr)),
             to: self.import_target(&to?)?,
             id: id?,
+            is_identity: content.expr("identity").is_some(),
             for_each: content.expr("for_each").cloned(),
             span: block.span.clone(),
         })

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use anneal_hcl_eval::evaluate_constant;
-use anneal_hcl_syntax::{Block, Content, Diagnostic, Diagnostics, Expr};
+use anneal_hcl_syntax::{Attribute, Block, Content};
 
 use super::Decoder;
 use crate::module::{Module, ProviderMeta};
-use crate::version::{LANGUAGE_VERSION, VersionConstraints};
 
 const ARGUMENTS: [&str; 3] = ["required_version", "experiments", "language"];
 const BLOCKS: [(&str, usize); 5] = [
@@ -19,34 +18,23 @@ const BLOCKS: [(&str, usize); 5] = [
 ];
 
 impl Decoder {
-    /// Decodes the settings, and returns an error for each unsatisfied `required_version`.
+    /// Decodes the settings other than `required_version`.
     pub(super) fn settings(
         &mut self,
         primary: &[Block],
         override_files: &[Vec<Block>],
         module: &mut Module,
-    ) -> Diagnostics {
-        let mut versions = Vec::new();
+    ) {
         for blocks in [primary]
             .into_iter()
             .chain(override_files.iter().map(Vec::as_slice))
         {
             let content = self.combined_settings(blocks);
-            let required = content.attributes.iter();
-            let required = required.filter(|it| it.name.as_str() == "required_version");
-            let required: Vec<_> = required.map(|it| it.expr.clone()).collect();
-            if !required.is_empty() {
-                versions = required;
-            }
             self.check_language(&content);
             self.required_providers(&content, module);
             self.provider_metas(&content, module);
             self.state_settings(&content, module);
         }
-        let versions = versions.iter();
-        versions
-            .filter_map(|expr| self.check_version(expr))
-            .collect()
     }
 
     fn combined_settings(&mut self, blocks: &[Block]) -> Content {
@@ -61,32 +49,18 @@ impl Decoder {
         combined
     }
 
-    fn check_version(&mut self, expr: &Expr) -> Option<Diagnostic> {
-        let parse = VersionConstraints::parse_lenient;
-        let constraints = self.version_constraints("required_version", expr, parse)?;
-        let error = Diagnostic::error(format!("`required_version` excludes {LANGUAGE_VERSION}"))
-            .with_detail(format!(
-                "Anneal implements the language of OpenTofu {LANGUAGE_VERSION}. If the module \
-                 works with that version, widen the constraint."
-            ));
-        (!constraints.allows(&LANGUAGE_VERSION)).then(|| error.at(expr.span()))
-    }
-
+    /// Warns about Terraform's editions and experiments, which OpenTofu ignores.
     fn check_language(&mut self, content: &Content) {
-        if let Some(edition) = content.expr("language")
-            && edition.as_keyword().as_deref() != Some("TF2021")
-        {
-            let detail = "The only edition is `TF2021`. Remove the argument.";
-            self.error(edition.span(), "unsupported language edition", detail);
-        }
-        for experiment in self.list(content, "experiments") {
-            let detail = "Remove the `experiments` argument. `optional()` attributes are always \
-                 available.";
-            self.error(
-                experiment.span(),
-                "language experiments are not supported",
-                detail,
-            );
+        for Attribute { name, expr } in &content.attributes {
+            let is_ignored = match name.as_str() {
+                "language" => expr.as_keyword().as_deref() != Some("TF2021"),
+                "experiments" => expr.as_list().is_none_or(|list| !list.is_empty()),
+                _ => false,
+            };
+            if is_ignored {
+                let summary = format!("`{name}` is ignored, because it applies only to Terraform");
+                self.warn(expr.span(), summary, "");
+            }
         }
     }
 

@@ -37,6 +37,7 @@ impl Decoder {
             "type",
             "default",
             "nullable",
+            "const",
             "sensitive",
             "ephemeral",
             "deprecated",
@@ -51,6 +52,7 @@ impl Decoder {
             sensitive: self.flag(&content, "sensitive").unwrap_or(false),
             ephemeral: self.flag(&content, "ephemeral").unwrap_or(false),
             deprecated: self.deprecation(&content),
+            is_const: self.flag(&content, "const"),
             validations: self.conditions(&content, "validation"),
             span: block.span.clone(),
         };

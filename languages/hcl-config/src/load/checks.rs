@@ -4,6 +4,7 @@ use anneal_hcl_syntax::{Diagnostic, Diagnostics, Span, closest};
 
 use crate::config::{Config, ModuleNode};
 use crate::module::{ModuleCall, PassedProvider, ProviderRef, Repetition};
+use crate::newer::{self, Place};
 
 pub(super) fn check(config: &Config, diagnostics: &mut Diagnostics) {
     for node in config.modules() {
@@ -32,6 +33,16 @@ impl Checker<'_> {
         self.report(Diagnostic::error(summary), span, detail);
     }
 
+    /// Reports `name` if it is a construct of a newer release, and returns whether it is.
+    fn reject_newer(&mut self, place: Place, name: &str, span: &Span) -> bool {
+        let Some(error) = newer::error(place, name) else {
+            return false;
+        };
+        self.diagnostics
+            .push(error.at(span).in_module(&self.node.path));
+        true
+    }
+
     fn check_module(&mut self) {
         let module = &self.node.module;
         for resource in module.resources.values() {
@@ -56,9 +67,7 @@ impl Checker<'_> {
     fn check_child_module(&mut self) {
         let module = &self.node.module;
         for import in &module.imports {
-            let summary = "`import` blocks are allowed only in the root module".to_owned();
-            let detail = "Move the block to the root module, and prefix `to` with the module path.";
-            self.error(&import.span, summary, detail);
+            self.reject_newer(Place::ChildModule, "import", &import.span);
         }
         for block in module.providers.values() {
             if block.is_empty() {
@@ -99,7 +108,9 @@ impl Checker<'_> {
     fn check_arguments(&mut self, call: &ModuleCall, child: &ModuleNode) {
         let (variables, module) = (&child.module.variables, &call.name);
         for (name, argument) in &call.arguments {
-            if !variables.contains_key(name) {
+            if !variables.contains_key(name)
+                && !self.reject_newer(Place::ModuleCall, name, &argument.name.span)
+            {
                 let similar = closest(name, variables.keys().map(|name| &**name));
                 let detail = similar.map(|similar| format!("Did you mean `{similar}`?"));
                 let summary = format!("module `{module}` has no variable `{name}`");

@@ -23,6 +23,11 @@ pub trait ModuleLoader {
     /// resolved path of the source.
     fn record_local(&mut self, _request: &ModuleRequest<'_>, _directory: &str) {}
 
+    /// Returns whether a module's constraints must allow [`LANGUAGE_VERSION`](crate::LANGUAGE_VERSION).
+    fn checks_versions(&self) -> bool {
+        true
+    }
+
     /// Looks up a secret to use as the value of a root variable that is otherwise unset. The text
     /// is parsed like the value of a `TF_VAR_name` environment variable. The variable becomes
     /// sensitive.

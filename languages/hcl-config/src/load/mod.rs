@@ -17,7 +17,7 @@ use static_values::StaticValues;
 use crate::address::ModulePath;
 use crate::backend;
 use crate::config::{Config, ModuleNode};
-use crate::decode::decode_module;
+use crate::decode::decode;
 use crate::inputs::{InputSource, InputValues, resolve_inputs, secret_input};
 use crate::module::{Module, ModuleCall};
 use crate::version::VersionConstraints;
@@ -162,7 +162,8 @@ impl Builder<'_> {
             return Ok(module.clone());
         }
         let mut diagnostics = Diagnostics::new();
-        let module = decode_module(self.loader.read(directory)?, &mut diagnostics);
+        let sources = self.loader.read(directory)?;
+        let module = decode(sources, self.loader.checks_versions(), &mut diagnostics);
         let module = (!has_errors(&diagnostics)).then(|| Arc::new(module));
         let located = diagnostics.into_iter().map(|it| it.in_module(path));
         self.diagnostics.extend(located);
@@ -183,6 +184,12 @@ impl Builder<'_> {
     ) -> Result<(), Diagnostic> {
         self.modules.insert(node.path.clone(), node.clone());
         values.enter(node.clone());
+        let variables = node.module.variables.values();
+        for variable in variables.filter(|variable| variable.is_const == Some(true)) {
+            if let Err(error) = values.check_const(&variable.name) {
+                self.diagnostics.push(error.in_module(&node.path));
+            }
+        }
         for for_each in node.module.providers.values().flat_map(|it| &it.for_each) {
             if let Err(error) = values.evaluate(for_each, "the `for_each` of a provider") {
                 self.diagnostics.push(error.in_module(&node.path));

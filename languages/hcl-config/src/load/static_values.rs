@@ -98,13 +98,47 @@ impl<'a> StaticValues<'a> {
     /// to unknown. `usage` describes the expression in error messages.
     pub(super) fn evaluate(&mut self, expr: &Expr, usage: &str) -> Result<Value, Diagnostic> {
         let level = self.modules.len() - 1;
+        self.define(symbols(level, expr), usage)?;
+        self.evaluate_at(level, expr, usage)
+    }
+
+    /// Checks that the value of a `const` variable of the current module is available before
+    /// planning.
+    pub(super) fn check_const(&mut self, name: &Name) -> Result<(), Diagnostic> {
+        let symbol = Symbol {
+            level: self.modules.len() - 1,
+            is_local: false,
+            name: name.clone(),
+        };
+        self.define(
+            [symbol].into_iter(),
+            &format!("the `const` variable `{name}`"),
+        )
+    }
+
+    /// Computes and stores the values of `wanted`, and of their dependencies.
+    fn define(
+        &mut self,
+        wanted: impl Iterator<Item = Symbol>,
+        usage: &str,
+    ) -> Result<(), Diagnostic> {
         // Each entry is `(symbol, is_ready)`. A symbol is popped twice: first to push its
         // dependencies, and then, with `is_ready` set, to be evaluated.
-        let mut stack: Vec<_> = symbols(level, expr).map(|it| (it, false)).collect();
+        let mut stack: Vec<_> = wanted.map(|symbol| (symbol, false)).collect();
         let mut started = BTreeSet::new();
         while let Some((symbol, is_ready)) = stack.pop() {
             if self.values.contains_key(&symbol) {
                 continue;
+            }
+            if let Some(variable) = self.variable(&symbol)
+                && variable.is_const == Some(false)
+            {
+                let summary = format!("{usage} cannot depend on `var.{}`", variable.name);
+                let detail = "The value is needed before planning, and the variable has \
+                              `const = false`.";
+                return Err(Diagnostic::error(summary)
+                    .with_detail(detail)
+                    .at(&variable.span));
             }
             let definition = self.definition(&symbol);
             if let (Some((level, expr)), false) = (&definition, is_ready) {
@@ -125,7 +159,7 @@ impl<'a> StaticValues<'a> {
             };
             self.values.extend(value.map(|value| (symbol, value)));
         }
-        self.evaluate_at(level, expr, usage)
+        Ok(())
     }
 
     fn evaluate_at(&self, level: usize, expr: &Expr, usage: &str) -> Result<Value, Diagnostic> {

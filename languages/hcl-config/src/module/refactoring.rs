@@ -18,7 +18,9 @@ pub struct Moved {
 #[derive(Clone, Debug)]
 pub struct Import {
     pub to: ImportTarget,
+    /// The `id` argument or, if `is_identity` is set, the `identity` argument.
     pub id: Expr,
+    pub is_identity: bool,
     pub for_each: Option<Expr>,
     pub provider: Option<ProviderRef>,
     pub span: Span,

@@ -1,6 +1,8 @@
 //! `resource`, `data` and `ephemeral` blocks.
 
+use anneal_hcl_eval::evaluate_constant;
 use anneal_hcl_syntax::{Body, Expr, Span, StepKind, Traversal};
+use anneal_hcl_value::{Type, convert};
 
 use super::{Condition, ProviderRef, Repetition};
 use crate::address::{LocalProvider, Name, ResourceAddress};
@@ -36,13 +38,29 @@ impl Resource {
 #[derive(Clone, Debug, Default)]
 pub struct Lifecycle {
     pub create_before_destroy: bool,
-    pub prevent_destroy: bool,
+    /// Never refers to `count` or `each`.
+    pub prevent_destroy: Option<Expr>,
+    /// Set by `destroy = false`. The objects are forgotten instead of deleted, and `prevent_destroy`
+    /// has no effect.
+    pub skip_destroy: bool,
     pub ignore_changes: IgnoreChanges,
     /// References to the managed resources whose changes force a replacement. An index in a
     /// reference must be a literal, `count.index` or `each.key`.
     pub replace_triggered_by: Vec<Expr>,
     pub preconditions: Vec<Condition>,
     pub postconditions: Vec<Condition>,
+}
+
+impl Lifecycle {
+    /// Returns the value of `prevent_destroy`, or `None` unless that value is a constant bool.
+    pub fn constant_prevent_destroy(&self) -> Option<bool> {
+        let Some(expr) = &self.prevent_destroy else {
+            return Some(false);
+        };
+        convert(&evaluate_constant(expr).ok()?, &Type::Bool)
+            .ok()?
+            .as_bool()
+    }
 }
 
 #[derive(Clone, Debug)]

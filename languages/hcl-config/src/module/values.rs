@@ -18,6 +18,9 @@ pub struct Variable {
     pub nullable: bool,
     pub sensitive: bool,
     pub ephemeral: bool,
+    /// The `const` argument. If true, the value must be known before planning. If false, the
+    /// expressions that are evaluated before planning must not use the variable.
+    pub is_const: Option<bool>,
     /// The deprecation message, shown as a warning when a caller sets this variable.
     pub deprecated: Option<String>,
     pub validations: Vec<Condition>,

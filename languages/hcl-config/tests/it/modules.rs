@@ -59,7 +59,8 @@ fn overrides_merge_by_argument_and_replace_nested_blocks() {
     let values: Vec<_> = expressions.iter().map(|it| it.span().text()).collect();
     assert_eq!(values, ["1", "3", "5"]);
     assert!(matches!(resource.repetition, Repetition::Count(_)));
-    assert!(resource.lifecycle.prevent_destroy && !resource.lifecycle.create_before_destroy);
+    assert_eq!(resource.lifecycle.constant_prevent_destroy(), Some(true));
+    assert!(!resource.lifecycle.create_before_destroy);
     assert!(matches!(
         resource.lifecycle.ignore_changes,
         IgnoreChanges::All

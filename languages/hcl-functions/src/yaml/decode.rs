@@ -11,9 +11,13 @@ use super::scalar;
 use crate::error::{Error, Result};
 use crate::output;
 
+const MERGE_KEY: &str = "<<";
+const MERGE_TAG: &str = "tag:yaml.org,2002:merge";
+
 /// A collection whose end has not been reached.
 struct OpenCollection {
     anchor: Option<String>,
+    is_mapping: bool,
     /// The elements of a sequence, or the alternating keys and values of a mapping.
     children: Vec<Value>,
 }
@@ -43,6 +47,11 @@ impl Builder {
             EventData::DocumentStart { .. } if self.root.is_some() => {
                 Err(Error::new("only a single document is allowed"))
             }
+            EventData::Scalar { tag, .. }
+                if tag.as_deref() == Some(MERGE_TAG) && self.expects_key() =>
+            {
+                self.add(MERGE_KEY.into(), None)
+            }
             EventData::Scalar {
                 anchor,
                 tag,
@@ -66,7 +75,10 @@ impl Builder {
                 self.start(anchor, tag.as_deref(), "map")
             }
             EventData::SequenceEnd | EventData::MappingEnd => {
-                let Some(OpenCollection { anchor, children }) = self.open.pop() else {
+                let Some(OpenCollection {
+                    anchor, children, ..
+                }) = self.open.pop()
+                else {
                     return Ok(());
                 };
                 let value = match event {
@@ -80,6 +92,11 @@ impl Builder {
         }
     }
 
+    fn expects_key(&self) -> bool {
+        let parent = self.open.last();
+        parent.is_some_and(|parent| parent.is_mapping && parent.children.len().is_multiple_of(2))
+    }
+
     fn start(&mut self, anchor: Option<String>, tag: Option<&str>, expected: &str) -> Result<()> {
         scalar::core_tag(tag, &[expected])?;
         if let Some(anchor) = &anchor {
@@ -87,6 +104,7 @@ impl Builder {
         }
         self.open.push(OpenCollection {
             anchor,
+            is_mapping: expected == "map",
             children: Vec::new(),
         });
         Ok(())
@@ -113,13 +131,16 @@ impl Builder {
             let key = convert(key, &Type::String).ok();
             match key.as_ref().and_then(Value::as_str) {
                 None => return Err(Error::new("a key must be a string, number or boolean")),
-                Some("<<") => {
-                    let merged = value
-                        .as_entries()
-                        .ok_or_else(|| Error::new("`<<` can only merge a single mapping"))?;
-                    budget::spend(merged.len())?;
-                    self.created += merged.len();
-                    entries.extend(merged.clone());
+                Some(MERGE_KEY) => {
+                    for source in value.as_slice().unwrap_or(std::slice::from_ref(value)) {
+                        let merged = source.as_entries().ok_or_else(|| {
+                            Error::new("`<<` can only merge a mapping or a sequence of mappings")
+                        })?;
+                        budget::spend(1 + merged.len())?;
+                        self.created += merged.len();
+                        output::check_values(self.created)?;
+                        entries.extend(merged.clone());
+                    }
                 }
                 Some(key) => drop(entries.insert(key.into(), value.clone())),
             }

@@ -58,6 +58,10 @@ pub(super) fn upgrade(request: &UpgradeRequest) -> Response<Value> {
 }
 
 pub(super) fn import(request: &ImportRequest) -> Response<ProviderObject> {
+    if request.identity.is_some() {
+        let summary = "`terraform_data` cannot be imported by `identity`";
+        return Response::error(summary, "Set `id` instead.");
+    }
     respond(object([Value::string(&request.id), null(), null(), null()]))
 }
 

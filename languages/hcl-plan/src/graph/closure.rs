@@ -79,7 +79,8 @@ impl Graph<'_> {
     }
 
     /// Returns the nodes that a destroy plan needs in order to visit `id`. The arguments of a
-    /// managed resource are not evaluated, so only its instance keys and its provider count.
+    /// managed resource are not evaluated, so only its instance keys, its provider and its
+    /// `prevent_destroy` count.
     pub(crate) fn destroy_dependencies(&self, id: NodeId) -> Vec<NodeId> {
         let node = &self.nodes[id];
         let has_provider_key = |resource: &ResourceNode<'_>| {
@@ -88,8 +89,11 @@ impl Graph<'_> {
         };
         match node.resource() {
             Some(resource) if node.is_managed() && !has_provider_key(resource) => {
-                let keys = traversals(resource.block.repetition.expr());
-                let mut needed = self.referenced(node.module, &keys);
+                let mut used = traversals(resource.block.repetition.expr());
+                used.extend(traversals(
+                    resource.block.lifecycle.prevent_destroy.as_ref(),
+                ));
+                let mut needed = self.referenced(node.module, &used);
                 needed.extend([self.modules[node.module].expand, resource.provider]);
                 needed
             }

@@ -68,6 +68,7 @@ fn is_plain(resource: &ResourceNode<'_>) -> bool {
         && block.provider.as_ref().is_none_or(|it| it.key.is_none())
         && block.lifecycle.replace_triggered_by.is_empty()
         && block.repetition.expr().is_none_or(is_pure)
+        && block.lifecycle.prevent_destroy.as_ref().is_none_or(is_pure)
         && block.body.expressions().iter().all(is_pure)
 }
 

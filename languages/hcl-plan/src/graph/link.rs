@@ -163,6 +163,7 @@ impl Linker<'_, '_> {
         let (graph, block) = (self.graph, resource.block);
         let inner = names.repeated(&block.repetition);
         self.exprs(block.repetition.expr(), names);
+        self.exprs(&block.lifecycle.prevent_destroy, names);
         self.traversals(resource.body.traversals(), inner);
         self.conditions(&block.lifecycle.preconditions, inner);
         let finished = Names {
@@ -271,6 +272,9 @@ impl Linker<'_, '_> {
             (Referent::Node(id), consumed) => {
                 graph.check_resource_steps(id, traversal, consumed)?;
                 self.check_visible(id, traversal)?;
+                if let Some(warning) = graph.deprecation(id, traversal, consumed) {
+                    self.push(warning, names);
+                }
                 return Ok(Some(id));
             }
             (Referent::Module(child), _) => {

@@ -6,6 +6,7 @@ use anneal_hcl_config::Repetition;
 use anneal_hcl_config::address::{ResourceAddress, ResourceMode};
 use anneal_hcl_syntax::{Diagnostic, StepKind, Traversal};
 use anneal_hcl_value::Type;
+use anneal_hcl_value::schema::{AttributeKind, Block};
 
 use super::{Graph, ModuleId, NodeId};
 use crate::catalog::suggestion;
@@ -130,6 +131,33 @@ impl Graph<'_> {
         traversal.steps.len() > consumed + allowed
     }
 
+    /// Returns a warning if the reference selects an attribute that its provider has deprecated.
+    pub(super) fn deprecation(
+        &self,
+        id: NodeId,
+        traversal: &Traversal,
+        consumed: usize,
+    ) -> Option<Diagnostic> {
+        let resource = self.nodes[id].resource()?;
+        let has_key = matches!(
+            resource.block.repetition,
+            Repetition::Count(_) | Repetition::ForEach(_)
+        );
+        let start = consumed + usize::from(has_key);
+        let names = (start..traversal.steps.len()).filter_map(|step| traversal.attr(step));
+        let name = deprecated_attribute(&resource.resource_type.schema.block, names)?;
+        let summary = format!(
+            "attribute `{name}` of `{}` is deprecated",
+            resource.block.address
+        );
+        let detail = "The provider's documentation names the replacement.";
+        Some(
+            Diagnostic::warning(summary)
+                .with_detail(detail)
+                .at(&traversal.span()),
+        )
+    }
+
     /// Checks the instance key and the attributes that follow the name of a resource.
     pub(super) fn check_resource_steps(
         &self,
@@ -164,6 +192,26 @@ impl Graph<'_> {
         check_steps(resource.resource_type.ty(), steps.map(|step| &step.kind))
             .map_err(|(problem, hint)| error(format!("`{address}` {problem}")).with_detail(hint))
     }
+}
+
+/// Follows `names` through nested blocks and attributes, and returns the first deprecated attribute.
+fn deprecated_attribute<'n>(
+    mut block: &Block,
+    mut names: impl Iterator<Item = &'n str>,
+) -> Option<&'n str> {
+    let mut name = names.next()?;
+    while let Some(nested) = block.blocks.get(name) {
+        (block, name) = (&nested.block, names.next()?);
+    }
+    let mut attribute = block.attributes.get(name)?;
+    while !attribute.deprecated {
+        let AttributeKind::Nested { attributes, .. } = &attribute.kind else {
+            return None;
+        };
+        name = names.next()?;
+        attribute = attributes.get(name)?;
+    }
+    Some(name)
 }
 
 /// Checks that a chain of attribute accesses and indexes, such as `.disk[0].size`, is valid for a

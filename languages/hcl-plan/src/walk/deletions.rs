@@ -9,7 +9,6 @@ use anneal_hcl_config::address::{ConfigResource, InstanceAddress, InstanceKey};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::Value;
 
-use super::managed::prevented_destroy;
 use super::task::{Task, translate};
 use super::{Mode, Walk};
 use crate::changes::{Action, ActionReason, ResourceChange};
@@ -81,18 +80,25 @@ impl<'a> Walk<'a> {
             self.plan.hidden_moves.extend(moves);
         }
         let (forgotten, mut tasks): (Vec<_>, Vec<_>) = (tasks.into_iter()).partition(|task| {
-            self.mode == Mode::Plan && refactorings.is_forgotten(&task.address.config_resource())
+            let block = task.address.config_resource();
+            // A `removed` block states a later intent than the object's `destroy = false`.
+            let removed = refactorings
+                .removed(&block)
+                .filter(|_| self.mode == Mode::Plan);
+            removed.map_or(skip_reason(task).is_some(), |removed| !removed.destroy)
         });
-        let mut changes: Vec<_> = (forgotten.iter())
-            .map(|task| self.removal(task, Action::Forget))
-            .collect();
+        let forget = |task: &Deletion<'a>| {
+            let change = self.removal(task, Action::Forget);
+            let reason = skip_reason(task).or(change.reason);
+            ResourceChange { reason, ..change }
+        };
+        let mut changes: Vec<_> = forgotten.iter().map(forget).collect();
         for task in &mut tasks {
             // Call the provider even for an object whose refresh was skipped, because the provider
             // may reject the deletion.
             task.is_settled = false;
-            if (task.resource).is_some_and(|it| it.block.lifecycle.prevent_destroy) {
-                self.report_for(task, [prevented_destroy("deletes")]);
-            }
+            let refusal = self.check_protection(task, "deletes").err();
+            self.report_for(task, refusal);
         }
         let request = |task: &Deletion<'a>| {
             Some(task.plan_request(task.prior.as_ref(), task.resource_type.null.clone()))
@@ -261,4 +267,12 @@ impl<'a> Walk<'a> {
             _ => ActionReason::DeleteBecauseWrongRepetition,
         }
     }
+}
+
+/// Returns where the object gets `destroy = false` from, if it has that setting.
+fn skip_reason(task: &Deletion<'_>) -> Option<ActionReason> {
+    if (task.resource).is_some_and(|node| node.block.lifecycle.skip_destroy) {
+        return Some(ActionReason::ForgotBecauseDestroyInConfig);
+    }
+    (task.prior.as_ref()?.skip_destroy).then_some(ActionReason::ForgotBecauseDestroyInState)
 }

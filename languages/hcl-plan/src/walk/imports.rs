@@ -5,7 +5,7 @@ use anneal_hcl_config::address::{InstanceAddress, InstanceKey, ModuleStep};
 use anneal_hcl_config::{Import, Repetition};
 use anneal_hcl_eval::evaluate;
 use anneal_hcl_syntax::{Diagnostic, Expr, Span};
-use anneal_hcl_value::{Type, Value, convert};
+use anneal_hcl_value::{Type, Value, convert, json};
 
 use super::prior::{refresh_request, update};
 use super::task::InstanceTask;
@@ -17,7 +17,9 @@ use crate::state::StateObject;
 
 /// An `import` block's target that has not been matched with a resource instance yet.
 pub(super) struct PendingImport {
+    /// The id, or the identity as JSON.
     pub(super) id: String,
+    pub(super) identity: Option<Value>,
     span: Span,
 }
 
@@ -42,13 +44,8 @@ impl<'a> Walk<'a> {
             budget::credit_resource();
             self.accept(&scope, target(import, &scope.with_item(item)))
         });
-        for (address, id) in targets.collect::<Vec<_>>() {
-            let span = import.to.span.clone();
-            if (self
-                .imports
-                .insert(address.clone(), PendingImport { id, span }))
-            .is_some()
-            {
+        for (address, pending) in targets.collect::<Vec<_>>() {
+            if self.imports.insert(address.clone(), pending).is_some() {
                 let summary = format!("`{address}` is imported more than once");
                 (self.report).push(Diagnostic::error(summary).at(&import.to.span));
             }
@@ -59,10 +56,12 @@ impl<'a> Walk<'a> {
     pub(super) fn import(&self, tasks: &mut [InstanceTask<'a>]) {
         for task in tasks.iter_mut().filter(|task| task.prior.is_some()) {
             task.detail.import_id = None;
+            task.detail.import_identity = None;
         }
         let request = |task: &InstanceTask<'a>| {
             Some(ImportRequest {
                 id: task.detail.import_id.clone()?,
+                identity: task.detail.import_identity.clone(),
                 provider: task.provider.clone(),
                 address: task.address.clone(),
             })
@@ -138,7 +137,7 @@ fn items(import: &Import, scope: &InstanceScope<'_>) -> Result<Vec<Item>, Diagno
 fn target(
     import: &Import,
     scope: &InstanceScope<'_>,
-) -> Result<(InstanceAddress, String), Diagnostic> {
+) -> Result<(InstanceAddress, PendingImport), Diagnostic> {
     let key = |expr: &Option<Expr>| match expr {
         Some(expr) => instance_key(expr, scope),
         None => Ok(InstanceKey::None),
@@ -149,19 +148,33 @@ fn target(
     });
     let module = steps.collect::<Result<_, _>>()?;
     let address = import.to.resource.instance(&module, key(&import.to.key)?);
-    let id = convert(&evaluate(&import.id, scope)?, &Type::String).ok();
-    let id = id.as_ref().filter(|id| !id.contains_marks());
-    match id.and_then(Value::as_str).filter(|id| !id.is_empty()) {
-        Some(id) => Ok((address, id.to_owned())),
-        None => Err(invalid_id(import)),
-    }
+    let value = evaluate(&import.id, scope)?;
+    let id = if value.contains_marks() {
+        None
+    } else if import.is_identity {
+        value.as_entries().and_then(|_| json::encode(&value).ok())
+    } else {
+        let id = convert(&value, &Type::String).ok();
+        id.and_then(|id| id.as_str().filter(|id| !id.is_empty()).map(str::to_owned))
+    };
+    let pending = PendingImport {
+        id: id.ok_or_else(|| invalid_id(import))?,
+        identity: import.is_identity.then_some(value),
+        span: import.to.span.clone(),
+    };
+    Ok((address, pending))
 }
 
 fn invalid_id(import: &Import) -> Diagnostic {
-    Diagnostic::error("invalid import id")
-        .with_detail(
-            "The import `id` must be a non-empty string that is known during the plan, and must \
-             not be sensitive or ephemeral.",
-        )
+    let (name, kind) = if import.is_identity {
+        ("identity", "an object")
+    } else {
+        ("id", "a non-empty string")
+    };
+    Diagnostic::error(format!("invalid import {name}"))
+        .with_detail(format!(
+            "The import `{name}` must be {kind} that is known during the plan, and must not be \
+             sensitive or ephemeral."
+        ))
         .at(import.id.span())
 }

@@ -79,16 +79,9 @@ impl<'a> Walk<'a> {
         let after = task.resource_type.mark(&value, &effective_config(task));
         let action = match &task.prior {
             None => Action::Create,
-            Some(prior) if prior.tainted && block.lifecycle.prevent_destroy => {
-                return Err(prevented_destroy("replaces").with_detail(
-                    "The object is tainted. To keep it, run `anneal resource mark --healthy`. To \
-                     replace it, remove `prevent_destroy` from the `lifecycle` block.",
-                ));
-            }
-            Some(_) if reason.is_some() && block.lifecycle.prevent_destroy => {
-                return Err(prevented_destroy("replaces"));
-            }
+            Some(_) if reason.is_some() && block.lifecycle.skip_destroy => Action::ForgetThenCreate,
             Some(_) if reason.is_some() => {
+                self.check_protection(task, "replaces")?;
                 if self.create_before_destroy[task.detail.id] {
                     Action::CreateThenDelete
                 } else {
@@ -102,6 +95,7 @@ impl<'a> Walk<'a> {
             reason,
             replace_paths,
             import_id: task.detail.import_id.clone(),
+            import_identity: task.detail.import_identity.clone(),
             private: planned.private,
             ..task.change(action, after)
         })
@@ -130,7 +124,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Returns whether `expr`, an entry of `replace_triggered_by`, triggers a replacement. That is
-    /// the case if the plan updates or replaces the referenced resource, instance or attribute.
+    /// the case if the plan creates, updates or replaces the referenced resource, instance or attribute.
     fn is_triggered(&self, expr: &Expr, scope: &InstanceScope<'_>) -> Result<bool, Diagnostic> {
         let expr = expr.to_static()?;
         let Some(reference) = expr.references().into_iter().next() else {
@@ -159,7 +153,8 @@ impl<'a> Walk<'a> {
             Some((first, _)) if steps.is_empty() => first.abs_resource() == address.abs_resource(),
             Some((first, position)) => {
                 let ResourceChange { before, after, .. } = &self.plan.resources[*position];
-                *first == address && (path.is_empty() || differs(before, after, &Path(path.into())))
+                let is_whole = path.is_empty() || before.is_null();
+                *first == address && (is_whole || differs(before, after, &Path(path.into())))
             }
         })
     }
@@ -239,11 +234,4 @@ fn differs(before: &Value, after: &Value, path: &Path) -> bool {
 /// marks, so a change of sensitivity alone is an update.
 fn is_unchanged(before: &Value, after: &Value) -> bool {
     is_equal(before, after) && before.marked_paths() == after.marked_paths()
-}
-
-pub(super) fn prevented_destroy(verb: &str) -> Diagnostic {
-    Diagnostic::error(format!(
-        "the plan {verb} an object that has `prevent_destroy`"
-    ))
-    .with_detail("Undo the change, or remove `prevent_destroy` from the `lifecycle` block.")
 }

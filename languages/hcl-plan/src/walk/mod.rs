@@ -13,6 +13,7 @@ mod late;
 mod managed;
 mod modules;
 mod prior;
+mod protection;
 mod providers;
 mod resources;
 mod targets;
@@ -96,7 +97,7 @@ pub(crate) struct Walk<'a> {
     /// that was removed from the configuration has no node, so its deletion is recorded on the
     /// module's `Close` node.
     changed: Vec<BTreeSet<ModuleInstance>>,
-    /// The positions of the updates and replacements in `plan.resources`.
+    /// The positions of the creates, updates and replacements in `plan.resources`.
     modified: BTreeMap<InstanceAddress, usize>,
     /// In a destroy plan, the objects that have been refreshed and whose deletion is still to be
     /// planned.

@@ -33,6 +33,7 @@ impl<'a> Walk<'a> {
         let mut tasks = Vec::new();
         for (id, node, site) in self.sites(batch) {
             self.resource_instances(node.block, site);
+            self.evaluate_protection(node.block, site);
             if node.block.address.mode == ResourceMode::Ephemeral {
                 self.values.nodes[id].push(Value::dynamic().with_marks(Marks::EPHEMERAL));
             }
@@ -122,6 +123,7 @@ impl<'a> Walk<'a> {
             }
             let errors = self.report.error_count();
             let items = self.resource_instances(node.block, site);
+            self.evaluate_protection(node.block, site);
             let keys = (items.as_ref()).map(|all| all.iter().map(|it| it.key.clone()).collect());
             groups.push(Group { id, site, keys });
             let targets = &self.options.targets;
@@ -164,13 +166,14 @@ impl<'a> Walk<'a> {
             None => (None, None),
         };
         let unknown = Value::dynamic();
+        let import = self.imports.remove(&address);
         let detail = DeclaredInstance {
             id,
             node,
             site,
             item,
-
-            import_id: self.imports.remove(&address).map(|import| import.id),
+            import_id: import.as_ref().map(|import| import.id.clone()),
+            import_identity: import.and_then(|import| import.identity),
             change: None,
             value: unknown.clone(),
         };
@@ -271,7 +274,9 @@ impl<'a> Walk<'a> {
             if change.action != Action::NoOp && !self.changed[id].contains(&change.address.module) {
                 self.changed[id].insert(change.address.module.clone());
             }
-            if change.action == Action::Update || change.action.is_replace() {
+            if matches!(change.action, Action::Create | Action::Update)
+                || change.action.is_replace()
+            {
                 (self.modified).insert(change.address.clone(), self.plan.resources.len());
             }
             self.plan.resources.push(*change);

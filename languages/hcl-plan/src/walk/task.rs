@@ -55,6 +55,7 @@ pub(super) struct DeclaredInstance<'a> {
     pub(super) item: Item,
 
     pub(super) import_id: Option<String>,
+    pub(super) import_identity: Option<Value>,
     /// The planned change of a managed instance, or the deferred read of a data source.
     pub(super) change: Option<Box<ResourceChange>>,
     /// The value that expressions see when they reference this instance. Unknown until the instance
@@ -85,6 +86,8 @@ impl<'a, D> Task<'a, D> {
             identity: None,
             tainted: false,
             create_before_destroy: false,
+            skip_destroy: false,
+            prevent_destroy: false,
             dependencies: Arc::default(),
         }
     }
@@ -102,6 +105,7 @@ impl<'a, D> Task<'a, D> {
             after,
             replace_paths: Vec::new(),
             import_id: None,
+            import_identity: None,
             private: Vec::new(),
         }
     }

@@ -87,6 +87,10 @@ impl Setup {
                     identity: None,
                     tainted: false,
                     create_before_destroy: change.action == Action::CreateThenDelete,
+                    skip_destroy: (self.config.resource(&change.address.config_resource()))
+                        .is_some_and(|block| block.lifecycle.skip_destroy),
+                    prevent_destroy: (plan.prevent_destroy.get(&change.address.abs_resource()))
+                        .is_some_and(|value| *value != Some(false)),
                     dependencies: plan.dependencies[&change.address.config_resource()].clone(),
                 };
                 state.resources.insert(change.address.clone(), object);

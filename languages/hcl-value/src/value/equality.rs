@@ -24,11 +24,16 @@ impl PartialEq for Value {
 
 impl Value {
     /// Implements HCL's `==`, which never converts types. The result may be unknown, and inherits
-    /// every mark (such as sensitive) found anywhere in either operand.
+    /// every mark (such as sensitive) found anywhere in either operand. A comparison with null
+    /// reads no nested value, and so inherits only the operands' own marks.
     pub fn equals(&self, other: &Self) -> Self {
         let result = self.known_equals(other);
         let result = result.map_or_else(|| Self::unknown_not_null(Type::Bool), Self::bool);
-        result.with_marks(self.deep_marks() | other.deep_marks())
+        result.with_marks(if self.is_null() || other.is_null() {
+            self.marks() | other.marks()
+        } else {
+            self.deep_marks() | other.deep_marks()
+        })
     }
 
     /// Returns the result of [`Value::equals`] without marks, or `None` if the result is unknown.

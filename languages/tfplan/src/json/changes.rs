@@ -40,7 +40,10 @@ pub(super) fn resource_change(json: &mut Json<'_>, change: &ResourceChange) {
             json.unless_empty("replace_paths", |json| {
                 json.array(&change.replace_paths, path)
             });
-            if let Some(id) = &change.import_id {
+            if let Some(identity) = &change.import_identity {
+                json.key("importing")
+                    .object(|json| known(json.key("identity"), identity));
+            } else if let Some(id) = &change.import_id {
                 json.key("importing")
                     .object(|json| json.key("id").string(id));
             }

@@ -38,6 +38,7 @@ impl Symbol {
             Action::Update => ("~", YELLOW),
             Action::DeleteThenCreate => ("-/+", RED),
             Action::CreateThenDelete => ("+/-", RED),
+            Action::ForgetThenCreate => ("./+", YELLOW),
             Action::Delete => ("-", RED),
             Action::Forget => (".", YELLOW),
         };

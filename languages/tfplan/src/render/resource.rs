@@ -1,7 +1,7 @@
 //! Prints a resource instance: a comment on the action and its cause, and the changed attributes.
 
 use anneal_hcl_plan::{Action, ActionReason, ResourceChange};
-use anneal_hcl_syntax::quote;
+use anneal_hcl_syntax::{printable, quote};
 
 use super::blocks;
 use super::diff::{Diff, is_equivalent};
@@ -24,12 +24,19 @@ pub(super) fn change(printer: &mut Printer, change: &ResourceChange) {
     let remarks = [
         change.reason.and_then(cause).map(String::from),
         moved.map(|previous| format!("moved from {previous}")),
-        change
-            .import_id
-            .as_ref()
-            .map(|id| format!("imported from {}", quote(id))),
-        (change.import_id.is_some() && change.action.is_replace())
-            .then(|| "warning: the replacement destroys the imported object".to_owned()),
+        (change.import_id.as_ref()).map(|id| match change.import_identity {
+            Some(_) => format!("imported by the identity {}", printable(id)),
+            None => format!("imported from {}", quote(id)),
+        }),
+        if change.action == Action::ForgetThenCreate {
+            Some(
+                "the old object will not be destroyed, because lifecycle.destroy is false"
+                    .to_owned(),
+            )
+        } else {
+            (change.import_id.is_some() && change.action.is_replace())
+                .then(|| "warning: the replacement destroys the imported object".to_owned())
+        },
     ];
     for remark in remarks.into_iter().flatten() {
         printer.heading(&format!("  # ({remark})"));
@@ -88,6 +95,10 @@ pub fn cause(reason: ActionReason) -> Option<&'static str> {
         ActionReason::DeleteBecauseEnabledFalse => "because lifecycle.enabled is false",
         ActionReason::DeleteBecauseNoMoveTarget => {
             "because the resource was moved to an address that is not in the configuration"
+        }
+        ActionReason::ForgotBecauseDestroyInConfig => "because lifecycle.destroy is false",
+        ActionReason::ForgotBecauseDestroyInState => {
+            "because lifecycle.destroy was false in the last apply"
         }
         ActionReason::ReadBecauseConfigUnknown => "because some arguments are not known yet",
         ActionReason::ReadBecauseDependencyPending => "because a dependency has pending changes",

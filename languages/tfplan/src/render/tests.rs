@@ -84,6 +84,7 @@ fn change(address: &str, action: Action, before: &str, after: &str) -> ResourceC
         after: value(after),
         replace_paths: Vec::new(),
         import_id: None,
+        import_identity: None,
         private: Vec::new(),
     }
 }
@@ -235,7 +236,11 @@ fn deferred_blocks_and_deposed_objects_follow_the_summary() {
     let reason = anneal_hcl_plan::DeferralReason::UnknownInstances("count");
     plan.deferred.insert(address.config_resource(), reason);
     let key = "7".to_owned();
-    (plan.deposed).push(anneal_hcl_plan::DeposedObject { address, key });
+    (plan.deposed).push(anneal_hcl_plan::DeposedObject {
+        address,
+        key,
+        skip_destroy: false,
+    });
     let text = text_with(&plan, Options::default());
     let (_, notes) = text.split_once("1 to destroy.").unwrap();
     assert!(
@@ -254,7 +259,11 @@ fn deposed_object_of_a_forgotten_resource_is_not_listed_as_destroyed() {
     let (address, key) = (forgotten.address.clone(), "7".to_owned());
     let plan = Plan {
         resources: vec![forgotten],
-        deposed: vec![anneal_hcl_plan::DeposedObject { address, key }],
+        deposed: vec![anneal_hcl_plan::DeposedObject {
+            address,
+            key,
+            skip_destroy: false,
+        }],
         ..Plan::default()
     };
     let text = text_with(&plan, Options::default());

@@ -118,7 +118,7 @@ impl Run<'_> {
             postponed = actions::untargeted_deletions(plan, stored);
         }
         actions::add_unfinished_deletions(plan, stored, context.providers, survives);
-        plan.deposed = document::deposed(stored.stack, &postponed);
+        plan.deposed = document::deposed(context, plan, stored.stack, &postponed);
         let mut instances = actions::managed(plan, stored, imports_all)?;
         actions::retain_renames(&mut compiled, &instances);
         instances.extend(actions::outdated_data_sources(plan, stored, &compiled));

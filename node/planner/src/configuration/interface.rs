@@ -202,6 +202,10 @@ pub struct StoredInstance {
     pub is_tainted: bool,
     /// Whether an operator has cleared a taint that the provider's private data still records.
     pub is_untainted: bool,
+    /// Whether the resource was last declared with `destroy = false`.
+    pub is_retained: bool,
+    /// Whether the resource is declared with `prevent_destroy`.
+    pub prevents_destroy: bool,
     /// Whether an earlier revision has removed the resource or is replacing the object.
     pub awaits_deletion: bool,
     /// Whether a delete call was sent, but its outcome is unknown. The object may already be gone,

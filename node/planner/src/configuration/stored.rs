@@ -4,6 +4,7 @@ use std::io;
 
 use anneal_statemachine::{
     StateMachine,
+    command::DeletionPolicy,
     digest::Digest,
     id::{InstanceId, Text},
     row::{Action, InstanceRow, ObservedState, ReportedDrift},
@@ -160,6 +161,11 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
                 || resource.current.is_none_or(|it| it.id != view.id)
                 || row.delete_begun
                 || row.drift == Some(ReportedDrift::Replaced),
+            is_retained: (resource.policy)
+                .is_some_and(|policy| policy.deletion == DeletionPolicy::Retain),
+            prevents_destroy: resource.desired.is_some()
+                && (resource.policy)
+                    .is_some_and(|policy| policy.allow_destructive_repair == Some(false)),
             is_untainted: row.marked_healthy,
             is_deletion_unknown: row.delete_begun && row.observed == ObservedState::Unknown,
             is_settled: !is_deposed && resource.phase == Some(Phase::Settled),

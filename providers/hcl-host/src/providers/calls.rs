@@ -283,11 +283,18 @@ impl Call {
         reporter: &mut Reporter,
     ) -> Result<ProviderObject, String> {
         let (type_name, typed) = self.resource(&request.address)?;
+        let (id, identity) = match &request.identity {
+            Some(given) => {
+                let identity = self.session.import_identity(&type_name, given, reporter);
+                (String::new(), Some(identity.await?))
+            }
+            None => (request.id.clone(), None),
+        };
         let message = wire::ImportResourceStateRequest {
             type_name,
-            id: request.id.clone(),
+            id,
             client_capabilities: CAPABILITIES,
-            identity: None,
+            identity,
         };
         let response = self
             .session

@@ -2,6 +2,7 @@
 //! identity is a set of provider-defined attributes that identifies a remote object.
 
 use anneal_hcl_plan::{ProviderObject, ResourceIdentity};
+use anneal_hcl_value::Value;
 use anneal_terraform::CallError;
 use anneal_terraform::wire::{
     IdentitySchema, ResourceIdentityData, UpgradeResourceIdentityRequest,
@@ -58,6 +59,24 @@ impl Session {
                 json: schema.to_state(identity)?.into(),
             })
         }))
+    }
+
+    /// Encodes the `identity` of an `import` block.
+    pub(super) async fn import_identity(
+        &self,
+        type_name: &str,
+        given: &Value,
+        reporter: &mut Reporter,
+    ) -> Result<ResourceIdentityData, String> {
+        let Some(schema) = self.identity_schema(type_name).await? else {
+            let summary = format!("`{type_name}` cannot be imported by `identity`");
+            let detail = "The provider defines no identity for the type. Set `id` instead.";
+            return Err(reporter.error(&summary, detail.to_owned()));
+        };
+        schema.for_import(given).map_err(|reason| {
+            let detail = format!("The identity does not fit `{type_name}`: {reason}.");
+            reporter.error("invalid import identity", detail)
+        })
     }
 
     async fn identity_schema(&self, type_name: &str) -> Result<Option<&IdentitySchema>, String> {

@@ -222,6 +222,7 @@ fn missing_object_refreshes_to_null_and_fails_a_data_source() {
         provider: instance(None),
         address: address.clone(),
         id: "7".to_owned(),
+        identity: None,
     };
     let object = ok(plugins.import(&[request]).remove(0));
     assert_eq!(object.value.part("id").as_str(), Some("7"));
