@@ -3,6 +3,7 @@
 //! The crate sends no request to a cluster. The CLI translates each [`Command`] to its own commands.
 
 pub mod command;
+pub mod fmt;
 mod help;
 mod mode;
 mod parse;

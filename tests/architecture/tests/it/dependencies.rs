@@ -46,7 +46,16 @@ const RULES: &[Rule] = &[
     ("anneal-hcl-syntax", &[]),
     ("anneal-hcl-format", &["anneal-hcl-syntax"]),
     ("anneal-backend", &["anneal-provider-core"]),
-    ("anneal-tofu", &["anneal-output", "anneal-tfconfig"]),
+    (
+        "anneal-tofu",
+        &[
+            "anneal-atomic-file",
+            "anneal-hcl-format",
+            "anneal-hcl-syntax",
+            "anneal-output",
+            "anneal-tfconfig",
+        ],
+    ),
     (
         "anneal-hcl-functions",
         &["anneal-budget", "anneal-hcl-value"],
