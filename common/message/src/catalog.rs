@@ -464,6 +464,9 @@ messages! {
         /// Like `resource_blocked`, but the stack is being deleted.
         DeletionBlocked { resource: Text, cause: Text, reason: Text } = "deletion_blocked"
             => ("{resource} (to be deleted): {reason}");
+        /// The stack's state cannot be written to its Terraform backend.
+        StateNotPublished { stack: Text } = "state_not_published"
+            => ("the state is not published to its backend: see `anneal stack show {stack}`");
         /// Resources have drifted, and the drift policy is `report`.
         ResourcesDrifted { count: u64 } = "resources_drifted"
             => ("{count} drifted (reported, not repaired)");

@@ -175,6 +175,7 @@ pub fn merge_options(given: Option<v1::StackOptions>, before: StackOptions) -> S
         tags: before.tags,
         suspended: before.suspended,
         uuid_tag: before.uuid_tag,
+        publishes_state: before.publishes_state,
     }
 }
 

@@ -179,6 +179,8 @@ pub enum Feature {
     HeatTenants,
     /// Events store their message as a code and arguments instead of as a sentence.
     CodedEvents,
+    /// Enables `StackOptions::publishes_state` and `RecordKind::Publication`.
+    StatePublishing,
 }
 
 impl Feature {
@@ -239,6 +241,7 @@ impl Feature {
             | Self::Verification
             | Self::WorkerPolicies
             | Self::HeatTenants
+            | Self::StatePublishing
             | Self::CodedEvents => 3,
         }
     }

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use crate::id::Text;
+use crate::id::{StackId, Text};
 
 /// The type of a record's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -17,6 +17,10 @@ pub enum RecordKind {
     Webhook,
     /// The progress of a webhook's deliveries.
     Delivery,
+    /// The progress of writing a stack's state to a Terraform backend, named after the stack's id.
+    /// The state machine creates the record empty, and keeps a deleted stack until the leader has
+    /// removed the record.
+    Publication,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -24,6 +28,23 @@ pub struct RecordKey {
     pub kind: RecordKind,
     pub namespace: Text,
     pub name: Text,
+}
+
+impl RecordKey {
+    /// Returns the key of a stack's publication record.
+    pub fn publication(namespace: Text, stack: StackId) -> Self {
+        Self {
+            kind: RecordKind::Publication,
+            namespace,
+            name: stack.0.to_string().into(),
+        }
+    }
+
+    /// Returns the stack of a publication record, or `None` for any other record.
+    pub fn published_stack(&self) -> Option<StackId> {
+        let name = (self.kind == RecordKind::Publication).then_some(&self.name)?;
+        name.parse().ok().map(StackId)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -218,6 +218,7 @@ impl ApplyContext<'_> {
             if (stack.row.deleting || !stack.row.owns_name)
                 && !stack.has_pending_changes()
                 && stack.names.is_empty()
+                && !self.has_publication(id)
                 && self.expire_revisions(id, Revision(u64::MAX))
             {
                 self.remove_stack(id);

@@ -2,8 +2,9 @@
 //! review.
 
 use crate::context::ApplyContext;
+use crate::id::StackId;
 use crate::outcome::{Outcome, Rejection};
-use crate::record::{Record, RecordKind, RecordWrite};
+use crate::record::{Record, RecordKey, RecordKind, RecordWrite};
 use crate::row::{RowKey, RowValue};
 
 impl ApplyContext<'_> {
@@ -17,6 +18,34 @@ impl ApplyContext<'_> {
             expected_version: None,
         });
         self.write_records(deletions.collect());
+    }
+
+    /// Creates the publication record of a stack that publishes its state, or gives the record a new
+    /// version. The leader thus cannot remove the record for the sake of an earlier revision.
+    pub(crate) fn renew_publication(&mut self, id: StackId) {
+        let row = &self.state.stack(id).row;
+        if !row.options.publishes_state {
+            return;
+        }
+        let key = RecordKey::publication(row.namespace.clone(), id);
+        let stored = self.state.records.get(key.kind, &key.namespace, &key.name);
+        let value = Some(
+            stored
+                .map(|record| record.value.clone())
+                .unwrap_or_default(),
+        );
+        self.write_records(vec![RecordWrite {
+            key,
+            value,
+            expected_version: None,
+        }]);
+    }
+
+    /// Returns whether the leader has yet to finish with the stack's backend.
+    pub(super) fn has_publication(&self, id: StackId) -> bool {
+        let key = RecordKey::publication(self.state.stack(id).row.namespace.clone(), id);
+        let stored = self.state.records.get(key.kind, &key.namespace, &key.name);
+        stored.is_some()
     }
 
     /// Applies all of `writes`, or none if a record does not have the expected version.
@@ -33,6 +62,9 @@ impl ApplyContext<'_> {
         for RecordWrite { key, value, .. } in writes {
             let Some(value) = value else {
                 self.state.records.remove(&key);
+                if let Some(stack) = key.published_stack() {
+                    self.schedule_stack_check(stack);
+                }
                 self.remove(RowKey::Record(key.into()));
                 continue;
             };

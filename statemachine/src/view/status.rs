@@ -77,7 +77,9 @@ pub(crate) fn can_progress(state: &State, stack: &Stack) -> bool {
     // The last phase of deleting a stack removes its revision history in batches. Count that as
     // progress although no action is running.
     let expires_history = stack.row.deleting && !stack.expired_history.is_empty();
-    if stack.running > 0 || expires_history {
+    // An empty stack that is being deleted waits only for the leader to publish the empty state.
+    let is_empty = stack.row.deleting && stack.names.is_empty();
+    if stack.running > 0 || expires_history || is_empty {
         return true;
     }
     match stack.blocker() {

@@ -1,9 +1,14 @@
 //! Tests for namespace records.
 
 use anneal_statemachine::StateMachine;
-use anneal_statemachine::command::{Command, CommandKind, Stamp};
+use anneal_statemachine::command::{
+    Change, ChangeStack, Command, CommandKind, Difference, StackOptions, Stamp,
+};
+use anneal_statemachine::id::RequestId;
 use anneal_statemachine::outcome::{Outcome, Rejection};
 use anneal_statemachine::record::{RecordKey, RecordKind, RecordWrite};
+
+use crate::member::Member;
 
 fn write(namespace: &str, value: Option<&'static str>, version: Option<u64>) -> RecordWrite {
     RecordWrite {
@@ -79,4 +84,49 @@ fn recovery_discards_reviews_and_keeps_other_records() {
     machine.apply(2, Command { stamp, kind });
     assert_eq!(machine.records(RecordKind::Plan, None).count(), 0);
     assert_eq!(values(&machine, None), [b"a"]);
+}
+
+#[test]
+fn deleted_stack_remains_until_its_publication_record_is_removed() {
+    let change = |request, change| {
+        CommandKind::ChangeStack(ChangeStack {
+            request: RequestId([request; 16]),
+            namespace: "web".into(),
+            name: "shop".into(),
+            author: None,
+            change,
+            credentials: None,
+        })
+    };
+    let difference = Difference {
+        options: Some(StackOptions {
+            publishes_state: true,
+            ..StackOptions::default()
+        }),
+        ..Difference::default()
+    };
+    let mut member = Member::new();
+    member.apply(change(1, Change::Create { difference }));
+    let id = member.machine.stack_named("web", "shop").unwrap();
+    let created = member.machine.publication(id).unwrap().version;
+    let converged = member.machine.objects_version(id).unwrap();
+
+    member.apply(change(2, Change::Delete { base: None }));
+    let mut member = member.restarted();
+    assert!(member.machine.stack(id).unwrap().can_progress);
+    assert_ne!(member.machine.objects_version(id).unwrap(), converged);
+
+    let remove = |version| CommandKind::WriteRecords {
+        request: None,
+        writes: vec![RecordWrite {
+            key: RecordKey::publication("web".into(), id),
+            value: None,
+            expected_version: Some(version),
+        }],
+        audit: None,
+    };
+    member.apply(remove(created));
+    let version = member.machine.publication(id).unwrap().version;
+    member.apply(remove(version));
+    assert!(member.machine.stack(id).is_none());
 }

@@ -68,6 +68,7 @@ pub(crate) fn snapshot_stack(
         out_of_date: Vec::new(),
         verified_ms: view.row.verification.verified_ms,
         unreadable: view.row.verification.unreadable,
+        publication: None,
     };
     Some(StackSnapshot {
         stack,

@@ -312,6 +312,7 @@ pub(super) fn options(options: &StackOptions) -> proto::StackOptions {
         suspended: options.suspended,
         allow_destructive_repair: options.allow_destructive_repair,
         uuid_tag: options.uuid_tag,
+        publishes_state: options.publishes_state,
     }
 }
 
@@ -332,6 +333,7 @@ pub(super) fn read_options(options: proto::StackOptions) -> Result<StackOptions,
         suspended: options.suspended,
         allow_destructive_repair: options.allow_destructive_repair,
         uuid_tag: options.uuid_tag,
+        publishes_state: options.publishes_state,
     })
 }
 

@@ -17,6 +17,7 @@ pub(super) fn kind(kind: RecordKind) -> u64 {
         RecordKind::Plan => 3,
         RecordKind::Webhook => 4,
         RecordKind::Delivery => 5,
+        RecordKind::Publication => 6,
     }
 }
 
@@ -27,6 +28,7 @@ pub(super) fn read_kind(number: u64) -> Result<RecordKind, DecodeError> {
         3 => Ok(RecordKind::Plan),
         4 => Ok(RecordKind::Webhook),
         5 => Ok(RecordKind::Delivery),
+        6 => Ok(RecordKind::Publication),
         _ => Err(DecodeError::Unknown {
             field: "record kind",
             value: number.to_string(),

@@ -1,7 +1,7 @@
 //! Sample commands and rows for namespace records.
 
 use anneal_statemachine::{
-    command::CommandKind,
+    command::{Change, ChangeStack, CommandKind, Difference, StackOptions},
     outcome::{Outcome, Rejection},
     record::{Record, RecordAudit, RecordKey, RecordKind, RecordWrite},
     row::{RowKey, RowValue},
@@ -43,7 +43,29 @@ pub(crate) fn commands() -> Vec<(&'static str, CommandKind)> {
         writes: vec![write(RecordKind::Delivery, Some("value"), Some(7))],
         audit: None,
     };
+    let publication = CommandKind::WriteRecords {
+        request: None,
+        writes: vec![write(RecordKind::Publication, None, Some(7))],
+        audit: None,
+    };
+    let difference = Difference {
+        options: Some(StackOptions {
+            publishes_state: true,
+            ..StackOptions::default()
+        }),
+        ..Difference::default()
+    };
+    let publishing = CommandKind::ChangeStack(ChangeStack {
+        request: request(),
+        namespace: "web".into(),
+        name: "shop".into(),
+        author: None,
+        change: Change::Create { difference },
+        credentials: None,
+    });
     vec![
+        ("write_publication", publication),
+        ("create_publishing_stack", publishing),
         ("write_records", requested),
         ("write_records_by_leader", automatic),
     ]

@@ -378,6 +378,8 @@ pub struct StackOptions {
     /// The cluster's part of the UUID that `OS::stack_id` returns. Never changes. `None` if the
     /// stack predates feature level 3, in which case its objects may contain its numeric id.
     pub uuid_tag: Option<u32>,
+    /// Whether the leader writes the stack's state to a Terraform backend.
+    pub publishes_state: bool,
 }
 
 impl Default for StackOptions {
@@ -393,6 +395,7 @@ impl Default for StackOptions {
             suspended: false,
             allow_destructive_repair: false,
             uuid_tag: None,
+            publishes_state: false,
         }
     }
 }

@@ -112,6 +112,12 @@ impl CommandKind {
         {
             change.credentials = None;
         }
+        if level < Feature::StatePublishing.since()
+            && let Some(difference) = difference_of(&mut self)
+            && let Some(options) = &mut difference.options
+        {
+            options.publishes_state = false;
+        }
         if level < Feature::RevisionAuthors.since() {
             match &mut self {
                 CommandKind::ChangeStack(change) => change.author = None,

@@ -81,6 +81,7 @@ impl ApplyContext<'_> {
             }
             self.wake_held(id);
         }
+        self.renew_publication(id);
         self.cancel_order(id);
         self.accept_consent(id, &difference.consent);
         self.clear_failures(id);
