@@ -263,8 +263,8 @@ compare/heat-updates: openstack-cloud debug-binary ## Compare updates with real 
 compare/heat-imports: openstack-cloud debug-binary ## Move objects with edge values from real Heat, and require empty plans; source an administrator's openrc first (ONLY=pattern)
 	@PYTHONPATH=tests/heat python3 -B -m differential import --anneal "$(DEBUG_BINARY)" --only "$$ONLY"
 
-HCL_FLAGS = $(if $(REGISTRY),--registry "$(REGISTRY)") \
-	--moto "$$(command -v moto_server || scripts/moto.sh "$(CARGO_TARGET_DIR)/demo-aws/moto")"
+MOTO_FLAG = --moto "$$(command -v moto_server || scripts/moto.sh "$(CARGO_TARGET_DIR)/demo-aws/moto")"
+HCL_FLAGS = $(if $(REGISTRY),--registry "$(REGISTRY)") $(MOTO_FLAG)
 
 compare/hcl: debug-binary ## Compare plans with those of tofu for the Terraform configurations in DIRS (REGISTRY=DIR holds registry modules)
 	@python3 -B tests/hcl/compare.py --anneal "$(DEBUG_BINARY)" --cache "$(CARGO_TARGET_DIR)/hcl" $(HCL_FLAGS) \
@@ -291,6 +291,17 @@ compare/hcl-openstack: openstack-cloud debug-binary ## Move a network and a serv
 compare/hcl-expressions: ## Compare the results of 100,000 random expressions with those of tofu
 	@$(BUILD) --release --locked -p anneal-hcl-eval --example answers
 	@python3 -B tests/hcl/expressions/compare.py --cases 100000 --anneal "$(CARGO_TARGET_DIR)/release/examples/answers"
+
+TOFU_TOOLS = $(CARGO_TARGET_DIR)/tofu-tools
+
+compare/fmt: debug-binary ## Compare fmt with tofu's on ten public repositories and on mangled copies (CLONES=DIR holds OWNER/NAME/; ONLY=pattern)
+	@python3 -B tests/hcl/fmt.py --anneal "$(DEBUG_BINARY)" --only "$$ONLY" --seed $(SEED) \
+		--clones "$(or $(CLONES),$(CARGO_TARGET_DIR)/fmt-repositories)"
+
+compare/wrappers: debug-binary ## Run Terragrunt, Ansible, tftest and conftest on Anneal, and share remote states with tofu (needs micromamba; ONLY=pattern)
+	@scripts/conda.sh "$(TOFU_TOOLS)" opentofu terragrunt conftest rclone terraform-provider-aws terraform-provider-random
+	@python=$$(scripts/venv.sh wrappers) && PYTHONPATH=tests/hcl "$$python" -B tests/hcl/wrappers --anneal "$(DEBUG_BINARY)" \
+		--tools "$(TOFU_TOOLS)" $(MOTO_FLAG) --only "$$ONLY" $(if $(ENGINE),--engine "$(ENGINE)")
 
 # The recipes of `make bench NAME=x`.
 
