@@ -65,7 +65,11 @@ impl ConfigurationRequest {
         let files = self.files.iter().map(|file| (Kind::File, file.clone()));
         let state = self.terraform_state.clone();
         let state = state.map(|state| (Kind::TerraformState, state));
-        files.chain(state).collect()
+        let settings = self.header.configuration.as_ref();
+        let guard = settings.and_then(v1::Configuration::version_guard);
+        let guard = guard.map(|name| (Kind::VersionGuard, Text::new(name, Bytes::new())));
+        // The guard comes first, so that an older member refuses before the files are uploaded.
+        guard.into_iter().chain(files).chain(state).collect()
     }
 }
 

@@ -1,10 +1,11 @@
 //! Protobuf definitions for the client API, engine and peer traffic, and the durable log format.
 //!
-//! Every module except [`codes`] is generated from `proto/proto/*.proto`, where each message is
+//! Every public module except [`codes`] is generated from `proto/proto/*.proto`, where each message is
 //! documented. This crate does not depend on the state machine: crates that use both convert
 //! between the types themselves.
 
 pub mod codes;
+mod configuration;
 
 /// The id given to a signal that a scaling policy receives while its stack is suspended. A signal
 /// with this id never triggers scaling.

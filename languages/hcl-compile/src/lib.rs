@@ -41,4 +41,6 @@ pub mod trace;
 pub use encode::is_hcl_body;
 pub use evaluator::{HclEvaluator, output_references, output_value};
 pub use record::InstanceRecord;
-pub use stack::{Compilation, CompileOptions, LANGUAGE, compile, compile_destroy, is_auxiliary};
+pub use stack::{
+    Compilation, CompileOptions, LANGUAGE, compile, compile_destroy, compile_refresh, is_auxiliary,
+};

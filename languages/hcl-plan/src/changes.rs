@@ -69,6 +69,8 @@ pub struct Plan {
     /// address. As in Terraform, the changes of such a plan do not show moves.
     pub hidden_moves: BTreeMap<InstanceAddress, InstanceAddress>,
     pub coverage: Coverage,
+    /// Whether the plan only records `drift` and `outputs`. Such a plan has no `resources`.
+    pub is_refresh_only: bool,
     /// The part of each module that an incremental plan can skip. Empty unless
     /// [`Options::omitted`](crate::Options::omitted) is set.
     pub interiors: BTreeMap<ModulePath, Interior>,
@@ -93,8 +95,8 @@ impl Plan {
     }
 
     /// Returns whether any instance of `block` is within the scope of the plan, meaning that the
-    /// block is neither deferred nor excluded by `-target`. The configuration need not declare the
-    /// block.
+    /// block is neither deferred nor left out by `-target` or `-exclude`. The configuration need
+    /// not declare the block.
     pub fn covers(&self, block: &ConfigResource) -> bool {
         !self.deferred.contains_key(block) && self.coverage.includes(block)
     }
@@ -155,8 +157,8 @@ impl Plan {
         }
     }
 
-    /// Returns whether applying the plan would change, move or import an object, or change an
-    /// output.
+    /// Returns whether applying the plan would change, move or import an object, change an output,
+    /// or record the drift of a refresh-only plan.
     pub fn has_changes(&self) -> bool {
         let changes = |change: &ResourceChange| {
             !matches!(change.action, Action::NoOp | Action::Open)
@@ -164,6 +166,7 @@ impl Plan {
                 || change.import_id.is_some()
         };
         self.resources.iter().any(changes)
+            || (self.is_refresh_only && !self.drift.is_empty())
             || self.outputs.values().any(|it| it.action != Action::NoOp)
     }
 }

@@ -49,28 +49,42 @@ impl fmt::Display for DeferralReason {
     }
 }
 
-/// Describes which resource instances a plan includes when `-target` is used. The default includes
-/// all instances.
+/// Describes which resource instances a plan includes when `-target` or `-exclude` is used. The
+/// default includes all instances.
 #[derive(Clone, Debug, Default)]
 pub struct Coverage {
     pub(crate) targets: Vec<Target>,
     /// The blocks that `-target` includes indirectly, with all their instances. These are the
     /// dependencies of the targets or, in a destroy plan, their dependents.
     pub(crate) related: BTreeSet<ConfigResource>,
+    pub(crate) excludes: Vec<Target>,
+    /// The blocks that `-exclude` leaves out with all their instances, directly or indirectly.
+    pub(crate) excluded: BTreeSet<ConfigResource>,
     /// The current addresses of objects whose move is postponed because the destination block is
-    /// deferred. These objects are left out of this plan.
+    /// deferred or excluded. These objects are left out of this plan.
     pub(crate) unmoved: BTreeSet<InstanceAddress>,
 }
 
 impl Coverage {
     pub(crate) fn includes(&self, block: &ConfigResource) -> bool {
-        self.includes_whole(block) || self.targets.iter().any(|it| it.may_contain(block))
+        !self.excluded.contains(block)
+            && (self.includes_whole(block) || self.targets.iter().any(|it| it.may_contain(block)))
     }
 
     pub(crate) fn includes_instance(&self, address: &InstanceAddress) -> bool {
         !self.unmoved.contains(address)
+            && !self.excludes_instance(address)
             && (self.includes_whole(&address.config_resource())
                 || self.targets.iter().any(|it| it.contains(address)))
+    }
+
+    pub(crate) fn excludes_instance(&self, address: &InstanceAddress) -> bool {
+        !self.excludes.is_empty()
+            && (self.excluded.contains(&address.config_resource())
+                || self
+                    .excludes
+                    .iter()
+                    .any(|exclude| exclude.contains(address)))
     }
 
     fn includes_whole(&self, block: &ConfigResource) -> bool {

@@ -33,6 +33,11 @@ pub struct Options {
     pub variables: InputValues,
     /// If not empty, restricts the plan to these objects and their dependencies.
     pub targets: Vec<Target>,
+    /// Leaves these objects and their dependents out of the plan. A destroy plan leaves out their
+    /// dependencies instead. Cannot be combined with `targets`.
+    pub excludes: Vec<Target>,
+    /// Only reads the objects and evaluates the outputs. The plan has drift, but no changes.
+    pub refresh_only: bool,
     /// Instances to replace even if they have no changes.
     pub replace: Vec<InstanceAddress>,
     /// Plans the deletion of every object.
@@ -54,6 +59,13 @@ pub struct Options {
     /// The provider configurations with which stored objects were last applied. The plan uses these
     /// only to delete or forget an object whose provider instance is no longer declared.
     pub stored_providers: BTreeMap<ProviderInstance, Value>,
+}
+
+impl Options {
+    /// Returns whether `targets` or `excludes` limit the plan.
+    pub(crate) fn is_limited(&self) -> bool {
+        !(self.targets.is_empty() && self.excludes.is_empty())
+    }
 }
 
 /// Tells the planner which objects and configurations are unchanged since their last apply, so that

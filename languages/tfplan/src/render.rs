@@ -43,7 +43,7 @@ pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Re
     let drift = plan
         .drift
         .iter()
-        .filter(|change| resource::is_notable_drift(change));
+        .filter(|change| plan.is_refresh_only || resource::is_notable_drift(change));
     for (index, change) in drift.enumerate() {
         if index == 0 {
             printer.heading("These objects were changed outside of Anneal:");
@@ -64,6 +64,12 @@ pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Re
             printer.flush(out)?;
         }
         printer.heading(&format!("Plan: {}.", totals(plan)));
+    } else if plan.is_refresh_only && plan.has_changes() {
+        printer.heading(
+            "This is a refresh-only plan. Applying records these values, and changes no object.",
+        );
+    } else if plan.is_refresh_only {
+        printer.heading("No changes. Your infrastructure still matches the configuration.");
     } else if !plan.deposed.is_empty() {
         printer.heading("Only the old objects of earlier replacements remain.");
     } else if plan.has_changes() {

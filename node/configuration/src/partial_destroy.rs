@@ -1,5 +1,5 @@
-//! Determines which resources and outputs stay declared after a destroy with `--target`. They keep
-//! their stored definitions and are not recompiled.
+//! Determines which resources and outputs stay declared after a destroy with `--target` or
+//! `--exclude`. They keep their stored definitions and are not recompiled.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

@@ -10,7 +10,7 @@ use anneal_hcl_config::address::InstanceAddress;
 use anneal_hcl_config::{InputValues, Loaded};
 use anneal_hcl_plan::{Plan, ResourceChange};
 use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::json;
+use anneal_hcl_value::{Name, Value, json};
 use anneal_plan::{Base, RecordedChange, Reviewed, Stale};
 use anneal_planner::configuration::{
     ConfigurationRequest, InstanceAction, PlannedInstance, Purpose, RecordedDrift,
@@ -99,7 +99,9 @@ impl Record {
         let is_observed = request.stack.is_some_and(|it| it.observed_ms.is_some());
         // If the working directory was lost, refresh instead of trusting earlier drift checks.
         // Their results may be based on files that no longer exist.
-        let trusts = is_observed && !is_directory_lost && !request.header.refresh;
+        let settings = request.header.configuration.as_ref();
+        let reads_all = request.header.refresh || settings.is_some_and(|it| it.refresh_only);
+        let trusts = is_observed && !is_directory_lost && !reads_all;
         let run = RunRecord {
             time: reviewed.map_or(now, |it| it.run.time),
             seed: reviewed.map_or_else(rand::random, Self::seed).to_vec(),
@@ -166,11 +168,37 @@ impl Record {
             }
             self.plan.changes.insert(instance.name.clone(), change);
         }
+        if plan.is_refresh_only {
+            self.set_drift(plan);
+        }
         let names = stored.stack.declared.iter().map(String::as_str);
         let names: BTreeSet<_> = names.chain(stored.current.keys().copied()).collect();
         let is_unfinished = |name: &&str| stored.current.get(name).is_none_or(|it| !it.is_settled);
         let unfinished = names.into_iter().filter(is_unfinished);
         self.plan.unfinished = unfinished.map(str::to_owned).collect();
+    }
+
+    /// Records the changed arguments that a refresh-only plan shows. Read-only attributes do not
+    /// count, because some have a different value at every read.
+    fn set_drift(&mut self, plan: &Plan) {
+        for drift in plan.drift.iter().filter(|drift| !drift.after.is_null()) {
+            let attributes = drift.schema.block.attributes.iter();
+            let read_only = attributes.filter(|(_, it)| !it.optional && !it.required);
+            let read_only = Vec::from_iter(read_only.map(|(name, _)| name.to_string()));
+            let is_changed = |(name, after): (&Name, &Value)| {
+                let before = drift.before.get(name);
+                before.is_none_or(|before| before.known_equals(after) != Some(true))
+                    && !read_only.iter().any(|other| **other == **name)
+            };
+            if drift.after.entries().iter().any(is_changed) {
+                let mut change = RecordedChange {
+                    action: "refresh".to_owned(),
+                    ..RecordedChange::default()
+                };
+                describe(&mut change, drift, &read_only);
+                (self.plan.changes).insert(drift.address.to_resource_name(), change);
+            }
+        }
     }
 
     /// Fails if this plan differs from the `reviewed` plan.

@@ -4,6 +4,7 @@ mod changes;
 mod directory;
 mod incremental;
 mod late;
+mod refresh;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -98,6 +99,10 @@ impl Run<'_> {
         reviewed: Option<&Record>,
         diagnostics: &mut Diagnostics,
     ) -> Result<Attempt<ConfigurationPlan>, Failure> {
+        let has_replace = !self.request.header.replace.is_empty();
+        if let Some(conflict) = self.configuration.conflict(has_replace) {
+            return Err(SubmitError::Argument(conflict.to_owned()).into());
+        }
         let is_directory_lost = self.directory.lost_on().is_some();
         let repeated = Record::repeated(self.request);
         let earlier = repeated.as_ref().or(reviewed);
@@ -305,6 +310,8 @@ impl Run<'_> {
         };
         Ok(Options {
             targets: parse_addresses("--target", &self.configuration.targets)?,
+            excludes: parse_addresses("--exclude", &self.configuration.excludes)?,
+            refresh_only: self.configuration.refresh_only,
             replace: parse_addresses("--replace", &self.request.header.replace)?,
             destroy: self.configuration.destroy,
             skip_refresh: self.configuration.skip_refresh,
@@ -342,8 +349,10 @@ impl Run<'_> {
             return notes;
         };
         if !stack.is_converged {
-            let effect = if self.configuration.targets.is_empty() {
+            let effect = if !self.configuration.is_partial() {
                 "Applying continues its work."
+            } else if self.configuration.targets.is_empty() {
+                "Its work that this plan does not show is left to a later plan."
             } else {
                 "Its work outside the targets is left to a later plan."
             };
@@ -368,8 +377,9 @@ impl Run<'_> {
             Purpose::Apply { record } => Some(id_of(record)),
         };
         let (stack, destroy) = (self.request.stack, self.configuration.destroy);
-        let deletes_stack = destroy && self.configuration.targets.is_empty();
-        let changes_stack = stack.map_or(!destroy, |it| !it.is_converged || deletes_stack);
+        let deletes_stack = self.configuration.destroys_stack();
+        let creates_stack = !destroy && !plan.is_refresh_only;
+        let changes_stack = stack.map_or(creates_stack, |it| !it.is_converged || deletes_stack);
         let changes_stack = changes_stack || !plan.deposed.is_empty();
         let refreshed = !self.configuration.skip_refresh && !record.run.trusts_observations;
         let observed_ms = stack.and_then(|it| it.observed_ms).filter(|_| !refreshed);
@@ -393,6 +403,7 @@ impl Run<'_> {
             retained: changes.retained,
             instances: changes.instances,
             postponed: changes.postponed,
+            refreshed: changes.refreshed,
             resources: Vec::new(),
             blocks: changes.blocks,
             unchanged_modules: Vec::new(),

@@ -28,11 +28,11 @@ pub(crate) fn read(
             );
         return Err(error.into());
     }
-    if configuration.destroy || !configuration.targets.is_empty() {
-        let error = Diagnostic::error("cannot import a state file with -destroy or -target")
+    if configuration.destroy || configuration.is_partial() {
+        let error = Diagnostic::error("cannot import a state file with -destroy or a partial plan")
             .with_detail(
-                "Import the whole state first, by running the command without -destroy \
-                and -target.",
+                "Import the whole state first, by running the command without -destroy, \
+                -target, -exclude and -refresh-only.",
             );
         return Err(error.into());
     }

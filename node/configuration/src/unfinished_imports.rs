@@ -35,10 +35,10 @@ pub(crate) fn check_continued(
     };
     let summary = format!("the import of {address} is unfinished, and this plan leaves it out");
     Err(Diagnostic::error(summary).with_detail(
-        "Finish the import first: declare the resource at this address, and apply without -target \
-         or -destroy. If the object no longer exists, cancel its import with `anneal resource \
-         resolve STACK ADDRESS --absent`. To start over, run `anneal stack abandon`, which \
-         deletes no object.",
+        "Finish the import first: declare the resource at this address, and apply without -target, \
+         -exclude, -refresh-only or -destroy. If the object no longer exists, cancel its import \
+         with `anneal resource resolve STACK ADDRESS --absent`. To start over, run `anneal stack \
+         abandon`, which deletes no object.",
     ))
 }
 

@@ -267,7 +267,7 @@ impl PartialFile {
             Kind::Environment => ("environment", limits.text_bytes, TEMPLATE_FLAG),
             Kind::PlanRecord => ("plan record", limits.text_bytes, TEMPLATE_FLAG),
             Kind::TerraformState => ("state file", limits.text_bytes, TEMPLATE_FLAG),
-            Kind::Template | Kind::Export | Kind::Unspecified => {
+            Kind::Template | Kind::Export | Kind::VersionGuard | Kind::Unspecified => {
                 ("template", limits.text_bytes, TEMPLATE_FLAG)
             }
         };
@@ -448,7 +448,7 @@ impl SubmissionReceiver {
         for text in self.files {
             match text.kind {
                 Kind::Template | Kind::Unspecified => document = Some(text.into_file()),
-                Kind::PlanRecord | Kind::TerraformState => {
+                Kind::PlanRecord | Kind::TerraformState | Kind::VersionGuard => {
                     let message = "a saved plan or a state file can only be submitted with a \
                         Terraform configuration: set `configuration` in the request header";
                     return Err(SubmitError::Argument(message.to_owned()));

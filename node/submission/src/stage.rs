@@ -74,6 +74,10 @@ pub fn check(difference: &Difference) -> Result<(), TooLarge> {
     if head + parameters + imports > MAX_UNSPLITTABLE_BYTES {
         return too_large("bytes in the state of the imported objects".into());
     }
+    let mut items = difference.consent.plan_items().iter();
+    if let Some(item) = items.find(|item| plan_size(item) > MAX_UNSPLITTABLE_BYTES) {
+        return too_large(format!("bytes in the state of resource {}", item.name));
+    }
     match difference
         .set
         .iter()
@@ -210,7 +214,12 @@ fn removal_size(name: &Text) -> usize {
 }
 
 fn plan_size(item: &PlanItem) -> usize {
-    removal_size(&item.name) + item.result.as_ref().map_or(0, |result| result.len())
+    let refreshed = item.refresh.as_deref().map_or(0, |refresh| {
+        let values = refresh.values.iter();
+        let values = values.map(|value| value.bytes.len() + ITEM_OVERHEAD);
+        values.sum::<usize>() + refresh.private.as_ref().map_or(0, |private| private.len())
+    });
+    removal_size(&item.name) + item.result.as_ref().map_or(0, |result| result.len()) + refreshed
 }
 
 fn set_size(set: &SetResource) -> usize {

@@ -26,7 +26,7 @@ pub use consent::{
 pub use engine::{AssignItem, AssignWork, RegisterEngine, RetryPolicy};
 pub use hook::{Hook, Hooks};
 pub use order::{PlannedStep, StepActions};
-pub use plan::{ConfigurationSteps, Directive, Plan, PlanItem};
+pub use plan::{ConfigurationSteps, Directive, Plan, PlanItem, Refresh};
 pub use report::{
     ActionResult, DriftObservation, ErrorClass, Failure, ObserveItem, PartialObject, ProbeResult,
     ReportItem, ReportedObject, SignalWait, Value,

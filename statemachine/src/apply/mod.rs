@@ -21,6 +21,7 @@ mod pause;
 mod plan;
 mod planned;
 mod records;
+mod refresh;
 mod report;
 mod request;
 mod resubmit;

@@ -1,6 +1,7 @@
 //! Applies a [`Plan`]: voids the stack's unused permits, and records those that the plan lists.
 
 use crate::apply::planned::check_idle;
+use crate::apply::refresh::check_refresh;
 use crate::command::{Consent, Directive, Plan, PlanItem};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
@@ -63,6 +64,9 @@ impl ApplyContext<'_> {
         self.update_grants(GrantUpdate::Planned(id, item.actions));
         if let Some(result) = &item.result {
             self.set_planned_result(id, Some(result.clone()));
+        }
+        if let Some(refresh) = &item.refresh {
+            self.store_refresh(stack, refresh);
         }
         if let Some((instance, directive)) = item.directive
             && self.state.belongs_to(instance, stack)
@@ -185,7 +189,12 @@ pub(crate) fn check_plan_items<'p>(
     items: impl Iterator<Item = &'p PlanItem>,
 ) -> Result<(), Rejection> {
     use Directive::{Forget, Mark, Restore, Taint, Unmark};
-    let directives = items.filter_map(|item| item.directive);
+    let mut directives = Vec::new();
+    for item in items {
+        check_refresh(state, item)?;
+        directives.extend(item.directive);
+    }
+    let directives = directives.into_iter();
     let urgent =
         directives.filter(|(_, kind)| matches!(kind, Forget | Taint | Restore | Mark | Unmark));
     check_idle(state, urgent.map(|(id, _)| id))

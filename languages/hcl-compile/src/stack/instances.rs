@@ -33,9 +33,13 @@ pub(super) type Terms<'a> = BTreeMap<&'a InstanceAddress, Term>;
 
 /// Selects the planned instances to compile into resources of the stack. Also returns each
 /// instance's symbolic value, which is substituted wherever an expression references the instance.
+///
+/// An instance that the plan leaves out of a planned block also gets a value, if the stack has
+/// `declared` the instance.
 pub(super) fn collect<'a>(
     context: Context<'a>,
     plan: &'a Plan,
+    declared: &BTreeSet<String>,
 ) -> Result<(Vec<Instance<'a>>, Terms<'a>), Diagnostic> {
     let blocks = plan.dependencies.keys();
     let live = with_dependents(
@@ -73,9 +77,15 @@ pub(super) fn collect<'a>(
             let Some((&address, &(provider, value))) = found else {
                 if plan.covers_instance(&wanted) {
                     return Err(not_planned(&wanted));
-                } else {
-                    continue;
                 }
+                let name = wanted.to_resource_name();
+                let stored = plan.prior_state.resources.get_key_value(&wanted);
+                if let Some((address, object)) = stored.filter(|_| declared.contains(&name)) {
+                    let (_, unknown) = schema_and_estimate(context, &object.provider, block)?;
+                    let estimate = with_marks_of(&unknown, &object.value);
+                    terms.insert(address, Term::resource(name.into(), estimate));
+                }
+                continue;
             };
             if !live.contains(&declaration) && value.is_wholly_known() {
                 terms.insert(address, value.clone().into());

@@ -77,7 +77,7 @@ pub struct CompileOptions {
 pub struct Compilation {
     pub compiled: Compiled,
     /// The names of existing resources that carry over unchanged from the previous revision,
-    /// because they are postponed to a later plan or excluded by `-target`.
+    /// because they are postponed to a later plan, or left out by `-target` or `-exclude`.
     pub retained: BTreeSet<String>,
     /// The blocks that are deferred to a later plan, each with the reason. Such a block was
     /// planned, but cannot be compiled until more values are known, or depends on another deferred
@@ -136,12 +136,33 @@ pub fn compile_destroy(
     })
 }
 
+/// Compiles a refresh-only plan to a stack that has only outputs. `retained` names the resources
+/// that stay in the stack with their stored definitions.
+///
+/// # Errors
+///
+/// Returns an error if an output cannot be stored.
+pub fn compile_refresh(
+    context: Context<'_>,
+    plan: &Plan,
+    options: &CompileOptions,
+    retained: &BTreeSet<String>,
+) -> Result<Compiled, Diagnostic> {
+    budget::metered(&Limits::default(), || {
+        let mut compiler = Compiler::new(context, plan, options, &[], BTreeMap::new());
+        Ok(Compiled {
+            outputs: compiler.refreshed_outputs(retained)?,
+            ..compiler.declaration()?
+        })
+    })
+}
+
 fn compile_stack(
     context: Context<'_>,
     plan: &Plan,
     options: &CompileOptions,
 ) -> Result<Compilation, Diagnostic> {
-    let (instances, terms) = instances::collect(context, plan)?;
+    let (instances, terms) = instances::collect(context, plan, &options.declared)?;
     let mut compiler = Compiler::new(context, plan, options, &instances, terms);
     let mut resources = compiler.instances(&instances)?;
     compiler

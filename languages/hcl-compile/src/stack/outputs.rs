@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use anneal_definition::value::Value as Plain;
 use anneal_definition::{CompiledOutput, Reference, body};
 use anneal_hcl_config::Output;
-use anneal_hcl_config::address::{ModuleInstance, ModulePath};
+use anneal_hcl_config::address::{InstanceAddress, ModuleInstance, ModulePath};
+use anneal_hcl_plan::Action;
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::{Name, Step};
 
@@ -29,6 +30,12 @@ impl Compiler<'_> {
         retained: &BTreeSet<String>,
     ) -> Result<(Vec<CompiledOutput>, BTreeSet<String>), Diagnostic> {
         let (mut outputs, mut deferred) = (Vec::new(), BTreeSet::new());
+        let exists = |it: &Reference| is_compiled(&it.resource) || retained.contains(&it.resource);
+        let is_deferred = |reference: &Reference| {
+            let address = InstanceAddress::from_resource_name(&reference.resource);
+            address.is_some_and(|address| self.deferred.contains_key(&address.config_resource()))
+        };
+        let is_usable = |reference: &Reference| exists(reference) && !is_deferred(reference);
         for (name, output) in &self.context.config.root().module.outputs {
             let encoded = match self
                 .plan
@@ -36,9 +43,7 @@ impl Compiler<'_> {
                 .contains_key(name)
                 .then(|| self.output(output))
             {
-                Some(Ok(encoded)) if encoded.1.iter().all(|it| is_compiled(&it.resource)) => {
-                    Some(encoded)
-                }
+                Some(Ok(encoded)) if encoded.1.iter().all(is_usable) => Some(encoded),
                 Some(Ok(_) | Err(Obstacle::Deferred(_))) => {
                     deferred.insert(name.to_string());
                     None
@@ -46,8 +51,6 @@ impl Compiler<'_> {
                 Some(Err(obstacle)) => return Err(rejection(obstacle).or_at(&output.span)),
                 None => None,
             };
-            let exists =
-                |it: &Reference| is_compiled(&it.resource) || retained.contains(&it.resource);
             let stored = || {
                 self.stored_output(name)
                     .filter(|(_, references)| references.iter().all(exists))
@@ -66,6 +69,39 @@ impl Compiler<'_> {
         Ok((outputs, deferred))
     }
 
+    /// Stores the outputs of a refresh-only plan as constants, because their expressions may use
+    /// resources that the stack does not declare yet. An unknown value becomes null, as in OpenTofu.
+    ///
+    /// An output keeps its stored definition if the plan leaves the output out, or cannot have
+    /// changed its value.
+    pub(super) fn refreshed_outputs(
+        &self,
+        retained: &BTreeSet<String>,
+    ) -> Result<Vec<CompiledOutput>, Diagnostic> {
+        let mut outputs = Vec::new();
+        for (name, output) in &self.context.config.root().module.outputs {
+            let stored = self.stored_output(name).filter(|(_, references)| {
+                (references.iter()).all(|reference| retained.contains(&reference.resource))
+            });
+            let is_same = |action| action == Action::NoOp && self.plan.drift.is_empty();
+            let encoded = match self.plan.outputs.get(name) {
+                Some(change) if !(is_same(change.action) && stored.is_some()) => {
+                    let (value, marks) = change.after.unmark_deep();
+                    let encoded = encode_output(&value.unknown_as_null().with_marks(marks).into());
+                    Some(encoded.map_err(|obstacle| rejection(obstacle).or_at(&output.span))?)
+                }
+                _ => stored,
+            };
+            outputs.extend(encoded.map(|(body, references)| CompiledOutput {
+                name: name.to_string(),
+                description: output.description.clone(),
+                body,
+                references: references.into_iter().collect(),
+            }));
+        }
+        Ok(outputs)
+    }
+
     /// Compiles an output to its stored form. The next plan needs the output's HCL type, which
     /// plain JSON would lose. Even a constant is therefore stored as an expression: a call of the
     /// internal `hcl` function.
@@ -74,11 +110,7 @@ impl Compiler<'_> {
         let term = self
             .symbolic
             .run(|| self.symbolic.output(&site, &output.name))?;
-        let term = self.with_preconditions(term, &output.name)?;
-        let mut references = BTreeSet::new();
-        let value = Plain::call(FUNCTION, encode_nodes(&term, &mut references)?);
-        check_depth(body::output_depth(&value))?;
-        Ok((with_language(&body::encode_output(&value)), references))
+        encode_output(&self.with_preconditions(term, &output.name)?)
     }
 
     /// Makes the `value` of the root output `name` fail if a precondition turns out to be false,
@@ -130,4 +162,11 @@ impl Compiler<'_> {
             .find(|(stored, _)| stored == name)?;
         Some((body.clone(), output_references(body)?))
     }
+}
+
+fn encode_output(term: &Term) -> Result<Encoded, Obstacle> {
+    let mut references = BTreeSet::new();
+    let value = Plain::call(FUNCTION, encode_nodes(term, &mut references)?);
+    check_depth(body::output_depth(&value))?;
+    Ok((with_language(&body::encode_output(&value)), references))
 }

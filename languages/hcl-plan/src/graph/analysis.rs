@@ -67,14 +67,44 @@ impl Graph<'_> {
     }
 
     /// Selects the nodes to evaluate for these `-target` addresses, and returns a flag per node id.
-    /// A root output is selected if all resources that it depends on are selected.
     pub(crate) fn select(&self, targets: &[Target], providers: &[NodeId]) -> Vec<bool> {
         if targets.is_empty() {
             return vec![true; self.nodes.len()];
         }
         let targeted = self.order().filter(|id| self.is_targeted(*id, targets));
         let inputs = self.modules[ROOT].variables.values().chain(providers);
-        let mut start: Vec<_> = targeted.chain(inputs.copied()).collect();
+        self.select_from(targeted.chain(inputs.copied()).collect())
+    }
+
+    /// Returns a flag per node id, which is set if `-exclude` leaves the node out in all module
+    /// instances. The dependents of a block are left out even if only one of its instances is.
+    pub(crate) fn excluded(&self, excludes: &[Target]) -> Vec<bool> {
+        let has_no_key = |exclude: &&Target| {
+            let mut steps = exclude.module().steps().iter();
+            !matches!(exclude, Target::Instance(_)) && steps.all(|step| step.key.is_none())
+        };
+        let whole = Vec::from_iter(excludes.iter().filter(has_no_key).cloned());
+        let mut excluded = vec![false; self.nodes.len()];
+        let mut is_affected = excluded.clone();
+        for id in self.order() {
+            let is_dependent = (self.nodes[id].dependencies.iter()).any(|id| is_affected[*id]);
+            excluded[id] = is_dependent || self.is_targeted(id, &whole);
+            is_affected[id] = is_dependent || self.is_targeted(id, excludes);
+        }
+        excluded
+    }
+
+    /// Like [`Self::select`], for all resources that are not `excluded`.
+    pub(crate) fn select_except(&self, excluded: &[bool], providers: &[NodeId]) -> Vec<bool> {
+        let resources = self.order().filter(|id| self.nodes[*id].block().is_some());
+        let inputs = self.modules[ROOT].variables.values().chain(providers);
+        let start = resources.chain(inputs.copied());
+        self.select_from(start.filter(|id| !excluded[*id]).collect())
+    }
+
+    /// Selects the nodes in `start` and their dependencies. A root output is selected if all
+    /// resources that it depends on are selected.
+    fn select_from(&self, mut start: Vec<NodeId>) -> Vec<bool> {
         let selected = self.with_dependencies(start.iter().copied());
         let mut uses_selected = vec![false; self.nodes.len()];
         let mut uses_other = uses_selected.clone();

@@ -106,7 +106,9 @@ impl Walk<'_> {
         };
         result.status = result.status.max(status);
         let mut diagnostic = diagnostic?.or_at(condition.condition.span());
-        if is_assertion && status != CheckStatus::Error {
+        // Drift must be recordable even if it breaks a condition.
+        let is_tolerated = self.options.refresh_only && subject.kind != CheckKind::Variable;
+        if (is_assertion || is_tolerated) && status != CheckStatus::Error {
             diagnostic.severity = Severity::Warning;
         }
         Some(diagnostic)

@@ -27,6 +27,7 @@ impl<'a> Walk<'a> {
         let stored = block.and_then(|block| self.stored.get(&block));
         for address in stored.into_iter().flatten() {
             if self.mode == Mode::Plan
+                && !self.options.refresh_only
                 && self.unclaimed.contains_key(address)
                 && self.plan.covers_instance(address)
             {
@@ -45,6 +46,7 @@ impl<'a> Walk<'a> {
                 .rev()
                 .filter_map(|depth| self.graph.find_module(&names[..depth]));
             if self.mode == Mode::Plan
+                && !self.options.refresh_only
                 && self.graph.find_resource(block).is_none()
                 && let Some(address) = addresses.iter().find(|it| self.is_selected(it))
                 && let Some(module) = modules.next()
@@ -72,6 +74,9 @@ impl<'a> Walk<'a> {
         let refreshed =
             (tasks.iter()).filter_map(|it| Some((it.address.clone(), it.prior.clone()?)));
         self.plan.prior_state.resources.extend(refreshed);
+        if self.options.refresh_only {
+            return;
+        }
         let doomed = mem::take(&mut self.doomed).into_iter();
         tasks.extend(doomed.filter(|task| self.plan.covers_instance(&task.address)));
         if self.mode == Mode::Destroy {

@@ -34,7 +34,7 @@ impl<'a> Walk<'a> {
             self.report
                 .extend(id.filter(Value::contains_marks).map(|_| invalid_id(import)));
         }
-        if self.mode != Mode::Plan {
+        if self.mode != Mode::Plan || self.options.refresh_only {
             return;
         }
         let items = self

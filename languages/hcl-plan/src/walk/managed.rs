@@ -6,9 +6,9 @@ use anneal_hcl_eval::evaluate;
 use anneal_hcl_syntax::{AccessorKind, Diagnostic, Expr, StepKind};
 use anneal_hcl_value::{Path, Step, Value};
 
+use super::Walk;
 use super::prior::is_equal;
 use super::task::InstanceTask;
-use super::{Mode, Walk};
 use crate::changes::{Action, ActionReason, ResourceChange};
 use crate::graph::Referent;
 use crate::object::ignore_paths;
@@ -17,7 +17,7 @@ use crate::scope::InstanceScope;
 
 impl<'a> Walk<'a> {
     pub(super) fn plan_managed(&self, tasks: &mut [InstanceTask<'a>]) {
-        if self.mode == Mode::Destroy {
+        if self.only_reads_objects() {
             for task in tasks.iter_mut().filter(|task| task.prior.is_some()) {
                 task.detail.value = task.prior_value().clone();
             }

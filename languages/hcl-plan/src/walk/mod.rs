@@ -7,6 +7,7 @@ mod conditions;
 mod data;
 mod deferral;
 mod deletions;
+mod excludes;
 mod imports;
 mod interior;
 mod late;
@@ -15,6 +16,7 @@ mod modules;
 mod prior;
 mod protection;
 mod providers;
+mod refresh;
 mod resources;
 mod targets;
 mod task;
@@ -82,6 +84,8 @@ pub(crate) struct Walk<'a> {
     /// Whether each node has failed, or depends on a node that has failed.
     failed: Vec<bool>,
     deferred: BTreeMap<NodeId, DeferralReason>,
+    /// The resources of which a limited plan leaves out an instance that has no object.
+    incomplete: BTreeSet<NodeId>,
     /// Number of resource and module instances so far.
     instance_count: Cell<usize>,
     /// The number of instances of managed resources that have been expanded.
@@ -130,6 +134,7 @@ impl<'a> Walk<'a> {
             },
             failed: vec![false; graph.nodes.len()],
             deferred: BTreeMap::new(),
+            incomplete: BTreeSet::new(),
             managed_count: Cell::new(0),
             instance_count: Cell::new(options.omitted.as_ref().map_or(0, |it| it.instances)),
             providers: BTreeMap::new(),
@@ -177,6 +182,9 @@ impl<'a> Walk<'a> {
         self.plan.dependencies = self.graph.by_resource(&self.graph.nearest_resources());
         self.selected = self.selection(providers);
         self.plan.coverage.targets = self.options.targets.clone();
+        self.plan.is_refresh_only = self.options.refresh_only;
+        self.exclude(providers);
+        self.warn_about_unrecorded_moves();
         self.describe_blocks();
         self.declare_checks();
         self.note_undeclared();
@@ -193,6 +201,7 @@ impl<'a> Walk<'a> {
             self.plan_deletions(refactorings);
             self.plan_output_deletions();
             self.check_options();
+            self.check_excludes();
             self.describe_interiors();
         }
         self.finish()
@@ -228,6 +237,11 @@ impl<'a> Walk<'a> {
         (state.resources).extend(untouched.map(|(address, moved)| (address, moved.object)));
         state.outputs = self.prior.outputs.clone();
         self.plan.checks = self.checks.into_inner().finish();
+        let coverage = &self.plan.coverage;
+        (self.plan.drift).retain(|change| !coverage.excludes_instance(&change.address));
+        if self.options.refresh_only {
+            self.plan.resources.clear();
+        }
         for changes in [&mut self.plan.resources, &mut self.plan.drift] {
             changes.sort_by(|a, b| a.address.cmp(&b.address));
         }

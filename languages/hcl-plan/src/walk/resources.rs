@@ -103,7 +103,7 @@ impl<'a> Walk<'a> {
     /// Checks that `count` more instances fit into the stack and into memory. Only a complete plan
     /// is certain to plan them all.
     fn admit(&self, block: &Resource, count: usize) -> budget::ChargeResult {
-        if self.mode != Mode::Plan || !self.options.targets.is_empty() {
+        if self.mode != Mode::Plan || self.options.is_limited() {
             return Ok(());
         }
         if block.address.mode == ResourceMode::Managed {
@@ -128,8 +128,8 @@ impl<'a> Walk<'a> {
             groups.push(Group { id, site, keys });
             let targets = &self.options.targets;
             let is_limited = self.mode == Mode::Plan
-                && !targets.is_empty()
-                && self.graph.is_targeted(id, targets);
+                && self.options.is_limited()
+                && (targets.is_empty() || self.graph.is_targeted(id, targets));
             let is_needed = !self.is_beside_late_target(site);
             for item in items.into_iter().flatten().filter(|_| is_needed) {
                 if !is_limited || self.is_selected(&self.address(node, site, &item.key)) {
@@ -207,6 +207,9 @@ impl<'a> Walk<'a> {
                 task.failed = true;
                 continue;
             }
+            if self.options.refresh_only && self.graph.nodes[task.detail.id].is_managed() {
+                continue;
+            }
             match node.body.evaluate(&scope, node.storage()) {
                 Ok(config) => task.config = config,
                 Err(errors) => self.report_for(task, errors),
@@ -244,22 +247,29 @@ impl<'a> Walk<'a> {
                 self.values.nodes[id].push(Value::dynamic());
                 continue;
             };
+            let mut is_incomplete = false;
             let values = keys.iter().map(|key| {
                 let task = tasks.next_if(|task| {
                     task.id == id && task.site.instance == site.instance && task.item.key == *key
                 });
                 let untargeted = || {
                     let stored = self.unclaimed.get(&self.address(node, site, key));
+                    is_incomplete |= stored.is_none();
                     stored.map_or_else(Value::dynamic, |stored| stored.object.value.clone())
                 };
                 (key, task.map_or_else(untargeted, |task| task.value.clone()))
             });
-            let value = collect(&node.block.repetition, values);
-            self.values.nodes[id].push(value);
             let resource = AbsResource {
                 module: self.values.module(site).address.clone(),
                 resource: node.block.address.clone(),
             };
+            let value = if self.options.refresh_only && self.graph.nodes[id].is_managed() {
+                self.collect_existing(&resource, &node.block.repetition, values)
+            } else {
+                collect(&node.block.repetition, values)
+            };
+            self.values.nodes[id].push(value);
+            self.incomplete.extend(is_incomplete.then_some(id));
             self.plan.resource_keys.insert(resource, keys);
         }
     }

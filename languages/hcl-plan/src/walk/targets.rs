@@ -8,10 +8,12 @@ use crate::changes::ResourceChange;
 use crate::graph::NodeId;
 
 impl Walk<'_> {
-    /// Returns whether `address` matches a `-target` option. Always `true` if no target is given.
+    /// Returns whether `address` matches a `-target` option and is not excluded. Always `true` if
+    /// neither option is given.
     pub(super) fn is_selected(&self, address: &InstanceAddress) -> bool {
         let targets = &self.options.targets;
-        targets.is_empty() || targets.iter().any(|target| target.contains(address))
+        (targets.is_empty() || targets.iter().any(|target| target.contains(address)))
+            && !self.plan.coverage.excludes_instance(address)
     }
 
     /// Returns whether a node is planned only because a target depends on the node.
@@ -23,9 +25,16 @@ impl Walk<'_> {
             && !self.graph.is_targeted(id, targets)
     }
 
+    /// Returns whether the node's value needs an instance that neither exists nor is planned.
+    pub(super) fn needs_omitted_instance(&self, id: NodeId) -> bool {
+        !self.incomplete.is_empty()
+            && !(self.graph.value_closure(vec![id])).is_disjoint(&self.incomplete)
+    }
+
     pub(super) fn check_options(&self) {
         for (address, moved) in &self.unclaimed {
             if let Some(previous) = &moved.previous_address
+                && self.options.excludes.is_empty()
                 && !self.plan.deferred.contains_key(&address.config_resource())
             {
                 let summary = format!("-target excludes the move of `{previous}` to `{address}`");
@@ -69,6 +78,9 @@ impl Walk<'_> {
                 let hint = "Apply this plan first, then plan again with the same -replace option.";
                 self.report
                     .push(Diagnostic::warning(summary).with_detail(hint));
+            } else if self.plan.coverage.excludes_instance(address) {
+                let summary = format!("-replace={address} has no effect, because of -exclude");
+                self.report.push(Diagnostic::warning(summary));
             } else if keys.is_none_or(|keys| keys.binary_search(&address.key).is_err()) {
                 let summary = format!("-replace={address} matches no instance");
                 self.report.push(

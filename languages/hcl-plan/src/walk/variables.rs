@@ -111,7 +111,7 @@ impl<'a> Walk<'a> {
             (walk.check(&output.preconditions, scope, &subject))
                 .then(|| walk.accept(scope, output_value(output, scope)))?
         });
-        if is_root && self.mode == Mode::Plan {
+        if is_root && self.mode == Mode::Plan && !self.needs_omitted_instance(id) {
             let after = self.values.nodes[id][0].clone();
             let before = self.prior.outputs.get(&output.name).cloned();
             (self.plan.outputs).insert(output.name.clone(), output_change(before, after));
@@ -124,7 +124,7 @@ impl<'a> Walk<'a> {
         let declared = &self.graph.modules[ROOT].outputs;
         for (name, before) in &self.prior.outputs {
             let is_deleted = self.mode == Mode::Destroy || !declared.contains_key(&**name);
-            if is_deleted && self.options.targets.is_empty() {
+            if is_deleted && !self.options.is_limited() {
                 let change = OutputChange {
                     action: Action::Delete,
                     before: before.clone(),

@@ -4,6 +4,7 @@ mod deferral;
 mod fake;
 mod harness;
 mod limits;
+mod modes;
 mod providers;
 mod recorded;
 mod unchanged;

@@ -253,7 +253,7 @@ impl<'a> SourceStacks<'a> {
         let old_backend = before.remove(BACKEND).map(|it| it.value);
         let old_backend = old_backend.as_ref().and_then(|it| it.as_str());
         let mut records = self.records();
-        if retains || !self.configuration.targets.is_empty() {
+        if retains || self.configuration.is_partial() {
             records.extend(before.clone());
         }
         let backend = self.own_backend();

@@ -8,7 +8,9 @@ use anneal_hcl_compile::{Compilation, CompileOptions};
 use anneal_hcl_config::address::ModuleInstance;
 use anneal_hcl_plan::{DeferralReason, Plan, ResourceChange};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Severity};
-use anneal_planner::configuration::{BlockGraph, InstanceAction, PlannedInstance, Purpose};
+use anneal_planner::configuration::{
+    BlockGraph, InstanceAction, PlannedInstance, Purpose, RefreshedInstance,
+};
 
 use super::{Run, Session};
 use crate::directory::WorkingDirectory;
@@ -22,6 +24,7 @@ pub(super) struct Changes {
     pub(super) retained: BTreeSet<String>,
     pub(super) instances: Vec<PlannedInstance>,
     pub(super) postponed: BTreeSet<u64>,
+    pub(super) refreshed: Vec<RefreshedInstance>,
     pub(super) blocks: BlockGraph,
     pub(super) deferred_outputs: BTreeSet<String>,
     pub(super) interiors: BTreeMap<ModuleInstance, [u8; 32]>,
@@ -84,6 +87,9 @@ impl Run<'_> {
             context, stored, ..
         } = *session;
         let mut options = self.compile_options(session, plan, record);
+        if plan.is_refresh_only {
+            return super::refresh::changes(session, plan, &options);
+        }
         let mut compilation = self.declare(session, plan, &options)?;
         // Some arguments, such as ephemeral values, are evaluated again during the apply. That
         // evaluation may read the same files as the plan did, so pin the stack to the host that has
@@ -114,7 +120,7 @@ impl Run<'_> {
         let declared: BTreeSet<_> = resources.map(|resource| &*resource.name).collect();
         let survives = |name: &str| declared.contains(name) || retained.contains(name);
         let mut postponed = BTreeSet::new();
-        if !self.configuration.targets.is_empty() && stored.stack.can_postpone_deletions {
+        if self.configuration.is_partial() && stored.stack.can_postpone_deletions {
             postponed = actions::untargeted_deletions(plan, stored);
         }
         actions::add_unfinished_deletions(plan, stored, context.providers, survives);
@@ -135,6 +141,7 @@ impl Run<'_> {
             retained,
             instances,
             postponed,
+            refreshed: Vec::new(),
             deferred_outputs,
             interiors,
             is_pinned: options.host.is_some(),
@@ -176,7 +183,7 @@ impl Run<'_> {
             context, stored, ..
         } = *session;
         let mut compiled = anneal_hcl_compile::compile_destroy(context, plan, options)?;
-        let retained = if self.configuration.targets.is_empty() {
+        let retained = if self.configuration.destroys_stack() {
             BTreeSet::new()
         } else {
             partial_destroy::keep_remainder(&mut compiled, context.config, plan, stored)

@@ -9,12 +9,12 @@ use crate::pin;
 
 impl Run<'_> {
     /// Returns whether the apply runs in the stack's existing working directory, ignoring the
-    /// uploaded files. Only a destroy does so, unless that directory has been lost, or a `removed`
-    /// block has a provisioner, whose files were never applied.
+    /// uploaded files. Only a refresh-only plan and a destroy do so, unless that directory has been
+    /// lost, or a `removed` block has a provisioner, whose files were never applied.
     pub(super) fn keeps_directory(&self, config: &Config) -> bool {
-        self.configuration.destroy
-            && self.directory.lost_on().is_none()
-            && !pin::has_removed_provisioner(config)
+        let runs_applied_files = self.configuration.refresh_only
+            || (self.configuration.destroy && !pin::has_removed_provisioner(config));
+        runs_applied_files && self.directory.lost_on().is_none()
     }
 
     /// If the stack is pinned to this host, copies the files that the apply needs to `staged/`.
@@ -25,7 +25,7 @@ impl Run<'_> {
         config: &Config,
         changes: Option<&mut Changes>,
     ) -> Result<(), SubmitError> {
-        if self.configuration.destroy && self.configuration.targets.is_empty() {
+        if self.configuration.destroys_stack() {
             self.directory.mark_destroyed()?;
         }
         let Some(Changes {

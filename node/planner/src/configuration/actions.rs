@@ -56,6 +56,7 @@ pub(super) fn planned_actions(
         created_first.extend(creates_first.then_some(id));
         match planned.action {
             _ if planned.drift == Some(RecordedDrift::Vanished) => actions.vanished.push(id),
+            _ if !plan.refreshed.is_empty() => {}
             InstanceAction::Forget => drop(forgotten.insert(name)),
             InstanceAction::Delete if !removed.contains(name) && stack.declared.contains(name) => {
                 actions.destroy.push(id)
@@ -88,7 +89,7 @@ pub(super) fn planned_actions(
         set.contains_key(name) || (stack.declared.contains(name) && !removed.contains(name))
     };
     actions.restore = restored(replica, stack, plan, is_declared);
-    actions.skip = skipped(replica, stack, plan);
+    actions.skip = skipped(replica, stack, plan, &set);
     (actions.skip).extend(plan.postponed.iter().copied().map(InstanceId));
     if !plan.blocks.by_name.is_empty() {
         let blocks = blocks::collect(replica, stack, plan, &removed, &created_first);
@@ -128,12 +129,19 @@ fn restored(
 /// The state machine normally updates an instance whenever a dependency's values change. The result
 /// therefore lists the excluded dependents of the planned instances and of data sources, which are
 /// evaluated again for every revision. The result also lists the excluded instances that have
-/// pending work, or that an earlier partial plan skipped.
-fn skipped(replica: &Replica, stack: &StoredStack, plan: &ConfigurationPlan) -> Vec<InstanceId> {
+/// pending work, whose drift is only recorded, whose definition is in `set` because a dependency
+/// is removed, or that an earlier partial plan skipped.
+fn skipped(
+    replica: &Replica,
+    stack: &StoredStack,
+    plan: &ConfigurationPlan,
+    set: &HashMap<&str, &Definition>,
+) -> Vec<InstanceId> {
     if plan.retained.is_empty() {
         return Vec::new();
     }
-    let mut affected = HashSet::new();
+    let refreshed = plan.refreshed.iter();
+    let mut affected: HashSet<_> = refreshed.map(|read| InstanceId(read.instance)).collect();
     replica.read(|state| {
         let stack = state.stack(StackId(stack.id));
         let earlier = stack.and_then(|stack| stack.row.consent.plan.as_ref());
@@ -152,7 +160,9 @@ fn skipped(replica: &Replica, stack: &StoredStack, plan: &ConfigurationPlan) -> 
         let id = InstanceId(stored.id);
         replica.read(|state| affected.extend(state.dependent_instances(id).chain([id])));
     }
-    let is_pending = |stored: &StoredInstance| !stored.is_settled && !stored.is_deposed;
+    let is_pending = |stored: &StoredInstance| {
+        (!stored.is_settled || set.contains_key(&*stored.name)) && !stored.is_deposed
+    };
     let skipped = retained.filter(|it| is_pending(it) || affected.contains(&InstanceId(it.id)));
     skipped.map(|it| InstanceId(it.id)).collect()
 }
@@ -254,8 +264,8 @@ pub(super) fn check_unfinished_deletions_are_targeted(
     });
     match omitted {
         Some(instance) => Err(SubmitError::Argument(format!(
-            "the plan omits {}, which an earlier apply is still deleting: add the address with \
-             -target, or plan without -target",
+            "the plan omits {}, which an earlier apply is still deleting: include the address in \
+             the plan, or plan without -target, -exclude and -refresh-only",
             instance.name
         ))),
         None => Ok(()),

@@ -72,7 +72,7 @@ impl ConfigurationSources<'_> {
         };
         let is_eligible = !(header.refresh || settings.destroy || settings.terraform_json)
             && header.replace.is_empty()
-            && settings.targets.is_empty()
+            && !settings.is_partial()
             && job.received.exported.terraform_state.is_none()
             && job.observed_ms.is_some()
             && size >= minimum

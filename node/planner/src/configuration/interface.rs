@@ -12,7 +12,7 @@ use std::sync::Arc;
 use anneal_definition::{Compiled, Files, Limits, ParameterValues};
 use anneal_policy::Policy;
 use anneal_proto::v1;
-use anneal_provider_core::{Sandbox, Seals, Values};
+use anneal_provider_core::{ObjectState, Sandbox, Seals, Values};
 use anneal_submission::{OutputReader, SubmitError};
 use bytes::Bytes;
 
@@ -239,6 +239,8 @@ pub struct ConfigurationPlan {
     pub instances: Vec<PlannedInstance>,
     /// The [`StoredInstance::id`]s of the pending deletions that are outside the plan's targets.
     pub postponed: BTreeSet<u64>,
+    /// The drift that a refresh-only plan records. Such a plan permits no action.
+    pub refreshed: Vec<RefreshedInstance>,
     pub blocks: BlockGraph,
     /// The modules in which this plan found no changes. These are candidates for the next plan to
     /// skip. A module qualifies only if its stored definitions also match the newly compiled
@@ -283,6 +285,20 @@ pub struct PlannedInstance {
     pub drift: Option<RecordedDrift>,
     /// The id and the exported state of an object to import before the action.
     pub import: Option<(String, Bytes)>,
+}
+
+/// What a refresh-only plan read from an object that has drifted.
+#[derive(Clone, Debug)]
+pub struct RefreshedInstance {
+    pub name: String,
+    /// The [`StoredInstance::id`].
+    pub instance: u64,
+    /// The [`StoredInstance::last_change`] before the read.
+    pub last_change: u64,
+    /// `None` if the object no longer exists.
+    pub object: Option<ObjectState>,
+    /// The object's sensitive strings. An attribute that contains any of them is sensitive too.
+    pub secrets: Vec<String>,
 }
 
 /// An action in a plan.

@@ -19,6 +19,7 @@ mod interface;
 mod order;
 mod permits;
 mod prepare;
+mod refresh;
 mod retained;
 mod running;
 mod stacks;
@@ -29,8 +30,8 @@ pub use host::PlanningHost;
 pub(crate) use host::planning_host;
 pub use interface::{
     Attempt, BlockGraph, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest,
-    Incremental, IncrementalPlans, InstanceAction, PlannedInstance, Purpose, RecordedDrift, Retry,
-    StoredInstance, StoredStack, UnchangedModule, split_name,
+    Incremental, IncrementalPlans, InstanceAction, PlannedInstance, Purpose, RecordedDrift,
+    RefreshedInstance, Retry, StoredInstance, StoredStack, UnchangedModule, split_name,
 };
 pub(crate) use prepare::{ConfigurationSources, PreparedConfiguration};
 pub use stacks::StoredStacks;

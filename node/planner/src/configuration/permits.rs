@@ -19,7 +19,8 @@ pub(super) fn to_plan(
     let planned = &plan.instances;
     let mut items = Vec::from_iter(planned.iter().filter_map(|instance| {
         let actions = permitted(instance);
-        (actions != ActionSet::NONE).then(|| PlanItem::new(instance.name.as_str(), actions))
+        (actions != ActionSet::NONE && plan.refreshed.is_empty())
+            .then(|| PlanItem::new(instance.name.as_str(), actions))
     }));
     // A deposed object needs no permit, but its item makes the apply wait for the deletion.
     let deposed = (stored.iter()).filter(|it| it.is_deposed && !plan.postponed.contains(&it.id));

@@ -23,7 +23,7 @@ use super::{
     },
     cache::{CachedModules, ModuleCache},
     declare::Declarer,
-    identity, planning_host, retained, running,
+    identity, planning_host, refresh, retained, running,
     stacks::isolation,
     stored,
 };
@@ -80,6 +80,15 @@ impl ConfigurationSources<'_> {
             let message = "Terraform configurations require a higher cluster feature level: run \
                            `anneal cluster upgrade` first";
             return Err(SubmitError::Argument(message.to_owned()));
+        }
+        let settings = header.configuration.as_ref();
+        if let Some(option) = settings.and_then(v1::Configuration::level_3_option)
+            && !has_permits(replica)
+        {
+            return Err(SubmitError::Argument(format!(
+                "{option} requires a higher cluster feature level: run `anneal cluster upgrade` \
+                 first"
+            )));
         }
         let base = resolve_base(header, replica.stack(&header.namespace, &header.name))?;
         Ok(Job {
@@ -173,8 +182,8 @@ impl ConfigurationSources<'_> {
         }
         let difference = self.difference(&mut plan, stored, options)?;
         let settings = header.configuration.as_ref();
-        let is_targeted = settings.is_some_and(|it| !it.targets.is_empty());
-        if let Some(stack) = stack.filter(|_| is_targeted) {
+        let is_partial = settings.is_some_and(v1::Configuration::is_partial);
+        if let Some(stack) = stack.filter(|_| is_partial) {
             check_unfinished_deletions_are_targeted(replica, stack, &plan, &difference)?;
         }
         stage::check(&difference)?;
@@ -251,7 +260,13 @@ impl ConfigurationSources<'_> {
         }
         difference.consent = if has_permits(replica) {
             let stored = base.map_or(&[][..], |(_, stack)| &stack.instances);
-            Consent::Permits(Box::new(to_plan(plan, stored, actions)))
+            let mut permits = to_plan(plan, stored, actions);
+            (permits.items).extend(
+                plan.refreshed
+                    .iter()
+                    .map(|read| refresh::item(replica, read)),
+            );
+            Consent::Permits(Box::new(permits))
         } else {
             Consent::Actions(Box::new(actions))
         };
@@ -281,7 +296,7 @@ fn stack_options(
 
 fn deletes_stack(header: &v1::SubmitHeader, plan: &ConfigurationPlan) -> bool {
     let settings = header.configuration.as_ref();
-    let destroys_all = settings.is_some_and(|it| it.destroy && it.targets.is_empty());
+    let destroys_all = settings.is_some_and(v1::Configuration::destroys_stack);
     plan.compiled.as_ref().is_none_or(|compiled| {
         destroys_all && compiled.resources.is_empty() && plan.retained.is_empty()
     })

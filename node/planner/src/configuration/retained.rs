@@ -1,5 +1,5 @@
 //! Keeps the apply of a partial plan from acting on the resources that the plan leaves out, because
-//! of `-target` or a deferral.
+//! of `-target`, `-exclude`, `-refresh-only` or a deferral.
 //!
 //! An earlier apply may have left work for such a *retained* resource. A resource without an object
 //! is no longer declared, which is the `ConfigurationPlanner`'s job. This module takes the other
@@ -33,13 +33,27 @@ pub(super) fn withdraw_pending_work(
     let instances = stack.instances.iter();
     let pending = instances.filter(|it| !it.is_deposed && !it.is_settled);
     let pending: HashMap<&str, u64> = pending.map(|it| (&*it.name, it.id)).collect();
+    let renamed = difference.set.iter().filter_map(|set| {
+        let old = set.definition.as_ref()?.policy.moved_from.clone()?;
+        Some((old, set.name.clone()))
+    });
+    let renamed: HashMap<Text, Text> = renamed.collect();
+    let has_all_references = |digest: Digest| {
+        replica.read(|state| {
+            let mut references = state.definition(digest).into_iter().flat_map(|it| it.1);
+            references.all(|reference| survives(&reference.resource))
+        })
+    };
     for name in retained.iter().map(|name| Text::from(name.as_str())) {
         let desired = replica.desired(StackId(stack.id), &name);
         let Some(mut desired) = desired.filter(|_| survives(&name)) else {
             continue;
         };
         let pending = pending.get(&*name).map(|id| InstanceId(*id));
-        if pending.is_none() && desired.depends_on.iter().all(survives) {
+        if pending.is_none()
+            && desired.depends_on.iter().all(survives)
+            && (removed.is_empty() || desired.definition.is_none_or(has_all_references))
+        {
             continue;
         }
         if let Some((digest, required)) = pending.and_then(|id| replica.read(|it| applied(it, id)))
@@ -50,7 +64,12 @@ pub(super) fn withdraw_pending_work(
         let mut set = restore_resource(replica, name, desired)?;
         if let Some(definition) = &mut set.definition {
             definition.policy.moved_from = None;
+            // The object must still be deleted before a dependency that only changes its name.
+            let referenced = definition.references.iter().map(|it| &it.resource);
+            let required = definition.depends_on.iter().chain(referenced);
+            let moved = BTreeSet::from_iter(required.filter_map(|old| renamed.get(old).cloned()));
             definition.depends_on.retain(survives);
+            definition.depends_on.extend(moved);
             let is_broken = || {
                 !definition
                     .references
@@ -64,7 +83,7 @@ pub(super) fn withdraw_pending_work(
                     set.name
                 )));
             }
-            if pending.is_some() {
+            if pending.is_some() || has_permits(replica) {
                 retain_references(definition, survives);
             }
         }

@@ -23,6 +23,7 @@ impl Planner<'_> {
             actions,
             directive: change.instance.zip(directive),
             result: change.read_result.clone(),
+            refresh: None,
         })
     }
 

@@ -2,13 +2,13 @@
 
 use anneal_proto::log::v1 as proto;
 use anneal_statemachine::{
-    command::{ConfigurationSteps, Directive, Plan, PlanItem},
+    command::{ConfigurationSteps, Directive, Plan, PlanItem, Refresh},
     id::{InstanceId, Revision},
     row::{ActionSet, Grant, GrantSource, StackPermits},
 };
 
 use super::instance::{instance_ids, read_instance_ids};
-use super::{DecodeError, consent, parts};
+use super::{DecodeError, consent, parts, report};
 
 fn read_actions(bits: u32) -> Result<ActionSet, DecodeError> {
     ActionSet::from_bits(bits).ok_or_else(|| DecodeError::Unknown {
@@ -111,7 +111,23 @@ pub(super) fn item(item: &PlanItem) -> proto::PlanItem {
         directive: directive.into(),
         instance: item.directive.map_or(0, |(instance, _)| instance.0),
         result: item.result.clone(),
+        refresh: item.refresh.as_deref().map(|refresh| proto::Refresh {
+            instance: refresh.instance.0,
+            last_change: refresh.last_change,
+            values: refresh.values.iter().map(report::value).collect(),
+            private: refresh.private.clone(),
+        }),
     }
+}
+
+fn read_refresh(refresh: proto::Refresh) -> Result<Box<Refresh>, DecodeError> {
+    let values = refresh.values.into_iter().map(report::read_value);
+    Ok(Box::new(Refresh {
+        instance: InstanceId(refresh.instance),
+        last_change: refresh.last_change,
+        values: values.collect::<Result<_, _>>()?,
+        private: refresh.private,
+    }))
 }
 
 pub(super) fn read_items(items: Vec<proto::PlanItem>) -> Result<Vec<PlanItem>, DecodeError> {
@@ -136,5 +152,6 @@ pub(super) fn read_item(item: proto::PlanItem) -> Result<PlanItem, DecodeError> 
         actions: read_actions(item.actions)?,
         directive: directive.map(|directive| (InstanceId(item.instance), directive)),
         result: item.result,
+        refresh: item.refresh.map(read_refresh).transpose()?,
     })
 }

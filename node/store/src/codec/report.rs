@@ -283,7 +283,7 @@ fn read_partial_object(left: proto::Left) -> Result<Box<PartialObject>, DecodeEr
     }))
 }
 
-fn value(value: &Value) -> proto::Value {
+pub(super) fn value(value: &Value) -> proto::Value {
     proto::Value {
         name: parts::optional_text(&value.name),
         digest: parts::digest(&value.digest),
@@ -292,7 +292,7 @@ fn value(value: &Value) -> proto::Value {
     }
 }
 
-fn read_value(value: proto::Value) -> Result<Value, DecodeError> {
+pub(super) fn read_value(value: proto::Value) -> Result<Value, DecodeError> {
     Ok(Value {
         name: parts::read_optional_text(value.name),
         digest: parts::read_digest(&value.digest)?,

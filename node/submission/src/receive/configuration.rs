@@ -19,6 +19,7 @@ pub(super) fn assemble(
         let SubmittedFile { name, data } = text.into_file();
         match kind {
             Kind::File => drop(files.insert(name, Arc::from(&*data))),
+            Kind::VersionGuard => check_guard(&header, &name)?,
             Kind::PlanRecord if record.is_none() => record = Some(data),
             Kind::TerraformState if terraform_state.is_none() => terraform_state = Some(data),
             _ => {
@@ -44,6 +45,18 @@ pub(super) fn assemble(
             ..ExportedState::default()
         },
     })
+}
+
+/// Rejects a submission that has lost the option that its guard announces. An older member drops
+/// unknown fields from a header that it forwards, but passes the documents on.
+fn check_guard(header: &v1::SubmitHeader, name: &str) -> Result<(), SubmitError> {
+    let settings = header.configuration.as_ref();
+    if settings.is_some_and(|settings| settings.level_3_option().is_some()) {
+        return Ok(());
+    }
+    Err(SubmitError::Argument(format!(
+        "the member that received the request does not support {name}"
+    )))
 }
 
 /// Rejects the fields that apply only to templates.

@@ -27,6 +27,7 @@ fn items() -> Vec<PlanItem> {
         actions: ActionSet::CREATE | ActionSet::REPLACE,
         directive,
         result: directive.is_none().then(|| "read".into()),
+        refresh: None,
     };
     [None].into_iter().chain(directives).map(item).collect()
 }

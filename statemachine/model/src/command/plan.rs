@@ -1,8 +1,8 @@
 //! The form in which an applied plan enters the log, for templates and Terraform configurations
 //! alike.
 
-use crate::command::PlannedStep;
 use crate::command::action_set::ActionSet;
+use crate::command::{PlannedStep, Value};
 use crate::id::{InstanceId, Text};
 use bytes::Bytes;
 
@@ -26,6 +26,20 @@ pub struct PlanItem {
     /// What the plan read from a read-only resource, encoded. The resource's update stores this
     /// result instead of reading again.
     pub result: Option<Bytes>,
+    pub refresh: Option<Box<Refresh>>,
+}
+
+/// What a refresh-only plan read from an object. The state machine stores the result itself, so no
+/// action runs that could change the object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refresh {
+    pub instance: InstanceId,
+    /// The instance's last change before the read. The plan is rejected after another change.
+    pub last_change: u64,
+    pub values: Vec<Value>,
+    /// The provider's record of the object. `None` if the object no longer exists, in which case
+    /// the plan removes the resource.
+    pub private: Option<Bytes>,
 }
 
 impl PlanItem {
@@ -36,6 +50,7 @@ impl PlanItem {
             actions,
             directive: None,
             result: None,
+            refresh: None,
         }
     }
 }

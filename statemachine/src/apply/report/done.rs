@@ -291,7 +291,7 @@ impl ApplyContext<'_> {
     }
 
     /// Replaces the instance's attribute values, and its private provider data if reported.
-    pub(super) fn store_attributes(
+    pub(crate) fn store_attributes(
         &mut self,
         id: InstanceId,
         values: Vec<Value>,

@@ -12,6 +12,7 @@ mod identity;
 mod incremental;
 mod lifecycle;
 mod messages;
+mod modes;
 mod moving;
 mod order;
 mod planning;

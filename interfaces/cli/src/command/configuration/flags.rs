@@ -144,7 +144,20 @@ pub(crate) struct PlanFlags {
 
     /// Plan only this resource or module, and its dependencies. May be repeated
     #[arg(long = "target", value_name = "ADDRESS", help_heading = HEADING)]
-    pub(crate) targets: Vec<String>,
+    targets: Vec<String>,
+
+    /// Like --target, with an address on each line of FILE
+    #[arg(long = "target-file", value_name = "FILE", help_heading = HEADING)]
+    target_files: Vec<PathBuf>,
+
+    /// Leave this resource or module, and its dependents, out of the plan. A destroy spares its
+    /// dependencies instead. May be repeated
+    #[arg(long = "exclude", value_name = "ADDRESS", help_heading = HEADING)]
+    excludes: Vec<String>,
+
+    /// Like --exclude, with an address on each line of FILE
+    #[arg(long = "exclude-file", value_name = "FILE", help_heading = HEADING)]
+    exclude_files: Vec<PathBuf>,
 
     /// Link the stack that --stack names to this configuration, after the directory, the repository
     /// or the backend has moved
@@ -162,10 +175,37 @@ impl PlanFlags {
         is_interactive() && !is_disabled && !self.pipeline.no_color
     }
 
-    /// Returns `true` if `--target`, `--var` or `--var-file` was given. These flags influence
+    /// Returns the addresses of `--target` and `--target-file`.
+    pub(crate) fn targets(&self) -> Outcome<Vec<String>> {
+        let targets = addresses(&self.targets, &self.target_files)?;
+        match self.target_files.first() {
+            // Without targets, the plan would cover everything.
+            Some(path) if targets.is_empty() => Err(Failure::Usage(format!(
+                "--target-file {} lists no address",
+                path.display()
+            ))),
+            _ => Ok(targets),
+        }
+    }
+
+    /// Returns the addresses of `--exclude` and `--exclude-file`.
+    pub(crate) fn excludes(&self) -> Outcome<Vec<String>> {
+        addresses(&self.excludes, &self.exclude_files)
+    }
+
+    /// Returns the name of a flag that limits the plan to some resources, if one was given.
+    pub(crate) fn limit(&self) -> Option<&'static str> {
+        let flags = [
+            ("--target", self.targets.len() + self.target_files.len()),
+            ("--exclude", self.excludes.len() + self.exclude_files.len()),
+        ];
+        (flags.into_iter()).find_map(|(flag, count)| (count > 0).then_some(flag))
+    }
+
+    /// Returns `true` if `--target`, `--exclude`, `--var` or `--var-file` was given. These flags influence
     /// planning, so a saved plan already contains their values.
     pub(crate) fn has_inputs(&self) -> bool {
-        !self.targets.is_empty() || !self.variables.0.is_empty()
+        self.limit().is_some() || !self.variables.0.is_empty()
     }
 
     /// Fails if a flag was given that applies only to `.tf` files. Call this when planning a
@@ -174,19 +214,31 @@ impl PlanFlags {
         if self.move_identity {
             return Err(needs_configuration("--move-identity"));
         }
-        if self.targets.is_empty() {
-            self.variables.reject_for_template()
-        } else {
-            Err(needs_configuration("--target"))
+        match self.limit() {
+            Some(flag) => Err(needs_configuration(flag)),
+            None => self.variables.reject_for_template(),
         }
     }
+}
+
+/// Returns `given`, followed by the lines of `files` that are neither blank nor comments.
+fn addresses(given: &[String], files: &[PathBuf]) -> Outcome<Vec<String>> {
+    let mut addresses = given.to_vec();
+    for path in files {
+        let failed = |error| Failure::new(format!("cannot read {}: {error}", path.display()));
+        let text = std::fs::read_to_string(path).map_err(failed)?;
+        let lines = text.lines().map(str::trim);
+        let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+        addresses.extend(lines.map(str::to_owned));
+    }
+    Ok(addresses)
 }
 
 fn needs_configuration(flag: &str) -> Failure {
     let tip = match flag {
         "--var-file" => "to read template parameters from an environment file, pass -e FILE",
         "--move-identity" => "the stack of a template is selected only by its name",
-        "--target" => "the plan of a template always covers the whole stack",
+        "--target" | "--exclude" => "the plan of a template always covers the whole stack",
         _ => "to import an object into the stack of a template, pass --import RESOURCE=ID",
     };
     Failure::Usage(format!(

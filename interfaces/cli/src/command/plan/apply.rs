@@ -138,7 +138,7 @@ impl Apply {
         //
         // A plan for `.tf` files (`request` is `None`) still accepts `--var` and `--var-file`. The
         // plan file omits ephemeral variables, so the user must pass them again.
-        let has_flags = !flags.targets.is_empty()
+        let has_flags = flags.limit().is_some()
             || flags.move_identity
             || (request.is_some() && flags.has_inputs());
         if change.has_inputs() || has_flags {
@@ -272,6 +272,7 @@ impl Destroy {
                 destroy: true,
                 replace: Vec::new(),
                 refresh: self.refresh,
+                refresh_only: false,
                 kept: Default::default(),
                 imports: Default::default(),
                 state: Default::default(),

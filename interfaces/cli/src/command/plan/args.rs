@@ -67,6 +67,10 @@ pub(crate) struct ChangeArgs {
     )]
     pub(super) refresh: Option<bool>,
 
+    /// For .tf files, only record the objects as they are, and update the outputs
+    #[arg(long)]
+    pub(super) refresh_only: bool,
+
     #[command(flatten)]
     pub(super) kept: KeptInputs,
 
@@ -148,6 +152,7 @@ impl ChangeArgs {
             || self.destroy
             || self.state.import_state.is_some()
             || self.refresh.is_some()
+            || self.refresh_only
             || self.selection.file.is_some()
             || !self.selection.inputs.environments.is_empty()
     }
@@ -160,6 +165,11 @@ impl ChangeArgs {
         purpose: Purpose,
     ) -> Outcome<(Session, PlanRequest)> {
         self.state.reject_for_template()?;
+        if self.refresh_only {
+            let problem = "--refresh-only needs a directory of .tf files\n  to read the objects of \
+                           a template, run: anneal stack check STACK";
+            return Err(Failure::Usage(problem.into()));
+        }
         let refresh = self.refresh;
         let (session, mut request) = match self.destroy {
             true if self.adjusts_change() => {

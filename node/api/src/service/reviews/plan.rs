@@ -52,7 +52,7 @@ fn may_lose_object(resource: &v1::PreviewResource) -> bool {
 pub(super) fn deletes_stack(header: &v1::SubmitHeader) -> bool {
     let configuration = header.configuration.as_ref();
     header.verb() == v1::Verb::Delete
-        || configuration.is_some_and(|it| it.destroy && it.targets.is_empty())
+        || configuration.is_some_and(v1::Configuration::destroys_stack)
 }
 
 /// Returns whether the plan may destroy an object or stop managing an object. Removing an object's
@@ -121,6 +121,11 @@ pub(super) fn settings(header: &v1::SubmitHeader) -> Vec<String> {
             "adopt leftover objects",
             header.adopt.then(|| true.to_string()),
         ),
+        (
+            "refresh only",
+            (header.configuration.as_ref())
+                .and_then(|it| it.refresh_only.then(|| true.to_string())),
+        ),
     ];
     let named = named
         .into_iter()
@@ -128,9 +133,11 @@ pub(super) fn settings(header: &v1::SubmitHeader) -> Vec<String> {
     let imports = header.imports.iter();
     let imports = imports.map(|it| format!("import: {}={}", it.resource, it.physical_id));
     let targets = header.configuration.iter().flat_map(|it| &it.targets);
+    let excludes = header.configuration.iter().flat_map(|it| &it.excludes);
     named
         .chain(imports)
         .chain(targets.map(|it| format!("target: {it}")))
+        .chain(excludes.map(|address| format!("exclude: {address}")))
         .collect()
 }
 
@@ -138,7 +145,10 @@ pub(super) fn settings(header: &v1::SubmitHeader) -> Vec<String> {
 /// parameters, the variables and any nested stack update.
 pub(super) fn sources(submission: v1::SubmitWhole) -> Vec<v1::TextPart> {
     let (header, mut sources) = (submission.header.unwrap_or_default(), submission.texts);
-    sources.retain(|it| it.kind() != v1::text_part::Kind::PlanRecord);
+    sources.retain(|text| {
+        use v1::text_part::Kind::{PlanRecord, VersionGuard};
+        !matches!(text.kind(), PlanRecord | VersionGuard)
+    });
     let parameters = header.parameters.into_iter();
     let parameters = parameters.map(|it| (format!("parameter {}", it.name), it.value));
     let variables = header.configuration.into_iter().flat_map(|it| it.variables);

@@ -153,7 +153,7 @@ fn no_stack(change: &Change) -> Failure {
 }
 
 fn destroys_stack(request: &ConfigurationRequest) -> bool {
-    has_setting(request, |it| it.destroy && it.targets.is_empty())
+    has_setting(request, anneal_client::v1::Configuration::destroys_stack)
 }
 
 fn is_outdated(error: &Error) -> bool {

@@ -55,9 +55,10 @@ impl Change {
         check_flags(args)?;
         let (state_file, limits) = (args.state.import_state.as_deref(), ctx.template_limits());
         let state = state_file.map(|path| read_document(path, &limits));
+        let (targets, excludes) = (flags.targets()?, flags.excludes()?);
         let options = RequestOptions {
             is_upload: ctx.has_endpoints(),
-            targets: &flags.targets,
+            targets: &targets,
             replace: &args.replace,
             state_file: state_file.map(absolute).transpose()?,
         };
@@ -65,12 +66,17 @@ impl Change {
         let prepared = configuration::prepare(ctx, directory, &flags.variables, &options)?;
         let settings = v1::Configuration {
             destroy: args.destroy,
+            excludes,
+            refresh_only: args.refresh_only,
             skip_refresh: args.refresh == Some(false),
             accept_changes: args.state.accept_changes,
             color: flags.color() && ctx.output_choice() == OutputChoice::Table,
             terraform_json: ctx.output_choice() == OutputChoice::TerraformJson,
             ..prepared.configuration
         };
+        if let Some(conflict) = settings.conflict(!args.replace.is_empty()) {
+            return Err(Failure::Usage(conflict.into()));
+        }
         configuration::enter(ctx, directory)?;
         if flags.move_identity && !ctx.has_endpoints() && !Embedded::exists() {
             let message = "cannot move the identity: this directory has no local state";

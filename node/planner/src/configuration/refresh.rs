@@ -1,0 +1,47 @@
+//! Converts the reads of a refresh-only plan to plan items, which the state machine stores.
+
+use anneal_provider_core::ObjectState;
+use anneal_resource::{secrets::contains_secret, values::reported_value};
+use anneal_statemachine::{
+    command::{PlanItem, Refresh, Value},
+    id::InstanceId,
+    row::ActionSet,
+};
+use anneal_store::replica::Replica;
+
+use super::RefreshedInstance;
+
+pub(super) fn item(replica: &Replica, refreshed: &RefreshedInstance) -> PlanItem {
+    let object = refreshed.object.as_ref();
+    let values = object.map(|object| values(replica, refreshed, object));
+    let refresh = Refresh {
+        instance: InstanceId(refreshed.instance),
+        last_change: refreshed.last_change,
+        values: values.unwrap_or_default(),
+        private: object.map(|object| object.private.clone()),
+    };
+    PlanItem {
+        refresh: Some(Box::new(refresh)),
+        ..PlanItem::new(refreshed.name.as_str(), ActionSet::NONE)
+    }
+}
+
+/// Returns the object's reference id and attributes, as an engine reports them.
+fn values(replica: &Replica, refreshed: &RefreshedInstance, object: &ObjectState) -> Vec<Value> {
+    let secrets = refreshed.secrets.iter().collect();
+    let is_secret = |name: &String| object.secret_attributes.contains(name);
+    let physical_id = || {
+        let id = InstanceId(refreshed.instance);
+        replica.read(|state| Some(state.instance(id)?.row.physical_id.as_ref()?.to_string()))
+    };
+    let reference = object.reference_id.clone().or_else(physical_id);
+    let reference = serde_json::Value::from(reference.unwrap_or_default());
+    let hides_reference = contains_secret(&reference, &secrets)
+        || (object.attributes.iter()).any(|(name, value)| is_secret(name) && *value == reference);
+    let attributes = object.attributes.iter().map(|(name, value)| {
+        let is_sensitive = is_secret(name) || contains_secret(value, &secrets);
+        reported_value(Some(name), value, is_sensitive)
+    });
+    let reference = reported_value(None, &reference, hides_reference);
+    std::iter::once(reference).chain(attributes).collect()
+}

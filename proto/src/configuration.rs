@@ -1,0 +1,52 @@
+//! What the settings of a Terraform configuration imply. Clients and members must agree on these
+//! answers.
+
+use crate::v1::Configuration;
+
+impl Configuration {
+    /// Returns whether the plan may leave some objects as they are, whatever the configuration says.
+    pub fn is_partial(&self) -> bool {
+        !self.targets.is_empty() || self.level_3_option().is_some()
+    }
+
+    /// Returns whether applying the plan deletes the stack itself, with all its objects.
+    pub fn destroys_stack(&self) -> bool {
+        self.destroy && !self.is_partial()
+    }
+
+    /// Explains why the planning options contradict each other, if they do. `has_replace` is set
+    /// if the request also forces replacements.
+    pub fn conflict(&self, has_replace: bool) -> Option<&'static str> {
+        Some(if !self.targets.is_empty() && !self.excludes.is_empty() {
+            "--exclude cannot be combined with --target"
+        } else if self.refresh_only && self.destroy {
+            "--refresh-only cannot be combined with --destroy"
+        } else if self.refresh_only && has_replace {
+            "--refresh-only cannot be combined with --replace"
+        } else if self.refresh_only && self.skip_refresh {
+            "--refresh-only cannot be combined with --refresh=false"
+        } else {
+            return None;
+        })
+    }
+
+    /// Names the option, if any, that needs feature level 3. A member of release 0.2.0 would ignore
+    /// the option, and plan the whole configuration.
+    pub fn level_3_option(&self) -> Option<&'static str> {
+        let options = [
+            ("a state edit", !self.state_edits.is_empty()),
+            ("-refresh-only", self.refresh_only),
+            ("-exclude", !self.excludes.is_empty()),
+        ];
+        (options.into_iter()).find_map(|(name, is_set)| is_set.then_some(name))
+    }
+
+    /// Returns the name of the `KIND_VERSION_GUARD` document, if the submission needs that document.
+    /// An older member quotes the name in its error.
+    pub fn version_guard(&self) -> Option<String> {
+        let option = self.level_3_option()?;
+        Some(format!(
+            "{option} (this member is too old: upgrade all members of the cluster)"
+        ))
+    }
+}
