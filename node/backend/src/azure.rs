@@ -49,7 +49,6 @@ impl Cloud {
 }
 
 pub(crate) struct Azure {
-    #[allow(dead_code)]
     pub(crate) settings: Settings,
     pub(crate) url: Url,
     account: String,

@@ -18,7 +18,6 @@ const SETTINGS: &str = "bucket prefix credentials access_token impersonate_servi
     storage_custom_endpoint";
 
 pub(crate) struct Gcs {
-    #[allow(dead_code)]
     pub(crate) settings: Settings,
     pub(crate) state_url: Url,
     pub(crate) lock_url: Url,

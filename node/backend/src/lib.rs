@@ -19,8 +19,10 @@ mod state;
 #[cfg(test)]
 mod tests;
 mod transport;
+mod write;
 
 pub use crate::connection::{Backend, Connection, block_on};
 pub use crate::environment::Environment;
 pub use crate::error::Error;
 pub use crate::state::{LockHolder, State};
+pub use crate::write::{Content, Lock, Locking};
