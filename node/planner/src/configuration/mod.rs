@@ -19,6 +19,7 @@ mod interface;
 mod order;
 mod permits;
 mod prepare;
+pub mod publication;
 mod refresh;
 mod retained;
 mod running;

@@ -27,7 +27,11 @@ use super::{
     stacks::isolation,
     stored,
 };
-use super::{actions::has_permits, permits::to_plan};
+use super::{
+    actions::has_permits,
+    permits::to_plan,
+    publication::{self, Destination},
+};
 use crate::preview::{DriftMonitor, check_removals};
 
 /// A plan may skip refreshing objects if the last complete drift check started within this many
@@ -151,7 +155,7 @@ impl ConfigurationSources<'_> {
         job: &Job<'_>,
         stack: Option<&StoredStack>,
         mut plan: ConfigurationPlan,
-        options: StackOptions,
+        mut options: StackOptions,
     ) -> Result<PreparedConfiguration, SubmitError> {
         let (replica, header, base) = (self.replica, &job.received.header, job.base.clone());
         plan.summary.base_revision = stack.map_or(0, |stack| stack.revision);
@@ -171,6 +175,15 @@ impl ConfigurationSources<'_> {
                         .to_owned(),
                 )),
             };
+        }
+        if let Some(compiled) = &plan.compiled {
+            let destination = Destination::load(&compiled.parameters);
+            options.publishes_state = destination.is_some();
+            if let Some((current, destination)) = base.as_ref().zip(destination) {
+                let warning =
+                    replica.read(|state| publication::warning(state, current.id, &destination));
+                plan.summary.warnings.extend(warning);
+            }
         }
         let deletes_stack = deletes_stack(header, &plan);
         plan.summary.has_changes |= base
