@@ -141,6 +141,8 @@ struct StoredObject {
     instance: u64,
     is_deposed: bool,
     is_tainted: bool,
+    #[serde(default)]
+    is_retained: bool,
     /// The Terraform details that the stack stores for this instance, as an encoded
     /// `InstanceRecord`. `None` if the resource is no longer in the configuration.
     fragment: Option<String>,
@@ -279,6 +281,7 @@ fn instance(
         sensitive_attributes: sensitive.iter().map(encode_path).collect(),
         dependencies: record.map_or_else(required, |it| it.dependencies.clone()),
         create_before_destroy: record.is_some_and(|it| it.create_before_destroy),
+        skip_destroy: object.is_retained,
         ..stored_instance(&address.to_string(), state)?
     })
 }

@@ -7,6 +7,7 @@
 use anneal_proto::stored::v1 as stored;
 use anneal_statemachine::{
     StateMachine,
+    command::DeletionPolicy,
     digest::Digest,
     id::{InstanceId, ResourceId, Text},
     row::{ObservedState, Role},
@@ -27,6 +28,8 @@ struct ExportedInstance {
     fragment: Option<Digest>,
     is_deposed: bool,
     is_tainted: bool,
+    /// Whether the resource has `destroy = false`.
+    is_retained: bool,
     /// The names of the resources whose instances this instance depends on.
     requires: Vec<Text>,
 }
@@ -98,6 +101,7 @@ impl ExportWriter {
                 "instance": instance.id.0,
                 "is_deposed": instance.is_deposed,
                 "is_tainted": instance.is_tainted,
+                "is_retained": instance.is_retained,
                 "fragment": fragment.map(|fragment| fragment.text),
                 "provider": properties.unwrap_or_default()["$terraform"]["provider"],
                 "requires": Vec::from_iter(instance.requires.iter().map(|name| &**name)),
@@ -146,6 +150,8 @@ fn instances(state: &StateMachine, id: ResourceId) -> Vec<ExportedInstance> {
             type_name: state.definition(row.definition)?.0.clone(),
             fragment: resource.desired.map(|desired| desired.fragment),
             is_deposed: row.role != Role::Current,
+            is_retained: (resource.policy)
+                .is_some_and(|policy| policy.deletion == DeletionPolicy::Retain),
             is_tainted: row.tainted,
             requires: row.requires.iter().copied().filter_map(name_of).collect(),
         })
