@@ -93,6 +93,7 @@ impl ApplyContext<'_> {
             Directive::Restore => drop(self.cancel_deletion(id)),
             Directive::Mark => self.mark_for_next_plan(id),
             Directive::Unmark => self.clear_taints(id),
+            Directive::StopRetaining => self.stop_retaining(id),
             Directive::Recreate => {
                 self.track_drift(id, false);
                 self.release_hold(id);

@@ -5,13 +5,12 @@
 //! first, transitively, and recreated after the replacement. The order matters because deleting a
 //! dependent may require the old object to still exist.
 
-use crate::command::DeletionPolicy;
 use crate::context::ApplyContext;
 use crate::hook;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::permit::is_protected;
 use crate::row::{Action, InstanceRow};
-use crate::rules::delete::deletes_before_create;
+use crate::rules::delete::{deletes_before_create, is_retained};
 use crate::rules::order::is_deleted_first;
 use crate::rules::settle::has_desired_fingerprint;
 use crate::state::State;
@@ -58,10 +57,8 @@ fn is_idle_or_deleting(row: &InstanceRow) -> bool {
 /// never deleted.
 pub(crate) fn is_never_deleted(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
-    let policy = state.resource(row.resource).policy();
-    let is_retained = policy.is_some_and(|policy| policy.deletion == DeletionPolicy::Retain);
     let is_set_aside = !row.is_current() && row.consent.is_missing;
-    (is_retained && !row.tainted) || row.traits.is_reference() || is_set_aside
+    is_retained(state, id) || row.traits.is_reference() || is_set_aside
 }
 
 /// Returns whether the pending change requires a new object, either because the type cannot be

@@ -147,11 +147,22 @@ fn blocks_early_delete(state: &State, requirer: InstanceId) -> bool {
         || (!state.wanted(requirer) && instance.slot.is_awaited())
 }
 
+/// Returns whether the resource's deletion policy keeps the instance's object from being deleted.
+///
+/// In a template, partially created (tainted) and orphaned objects are deleted even with
+/// `deletion_policy: retain`, because they were never in use. The `destroy = false` of a Terraform
+/// configuration has no such exception.
+pub(crate) fn is_retained(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    let resource = state.resource(row.resource);
+    let keeps_tainted =
+        || state.has(Feature::Permits) && state.stack(resource.row.stack).row.is_configuration();
+    (resource.policy()).is_some_and(|policy| policy.deletion == DeletionPolicy::Retain)
+        && (!row.tainted || keeps_tainted())
+}
+
 /// Returns an obsolete instance that can now be removed from the state with its object left in
 /// place.
-///
-/// Partially created (tainted) and orphaned objects are deleted even with `deletion_policy:
-/// retain`, because they were never in use.
 fn instance_to_retain(state: &State, id: ResourceId) -> Option<Permit<Forget>> {
     let row = &state.resource(id).row;
     if state.stack(row.stack).abandons(&row.name) {
@@ -169,8 +180,12 @@ fn instance_to_retain(state: &State, id: ResourceId) -> Option<Permit<Forget>> {
     if policy.deletion != DeletionPolicy::Retain {
         return None;
     }
-    let is_untainted = |instance: &InstanceId| !state.instance(*instance).row.tainted;
-    let mut instances = state.instances_of(id).filter(is_untainted);
+    // A tainted instance that waits for the next plan must not hide the instances after it.
+    let is_candidate = |id: &InstanceId| {
+        is_retained(state, *id)
+            && (!state.instance(*id).row.tainted || Permit::to_delete(state, *id).is_some())
+    };
+    let mut instances = state.instances_of(id).filter(is_candidate);
     let retained = instances.find(|instance| {
         let readiness = delete_readiness(state, *instance, |_| false);
         matches!(
@@ -214,6 +229,19 @@ impl ApplyContext<'_> {
         } else if let Some(tombstone) = self.state.tombstones.get_mut(&instance) {
             tombstone.retained = retained_id;
             self.touch_tombstone(instance);
+        }
+    }
+
+    /// Lets the objects of the instance's resource be deleted, if that resource has been removed.
+    pub(crate) fn stop_retaining(&mut self, instance: InstanceId) {
+        let id = self.state.instance(instance).row.resource;
+        let resource = self.state.resource_mut(id);
+        if resource.definition().is_none()
+            && let Some(policy) = &mut resource.row.last_policy
+        {
+            policy.deletion = DeletionPolicy::Delete;
+            self.touch_resource(id);
+            self.enqueue(id);
         }
     }
 

@@ -104,6 +104,7 @@ pub(super) fn item(item: &PlanItem) -> proto::PlanItem {
         Some(Directive::Forget) => proto::Directive::Forget,
         Some(Directive::Mark) => proto::Directive::Mark,
         Some(Directive::Unmark) => proto::Directive::Unmark,
+        Some(Directive::StopRetaining) => proto::Directive::StopRetaining,
     };
     proto::PlanItem {
         name: parts::text(&item.name),
@@ -146,6 +147,7 @@ pub(super) fn read_item(item: proto::PlanItem) -> Result<PlanItem, DecodeError> 
         proto::Directive::Forget => Some(Directive::Forget),
         proto::Directive::Mark => Some(Directive::Mark),
         proto::Directive::Unmark => Some(Directive::Unmark),
+        proto::Directive::StopRetaining => Some(Directive::StopRetaining),
     };
     Ok(PlanItem {
         name: item.name.into(),

@@ -77,6 +77,8 @@ pub enum Directive {
     Mark,
     /// Clear the object's mark, and the taint of a failed create.
     Unmark,
+    /// Delete the objects of a removed resource, although its last policy retains them.
+    StopRetaining,
 }
 
 /// The parts of a plan that only Terraform configurations have. See the fields of the same name in

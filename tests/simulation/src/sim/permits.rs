@@ -147,7 +147,7 @@ impl Sim {
                     Directive::Recreate => self.world.deny(tag),
                     Directive::Replace | Directive::Taint => actions = actions | ActionSet::REPLACE,
                     Directive::Update | Directive::Heal | Directive::Restore => {}
-                    Directive::Mark | Directive::Unmark => {}
+                    Directive::Mark | Directive::Unmark | Directive::StopRetaining => {}
                 }
             }
             if actions != ActionSet::NONE || directive.is_some() {
