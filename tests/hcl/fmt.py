@@ -35,7 +35,9 @@ def scatter_spaces(text: str, rng: random.Random) -> str:
         return rng.choice(["", "", " ", "   ", "\t"])
 
     text = PUNCTUATION.sub(lambda match: gap() + match[1] + gap(), text)
-    return re.sub(r"[$%]\{(?!~)|(?<!~)\}|^", lambda match: match[0] + gap(), text, flags=re.M)
+    return re.sub(
+        r"[$%]\{(?!~)|(?<!~)\}|^", lambda match: match[0] + gap(), text, flags=re.MULTILINE
+    )
 
 
 def use_legacy_syntax(text: str, rng: random.Random) -> str:
@@ -51,7 +53,9 @@ def use_legacy_syntax(text: str, rng: random.Random) -> str:
 
 def add_comments(text: str, rng: random.Random) -> str:
     comments = ["", "", "", "# a = {", "  // b", " /* c */", "/* d\n e */ # f"]
-    text = re.sub(r"(?<=[\"\d,\[\]{}()])$", lambda _: rng.choice(comments), text, flags=re.M)
+    text = re.sub(
+        r"(?<=[\"\d,\[\]{}()])$", lambda _: rng.choice(comments), text, flags=re.MULTILINE
+    )
     return re.sub(" = ", lambda _: rng.choice([" = "] * 8 + ["/**/=", "=/* g */"]), text)
 
 
@@ -59,26 +63,29 @@ def add_wide_characters(text: str, rng: random.Random) -> str:
     names = ["", "é", "e\u0301", "名前"]
     values = [*names, "\U0001f469\u200d\U0001f4bb", "\U0001f1f3\U0001f1ff"]
     text = re.sub(r"(?<=\w)(?= += )", lambda _: rng.choice(names), text)
-    return re.sub(r'"$', lambda _: rng.choice(values) + '" # c', text, flags=re.M)
+    return re.sub(r'"$', lambda _: rng.choice(values) + '" # c', text, flags=re.MULTILINE)
 
 
 def use_heredocs(text: str, rng: random.Random) -> str:
     def convert(match: re.Match[str]) -> str:
         return rng.choice([match[0], f"=<<E\n{match[1]}\nE", f"= <<-E\n\t{match[1]}\n   E"])
 
-    return re.sub(r'= "([^"\n]*)"$', convert, text, flags=re.M)
+    return re.sub(r'= "([^"\n]*)"$', convert, text, flags=re.MULTILINE)
 
 
 def move_line_breaks(text: str, rng: random.Random) -> str:
     text = re.sub(r"(?<=[(\[,])\n", lambda _: rng.choice(["\n", ""]), text)
     return re.sub(
-        r'^[^"#/\n]*[(\[]', lambda match: match[0] + rng.choice(["\n", ""]), text, flags=re.M
+        r'^[^"#/\n]*[(\[]',
+        lambda match: match[0] + rng.choice(["\n", ""]),
+        text,
+        flags=re.MULTILINE,
     )
 
 
 MANGLERS: dict[str, Mangler] = {
     "unchanged": lambda text, _: text,
-    "unindented": lambda text, _: re.sub(r"^[ \t]+", "", text, flags=re.M).rstrip("\n"),
+    "unindented": lambda text, _: re.sub(r"^[ \t]+", "", text, flags=re.MULTILINE).rstrip("\n"),
     "squeezed": lambda text, _: PUNCTUATION.sub(r"\1", text),
     "scattered": scatter_spaces,
     "windows": lambda text, _: "\ufeff" + re.sub(r"\r?\n", "\r\n", text.replace("  ", "\t")),
@@ -146,7 +153,7 @@ def main() -> int:
     commands = [[arguments.tofu], [str(arguments.anneal), "tofu"]]
 
     total: Counter[str] = Counter()
-    for name in re.findall(r"^[^#\s]+", REPOSITORIES.read_text(), re.M):
+    for name in re.findall(r"^[^#\s]+", REPOSITORIES.read_text(), re.MULTILINE):
         edits = [edit for edit in MANGLERS if re.search(arguments.only, f"{name} {edit}")]
         if not edits:
             continue
