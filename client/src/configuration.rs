@@ -30,6 +30,11 @@ pub struct ConfigurationPlan {
     pub document: Bytes,
     /// Opaque data that is needed to apply the plan. May contain secrets.
     pub record: Bytes,
+    /// The plan as `tofu show -json` prints it, with secrets. Empty unless the member returned
+    /// this form for [`v1::Configuration::extra_documents`].
+    pub show_json: Bytes,
+    /// The messages of `tofu plan -json`, as a JSON array. Requested like [`Self::show_json`].
+    pub messages: Bytes,
 }
 
 impl ConfigurationRequest {
@@ -86,6 +91,7 @@ impl Client {
         let header = request.header(&RequestId::fresh(), &self.by);
         let mut preview = self.send_preview(&header, &request.documents()).await?;
         let (mut resources, mut document, mut record) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut show_json, mut messages) = (Vec::new(), Vec::new());
         while let Some(item) = (preview.items.message().await).map_err(|it| stream_error(&it))? {
             let part = match item.item {
                 Some(Item::Document(part)) => part,
@@ -100,6 +106,8 @@ impl Client {
                     document.extend_from_slice(&part.data);
                 }
                 plan_document::Kind::Record => record.extend_from_slice(&part.data),
+                plan_document::Kind::ShowJson => show_json.extend_from_slice(&part.data),
+                plan_document::Kind::Messages => messages.extend_from_slice(&part.data),
                 plan_document::Kind::Unspecified => {}
             }
         }
@@ -108,6 +116,8 @@ impl Client {
             resources,
             document: document.into(),
             record: record.into(),
+            show_json: show_json.into(),
+            messages: messages.into(),
         })
     }
 

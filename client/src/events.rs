@@ -41,6 +41,25 @@ impl Client {
         })
     }
 
+    /// Returns the newest event of a stack, or `None` if the cluster retains none.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the stack does not exist.
+    pub async fn newest_event(&self, stack: &StackName) -> Result<Option<v1::Event>, crate::Error> {
+        let request = v1::ListEventsRequest {
+            stack: Some(stack.reference(Read::default())),
+            page_size: 1,
+            newest_first: true,
+            ..Default::default()
+        };
+        let reply = self.read(|channel| {
+            let request = request.clone();
+            async move { events_stub(channel).list(request).await }
+        });
+        Ok(reply.await?.events.into_iter().next())
+    }
+
     /// Streams a stack's events in order, without gaps or duplicates, even if members fail.
     ///
     /// With `snapshots`, the stream also yields the stack whenever its status or resource counts

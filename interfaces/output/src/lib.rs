@@ -25,6 +25,7 @@ pub mod progress;
 pub mod review;
 mod running;
 pub mod schema;
+pub mod stream;
 pub mod table;
 pub mod text;
 
@@ -47,7 +48,7 @@ pub enum OutputFormat {
 }
 
 /// Buffered standard output. Writes return errors instead of panicking on a closed pipe.
-pub struct Out(BufWriter<io::Stdout>);
+pub struct Out(BufWriter<Box<dyn Write + Send + Sync>>);
 
 impl Default for Out {
     fn default() -> Self {
@@ -57,7 +58,10 @@ impl Default for Out {
 
 impl Out {
     pub fn new() -> Self {
-        Self(BufWriter::new(io::stdout()))
+        if stream::is_enabled() {
+            return Self(BufWriter::new(Box::new(io::sink())));
+        }
+        Self(BufWriter::new(Box::new(io::stdout())))
     }
 
     /// Writes a line of text, replacing characters that are unsafe for a terminal.
@@ -176,7 +180,9 @@ impl JsonArray {
 
 /// Prints a failure to standard error. Write errors are ignored.
 pub fn print_failure(failure: &Failure) {
-    if log::is_json_only() {
+    if stream::is_enabled() {
+        stream::error(&failure.to_string(), None)
+    } else if log::is_json_only() {
         tracing::error!(target: log::LIFECYCLE_TARGET, "{failure}")
     } else {
         note(&with_addresses(&failure.to_string()))

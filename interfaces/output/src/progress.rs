@@ -17,6 +17,7 @@ use crate::address::with_addresses;
 use crate::duration::FOREVER;
 use crate::events::EventColumns;
 use crate::exit::Outcome;
+use crate::stream;
 
 /// Redraw interval that keeps the bar's elapsed time current when no events arrive.
 const TICK: Duration = Duration::from_millis(200);
@@ -35,6 +36,8 @@ pub enum Progress {
     Bar(Box<BarDisplay>),
     /// Plain lines, for output that is not a terminal.
     Lines(Box<LineDisplay>),
+    /// The messages of [`stream`], for a stack of `total` resources.
+    Stream { total: u64 },
     /// No progress output.
     Silent,
 }
@@ -47,7 +50,9 @@ impl Progress {
             columns,
             ..EventLines::default()
         };
-        if is_interactive() {
+        if stream::is_enabled() {
+            Self::Stream { total: 0 }
+        } else if is_interactive() {
             Self::Bar(Box::new(BarDisplay {
                 events,
                 ..BarDisplay::new()
@@ -83,6 +88,7 @@ impl Progress {
                 let result = lines.event(event);
                 self.silence_on_broken_pipe(result)
             }
+            Self::Stream { .. } => self.silence_on_broken_pipe(stream::event(event)),
             Self::Silent => Ok(()),
         }
     }
@@ -92,7 +98,7 @@ impl Progress {
         match self {
             Self::Bar(_) => true,
             Self::Lines(lines) => !lines.status_only,
-            Self::Silent => false,
+            Self::Stream { .. } | Self::Silent => false,
         }
     }
 
@@ -134,6 +140,10 @@ impl Progress {
                 let result = lines.stack(stack);
                 self.silence_on_broken_pipe(result)
             }
+            Self::Stream { total } => {
+                *total = stack.counts.unwrap_or_default().total;
+                Ok(())
+            }
             Self::Silent => Ok(()),
         }
     }
@@ -143,6 +153,7 @@ impl Progress {
         match self {
             Self::Bar(bar) => bar.counts.in_flight > 0,
             Self::Lines(lines) => lines.interval.is_some(),
+            Self::Stream { .. } => true,
             Self::Silent => false,
         }
     }
@@ -152,6 +163,7 @@ impl Progress {
         let total = match self {
             Self::Bar(bar) => bar.counts.total,
             Self::Lines(lines) => lines.total,
+            Self::Stream { total } => *total,
             Self::Silent => return false,
         };
         total <= MAX_RESOURCES_FOR_POLLING
@@ -171,6 +183,9 @@ impl Progress {
             Self::Lines(lines) => {
                 let result = lines.running(resources, Instant::now());
                 self.silence_on_broken_pipe(result)
+            }
+            Self::Stream { .. } => {
+                self.silence_on_broken_pipe(stream::running(&resources.unwrap_or_default()))
             }
             Self::Silent => Ok(()),
         }

@@ -1,8 +1,10 @@
 //! Runs `init`, `validate` and `console` on a directory, and prepares the request for a plan.
 
+pub mod providers;
 mod report;
 mod request;
 mod session;
+pub mod state;
 mod tasks;
 
 use std::path::{Path, PathBuf};
@@ -11,14 +13,17 @@ use std::{env, fs, panic, thread};
 use anneal_budget::{self as budget, Exhausted};
 use anneal_budget::{Budget, Limits};
 use anneal_hcl_config::{InputValues, select_files};
+use anneal_hcl_host::files::{LocalHost, Phase};
+use anneal_hcl_host::providers::{PluginOptions, Requirements};
 use anneal_hcl_plan::Context;
 use anneal_hcl_syntax::{
     Diagnostic, Diagnostics, MAX_SOURCE_BYTES, Source, has_errors, parse_native,
 };
 use tokio::runtime::Handle;
 
+pub use self::report::report_as_json;
 pub use self::request::{Prepared, RequestOptions, StorableVariables, add_ephemeral_variables};
-use self::session::Session;
+use self::session::{ROOT, Session};
 use crate::identity::{BackendOptions, StackIdentity};
 pub use crate::load::VariableOption;
 
@@ -146,6 +151,26 @@ pub fn inspect<T: Send>(
         result
     };
     evaluate(invocation, || Some(work())).unwrap_or(Err(Diagnostics::new()))
+}
+
+/// Loads the configuration, and calls `job` with the providers that it requires. Returns `None`
+/// after printing errors.
+fn with_requirements<T: Send>(
+    invocation: &Invocation,
+    job: impl FnOnce(Requirements, &PluginOptions) -> Result<T, Diagnostics> + Send,
+) -> Option<T> {
+    evaluate(invocation, || {
+        let mut diagnostics = Diagnostics::new();
+        let result = enter(invocation).and_then(|session| {
+            let host = LocalHost::new(ROOT, Phase::Validate);
+            let (loaded, ..) = session.load(&host, false, &mut diagnostics)?;
+            let options = PluginOptions::for_directory(Path::new(ROOT));
+            job(loaded.config.provider_requirements(), &options)
+        });
+        result
+            .map_err(|errors| report::print(&[diagnostics, errors].concat()))
+            .ok()
+    })
 }
 
 /// Runs `work` on a new thread whose stack is large enough for deeply nested expressions.

@@ -14,13 +14,15 @@ mod state;
 mod values;
 mod writer;
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use anneal_hcl_config::{InputValues, LANGUAGE_VERSION, Module};
 use anneal_hcl_functions::format_unix_time;
-use anneal_hcl_plan::{Context, Plan};
+use anneal_hcl_plan::{Context, Plan, StateObject};
 
-pub use self::diagnostics::write_validation;
+pub use self::diagnostics::{diagnostic, write_validation};
+pub use self::state::write_state;
 use self::writer::Json;
 
 const PLAN_FORMAT_VERSION: &str = "1.2";
@@ -34,6 +36,28 @@ pub fn write_plan(
     context: Context<'_>,
     inputs: &InputValues,
 ) -> io::Result<()> {
+    write(out, plan, context, inputs, None)
+}
+
+/// Like [`write_plan`], but also lists the deposed objects in `resource_changes`, where Terraform
+/// lists them and policy tools look. `deposed` holds their stored state by key.
+pub fn write_plan_with_deposed(
+    out: &mut dyn Write,
+    plan: &Plan,
+    context: Context<'_>,
+    inputs: &InputValues,
+    deposed: &BTreeMap<String, StateObject>,
+) -> io::Result<()> {
+    write(out, plan, context, inputs, Some(deposed))
+}
+
+fn write(
+    out: &mut dyn Write,
+    plan: &Plan,
+    context: Context<'_>,
+    inputs: &InputValues,
+    deposed: Option<&BTreeMap<String, StateObject>>,
+) -> io::Result<()> {
     let mut json = Json::new(out);
     json.object(|json| {
         json.key("format_version").string(PLAN_FORMAT_VERSION);
@@ -45,7 +69,7 @@ pub fn write_plan(
             json.array(&plan.drift, changes::resource_change);
         });
         json.unless_empty("resource_changes", |json| {
-            json.array(&plan.resources, changes::resource_change);
+            changes::resource_changes(json, plan, deposed);
         });
         json.unless_empty("output_changes", |json| {
             json.map(&plan.outputs, changes::output_change);

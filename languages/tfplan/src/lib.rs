@@ -1,6 +1,10 @@
-//! Prints the plan of a Terraform configuration as text ([`render`]) or in Terraform's JSON format
-//! ([`json`]). The crate only writes to the buffers that it is given.
+//! Prints the plan or the [`state`] of a Terraform configuration as text ([`render`]) or in
+//! Terraform's JSON formats ([`json`], [`messages`]). The crate only writes to the buffers that it
+//! is given.
 
 mod deposed;
+mod embedded_json;
 pub mod json;
+pub mod messages;
 pub mod render;
+pub mod state;

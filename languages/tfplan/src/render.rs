@@ -90,7 +90,7 @@ pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Re
     printer.flush(out)
 }
 
-fn is_listed(change: &ResourceChange) -> bool {
+pub(crate) fn is_listed(change: &ResourceChange) -> bool {
     !matches!(change.action, Action::NoOp | Action::Open)
         || change.previous_address.is_some()
         || change.import_id.is_some()

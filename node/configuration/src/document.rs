@@ -1,17 +1,17 @@
 //! Renders a plan for the user, both as a summary of change counts and as a full document.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 
 use anneal_hcl_config::InputValues;
 use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
-use anneal_hcl_plan::{Action, Context, DeposedObject, Plan};
+use anneal_hcl_plan::{Action, Context, DeposedObject, Plan, StateObject};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_planner::configuration::{PlannedInstance, StoredStack};
-use anneal_proto::v1;
-use anneal_tfplan::{json, render};
+use anneal_proto::v1::{self, plan_document::Kind};
+use anneal_tfplan::{json, messages, render};
 
-use crate::stored::managed_address;
+use crate::stored::{Stored, assign_types, managed_address};
 
 /// Returns the replaced objects that still await their deletion, except for those in `postponed`.
 pub(crate) fn deposed(
@@ -32,10 +32,33 @@ pub(crate) fn deposed(
         Some(DeposedObject {
             skip_destroy: instance.is_retained || is_declared_retained(&address),
             address,
-            key: format!("{:08x}", instance.id),
+            key: deposed_key(instance.id),
         })
     });
     objects.collect()
+}
+
+fn deposed_key(instance: u64) -> String {
+    format!("{instance:08x}")
+}
+
+/// Returns the stored attributes of the deposed objects, by key. Omits an unreadable object.
+fn deposed_states(stack: &StoredStack, context: Context<'_>) -> BTreeMap<String, StateObject> {
+    let without_outputs = StoredStack::default();
+    let deposed = stack
+        .instances
+        .iter()
+        .filter(|instance| instance.is_deposed);
+    let states = deposed.filter_map(|instance| {
+        let stored = Stored {
+            stack: &without_outputs,
+            current: [(&*instance.name, instance)].into(),
+        };
+        let mut state = stored.state().ok()?;
+        assign_types(&mut state, &stored, context.providers);
+        Some((deposed_key(instance.id), state.resources.pop_first()?.1))
+    });
+    states.collect()
 }
 
 /// Summarizes a plan: the number of changes of each kind, and the blocks that are deferred to a
@@ -88,4 +111,29 @@ pub(crate) fn write(
     };
     written.map_err(|error| Diagnostic::error(format!("cannot write the plan: {error}")))?;
     Ok(out)
+}
+
+/// Renders the further forms of the plan that the request asks for. A plan that JSON cannot
+/// represent, such as one with an infinite number, stays valid and lacks only that form.
+pub(crate) fn extras(
+    configuration: &v1::Configuration,
+    context: Context<'_>,
+    inputs: &InputValues,
+    plan: &Plan,
+    stored: &Stored<'_>,
+) -> Vec<(Kind, Vec<u8>)> {
+    let kinds: BTreeSet<Kind> = configuration.extra_documents().collect();
+    let documents = kinds.into_iter().filter_map(|kind| {
+        let mut out = Vec::new();
+        let written = match kind {
+            Kind::ShowJson => {
+                let deposed = deposed_states(stored.stack, context);
+                json::write_plan_with_deposed(&mut out, plan, context, inputs, &deposed)
+            }
+            Kind::Messages => messages::write_plan(&mut out, plan),
+            _ => return None,
+        };
+        written.ok().map(|()| (kind, out))
+    });
+    documents.collect()
 }

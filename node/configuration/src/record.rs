@@ -293,6 +293,7 @@ pub(crate) fn digest_inputs(
     let configuration = header.configuration.clone().map(|it| v1::Configuration {
         color: false,
         terraform_json: false,
+        extra_documents: Vec::new(),
         accept_changes: false,
         executables: Vec::new(),
         variables: Vec::new(),

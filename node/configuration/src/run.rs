@@ -191,6 +191,7 @@ impl Run<'_> {
         }
 
         let (mut document, mut resources) = (Vec::new(), Vec::new());
+        let mut extra_documents = Vec::new();
         if let Some(reviewed) = reviewed {
             self.approve(&plan, &record, reviewed)?;
             self.stage_directory(&loaded.config, changes.as_mut())?;
@@ -217,6 +218,7 @@ impl Run<'_> {
                 omits_instances,
                 &notes,
             )?;
+            extra_documents = document::extras(self.configuration, context, inputs, &plan, stored);
             resources = match &changes {
                 Some(changes) => resources::list(&plan, &changes.instances),
                 None => {
@@ -230,6 +232,7 @@ impl Run<'_> {
         finished.summary.has_changes |= sources_note.is_some();
         finished.unchanged_modules = unchanged;
         finished.resources = resources;
+        finished.extra_documents = extra_documents;
         Ok(Attempt::Complete(finished))
     }
 
@@ -410,6 +413,7 @@ impl Run<'_> {
             new_host,
             summary,
             document,
+            extra_documents: Vec::new(),
             record: encoded.unwrap_or_default(),
         }
     }

@@ -34,7 +34,7 @@ use tokio::task::JoinSet;
 
 use calls::Call;
 use install::Installer;
-pub use install::{InitReport, InstalledProvider, PluginOptions, init};
+pub use install::{InitReport, InstalledProvider, PluginOptions, init, lock_hashes};
 pub use lock_file::{LOCK_FILE, read_lock_file};
 use plugin::Plugin;
 use pool::Processes;
@@ -130,6 +130,16 @@ impl Plugins {
             .runtime()
             .block_on(self.plugin(provider)?.selection())?;
         serde_json::to_value(selected).map_err(|error| error.to_string())
+    }
+
+    /// Returns all schemas of a provider, as `tofu providers schema -json` prints them.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the provider cannot be installed, or does not report its schemas.
+    pub fn schemas_json(&self, provider: &ProviderAddress) -> Result<String, String> {
+        let schemas = self.runtime().block_on(self.plugin(provider)?.schemas())?;
+        schemas.cache.to_json()
     }
 
     /// Renews each open Terraform ephemeral resource whose renewal time, set by its provider, has

@@ -3,6 +3,8 @@
 //! The largest providers have thousands of types and take seconds to report their schemas. Each
 //! schema is therefore stored undecoded in a separate file, and decoded only when it is used.
 
+mod json;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -243,6 +245,16 @@ impl SchemaCache {
         kind: SchemaKind,
         name: &str,
     ) -> Result<Option<T>, String> {
+        let message = self.message::<M>(kind, name)?;
+        let decoded = message.as_ref().map(T::from_wire).transpose();
+        decoded.map_err(|error| error.to_string())
+    }
+
+    fn message<M: Message + Default>(
+        &self,
+        kind: SchemaKind,
+        name: &str,
+    ) -> Result<Option<M>, String> {
         let file = kind.file_name(name);
         let Some(length) = self.index.files.get(&file) else {
             return Ok(None);
@@ -257,8 +269,7 @@ impl SchemaCache {
                 &"a cached schema file does not have the size recorded in the index",
             ));
         }
-        let message = M::decode(&*bytes).map_err(|error| error.to_string())?;
-        T::from_wire(&message)
+        M::decode(&*bytes)
             .map(Some)
             .map_err(|error| error.to_string())
     }

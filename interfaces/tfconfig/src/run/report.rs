@@ -1,6 +1,7 @@
 //! Prints diagnostics and results.
 
 use std::io::{self, BufWriter, StdoutLock, Write};
+use std::sync::OnceLock;
 
 use anneal_hcl_syntax::Diagnostic;
 
@@ -8,8 +9,21 @@ use anneal_hcl_syntax::Diagnostic;
 /// mistake in a block with `count` is reported for every instance, and could flood the terminal.
 const MAX_PRINTED: usize = 50;
 
+static JSON_REPORTER: OnceLock<fn(serde_json::Value)> = OnceLock::new();
+
+/// Passes all later diagnostics of this process to `report`, instead of printing them.
+pub fn report_as_json(report: fn(serde_json::Value)) {
+    JSON_REPORTER.get_or_init(|| report);
+}
+
 /// Prints warnings, then errors, to standard error. Write errors are ignored.
 pub(super) fn print(diagnostics: &[Diagnostic]) {
+    if let Some(report) = JSON_REPORTER.get() {
+        return diagnostics
+            .iter()
+            .map(anneal_tfplan::json::diagnostic)
+            .for_each(report);
+    }
     let (errors, warnings): (Vec<_>, Vec<_>) = diagnostics.iter().partition(|it| it.is_error());
     for (kind, group) in [("warnings", warnings), ("errors", errors)] {
         for diagnostic in group.iter().take(MAX_PRINTED) {

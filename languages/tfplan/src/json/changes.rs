@@ -1,10 +1,13 @@
 //! Writes the entries of `resource_changes`, `resource_drift` and `output_changes`.
 
+use std::collections::BTreeMap;
+
 use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ResourceAddress};
 use anneal_hcl_plan::{
-    Action, DeferralReason, DeposedObject, OutputChange, ProviderInstance, ResourceChange,
+    Action, DeferralReason, DeposedObject, OutputChange, Plan, ProviderInstance, ResourceChange,
+    StateObject,
 };
-use anneal_hcl_value::{Path, Step, Value};
+use anneal_hcl_value::{Path, Step, Type, Value};
 
 use super::values::{instance_key, known, sensitive_mask, unknown_mask};
 use super::writer::Json;
@@ -26,6 +29,48 @@ pub(super) fn instance_fields(
     resource_fields(json, &address.resource);
     instance_key(json, "index", &address.key);
     json.key("provider_name").display(&provider.config.provider);
+}
+
+/// Writes `resource_changes`. Includes the deposed objects if their states are given.
+pub(super) fn resource_changes(
+    json: &mut Json<'_>,
+    plan: &Plan,
+    deposed: Option<&BTreeMap<String, StateObject>>,
+) {
+    json.list(|json| {
+        (plan.resources.iter()).for_each(|change| resource_change(json, change));
+        let Some(states) = deposed else { return };
+        for object in &plan.deposed {
+            let action = crate::deposed::action(plan, object);
+            deposed_change(json, object, action, states.get(&object.key));
+        }
+    });
+}
+
+fn deposed_change(
+    json: &mut Json<'_>,
+    DeposedObject { address, key, .. }: &DeposedObject,
+    action: Action,
+    state: Option<&StateObject>,
+) {
+    let null = Value::null(Type::Dynamic);
+    let before = state.map_or(&null, |state| &state.value);
+    json.object(|json| {
+        json.key("address").display(address);
+        resource_fields(json, &address.resource);
+        instance_key(json, "index", &address.key);
+        json.optional(
+            "provider_name",
+            state.map(|state| &state.provider.config.provider),
+        );
+        json.optional("module_address", Some(&address.module));
+        json.key("deposed").string(key);
+        json.key("change").object(|json| {
+            transition(json, action, before, &null, "{}");
+            sensitive_mask(json.key("before_sensitive"), before);
+            json.key("after_sensitive").literal(false);
+        });
+    });
 }
 
 pub(super) fn resource_change(json: &mut Json<'_>, change: &ResourceChange) {

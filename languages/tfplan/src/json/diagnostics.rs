@@ -25,7 +25,8 @@ pub fn write_validation(out: &mut dyn Write, diagnostics: &[Diagnostic]) -> io::
     out.write_all(format!("{report:#}\n").as_bytes())
 }
 
-fn diagnostic(diagnostic: &Diagnostic) -> Value {
+/// Converts a diagnostic to the form that `validate -json` and `plan -json` share.
+pub fn diagnostic(diagnostic: &Diagnostic) -> Value {
     let mut json = json!({
         "severity": diagnostic.severity.as_str(),
         "summary": diagnostic.summary,

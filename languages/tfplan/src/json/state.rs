@@ -1,7 +1,8 @@
-//! Writes the `planned_values` and `prior_state` sections of a JSON plan. Both list resource
-//! instances in a tree of modules.
+//! Writes a state, and the `planned_values` and `prior_state` sections of a JSON plan. All list
+//! resource instances in a tree of modules.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write};
 
 use anneal_hcl_config::LANGUAGE_VERSION;
 use anneal_hcl_config::address::{
@@ -10,9 +11,10 @@ use anneal_hcl_config::address::{
 use anneal_hcl_plan::{Action, Plan, ResourceChange, StateObject};
 use anneal_hcl_value::Value;
 
-use super::changes::instance_fields;
-use super::values::{known, sensitive_mask, typed};
+use super::changes::{instance_fields, resource_fields};
+use super::values::{instance_key, known, sensitive_mask, typed};
 use super::writer::Json;
+use crate::state::{Object, State};
 
 const STATE_FORMAT_VERSION: &str = "1.0";
 
@@ -60,6 +62,40 @@ impl<T: Copy> ModuleTree<T> {
             });
         });
     }
+}
+
+/// Writes a state as a single line, in the format of `show -json`.
+pub fn write_state(out: &mut dyn Write, state: &State) -> io::Result<()> {
+    let tree =
+        ModuleTree::new((state.objects.iter()).map(|object| (&object.address.module, object)));
+    let mut json = Json::new(out);
+    json.object(|json| {
+        json.key("format_version").string(STATE_FORMAT_VERSION);
+        if state.is_empty() {
+            return;
+        }
+        json.key("terraform_version").display(LANGUAGE_VERSION);
+        json.key("values").object(|json| {
+            json.unless_empty("outputs", |json| json.map(&state.outputs, output));
+            tree.write(json.key("root_module"), "", &stored_resource);
+        });
+    });
+    json.finish()
+}
+
+fn stored_resource(json: &mut Json<'_>, object: &Object) {
+    json.object(|json| {
+        json.key("address").display(&object.address);
+        resource_fields(json, &object.address.resource);
+        instance_key(json, "index", &object.address.key);
+        json.key("provider_name").display(&object.provider);
+        attributes(json, object.schema.version, &object.marked_value());
+        json.unless_empty("depends_on", |json| {
+            json.array(&object.dependencies, Json::display)
+        });
+        json.flag("tainted", object.tainted);
+        json.optional("deposed_key", object.deposed.as_ref());
+    });
 }
 
 pub(super) fn planned_values(json: &mut Json<'_>, plan: &Plan) {

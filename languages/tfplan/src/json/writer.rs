@@ -99,9 +99,11 @@ impl<'a> Json<'a> {
         items: impl IntoIterator<Item = T>,
         mut write: impl FnMut(&mut Self, T),
     ) {
-        self.enclose(['[', ']'], |json| {
-            items.into_iter().for_each(|item| write(json, item));
-        });
+        self.list(|json| items.into_iter().for_each(|item| write(json, item)));
+    }
+
+    pub(super) fn list(&mut self, items: impl FnOnce(&mut Self)) {
+        self.enclose(['[', ']'], items);
     }
 
     pub(super) fn map<K: AsRef<str>, T>(

@@ -1,25 +1,15 @@
 //! Prints diffs of JSON strings field by field, and of multi-line strings line by line.
 
-use anneal_hcl_value::{Value, json};
+use anneal_hcl_value::Value;
 
 use super::align::align;
 use super::diff::Diff;
 use super::printer::{Printer, Symbol};
 use super::values::{self, Label};
+use crate::embedded_json::decode_json;
 
 /// Unchanged lines to show on each side of a changed line.
 const CONTEXT_LINES: usize = 3;
-
-/// Parses `text` if it is a non-empty JSON object or array, so that the string can be shown as a
-/// structured diff.
-fn decode_json(text: &str) -> Option<Value> {
-    // Validate with `serde_json` first, because `json::decode` ignores any text after an extra
-    // closing bracket. The diff would then silently omit part of the string.
-    let is_document = text.trim_start().starts_with(['{', '['])
-        && serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok();
-    let value = is_document.then(|| json::decode(text).ok())??;
-    (value.size() > 1).then_some(value)
-}
 
 fn has_lines(text: &str) -> bool {
     text.trim_end_matches('\n').contains('\n')

@@ -180,6 +180,6 @@ impl RequestScope for v1::ShowReviewRequest {
     }
 
     fn shows_secrets(&self) -> bool {
-        self.show_secrets
+        self.show_secrets || self.terraform_json
     }
 }

@@ -70,7 +70,10 @@ impl ConfigurationSources<'_> {
             IncrementalPlans::Verify => 1,
             IncrementalPlans::Off => return None,
         };
-        let is_eligible = !(header.refresh || settings.destroy || settings.terraform_json)
+        // Terraform's JSON plan also lists the unchanged instances.
+        let show_json = i32::from(anneal_proto::v1::plan_document::Kind::ShowJson);
+        let is_json = settings.terraform_json || settings.extra_documents.contains(&show_json);
+        let is_eligible = !(header.refresh || settings.destroy || is_json)
             && header.replace.is_empty()
             && !settings.is_partial()
             && job.received.exported.terraform_state.is_none()

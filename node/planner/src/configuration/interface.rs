@@ -256,6 +256,8 @@ pub struct ConfigurationPlan {
     pub resources: Vec<v1::PreviewResource>,
     /// The plan as rendered for a preview, in text or JSON format.
     pub document: Vec<u8>,
+    /// The renderings that [`v1::Configuration::extra_documents`] asks for.
+    pub extra_documents: Vec<(v1::plan_document::Kind, Vec<u8>)>,
     /// The planned actions and data source results, encoded. Passed back in [`Purpose::Apply`], so
     /// that the apply can be checked against the preview. Empty if the preview cannot be applied.
     pub record: Vec<u8>,

@@ -48,10 +48,12 @@ impl Submitter {
             Some(settings) if settings.terraform_json => Kind::TerraformJson,
             _ => Kind::Text,
         };
+        let mut documents = vec![(kind, plan.document), (Kind::Record, plan.record)];
+        documents.extend(plan.extra_documents);
         let plan = Plan {
             summary: plan.summary,
             resources: plan.resources,
-            documents: vec![(kind, plan.document), (Kind::Record, plan.record)],
+            documents,
         };
         Ok(plan.into_items())
     }

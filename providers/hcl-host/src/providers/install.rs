@@ -9,7 +9,8 @@ use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_provider_core::{Companion, default_host_dir};
 use anneal_terraform::FileAccess;
 use anneal_terraform::install::{
-    Address, Constraint, Error, ProviderSources, Requirement, SelectedProvider, resolve,
+    Address, Constraint, Error, Origin, ProviderSources, Requirement, SelectedProvider,
+    lock_platforms, resolve,
 };
 use futures_util::future::join_all;
 use serde::Deserialize as _;
@@ -72,7 +73,7 @@ impl PluginOptions {
     }
 }
 
-/// The result of [`init`].
+/// The result of [`init`] or [`lock_hashes`].
 #[derive(Clone, Debug)]
 pub struct InitReport {
     pub providers: Vec<InstalledProvider>,
@@ -142,6 +143,55 @@ pub fn init(
         lock_file
             .write(&options.directory)
             .map_err(|error| vec![error])?;
+    }
+    Ok(InitReport {
+        providers,
+        lock_file_changed,
+        warnings: installer.warnings(),
+    })
+}
+
+/// Adds the hashes of the required providers' packages for `platforms` to the lock file, as
+/// [`lock_platforms`] computes them. Installs nothing, and keeps the locked versions.
+///
+/// Blocks, and must not be called from an asynchronous task.
+///
+/// # Errors
+///
+/// Returns a diagnostic if a package cannot be fetched. The lock file is then unchanged.
+pub fn lock_hashes(
+    requirements: &Requirements,
+    options: &PluginOptions,
+    origin: Option<&Origin>,
+    platforms: &[String],
+) -> Result<InitReport, Diagnostics> {
+    let (installer, runtime) = (Installer::new(options)?, new_runtime()?);
+    let (mut lock_file, mut providers) = (installer.lock_file.clone(), Vec::new());
+    for (address, requirement) in installer.requirements(requirements, false)? {
+        let locked = lock_platforms(&installer.sources.host, &requirement, origin, platforms);
+        let locked = runtime.block_on(locked).map_err(|error| {
+            let summary = format!("cannot lock the provider {}", address.short());
+            Diagnostic::error(summary).with_detail(explain(&error))
+        })?;
+        let (version, constraints) = (
+            locked.version.to_string(),
+            requirements[&address].to_string(),
+        );
+        lock_file.entries.insert(
+            requirement.source,
+            LockEntry {
+                locked,
+                constraints,
+            },
+        );
+        providers.push(InstalledProvider {
+            address,
+            version: Some(version),
+        });
+    }
+    let lock_file_changed = lock_file != installer.lock_file;
+    if lock_file_changed {
+        lock_file.write(&options.directory)?;
     }
     Ok(InitReport {
         providers,

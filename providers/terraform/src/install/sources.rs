@@ -111,6 +111,20 @@ impl ProviderSources {
         }
     }
 
+    /// Returns sources that obtain packages for `platform` only by `method`, and install them below
+    /// `host_dir`. Keeps the credentials and endpoints of the CLI configuration.
+    pub(super) fn only(&self, method: InstallMethod, platform: Platform, host_dir: &Path) -> Self {
+        let mut places = Self::in_folders(host_dir, []);
+        (places.platform, places.services) = (platform, self.services.clone());
+        match method {
+            InstallMethod::Folder(folder) => {
+                places.folders.push((folder, ProviderFilter::default()))
+            }
+            server => places.servers.push((server, ProviderFilter::default())),
+        }
+        places
+    }
+
     /// Returns a warning about Terraform's CLI configuration, if it has a non-fatal problem.
     pub fn warning(&self) -> Option<&str> {
         self.warning.as_deref()

@@ -226,6 +226,7 @@ impl Target {
             namespace,
             id,
             show_secrets,
+            terraform_json: false,
         };
         session.client.show_review(message).await.map_err(failure)
     }

@@ -55,16 +55,19 @@ impl Api {
 }
 
 impl Redactor {
-    /// Masks the secrets in a preview. Keeps the text rendering of the plan, and drops all other
-    /// attached documents.
+    /// Masks the secrets in a preview. Keeps the text and the messages of the plan, and drops all
+    /// other attached documents.
     pub(in crate::service) fn plan(&self, mut items: Vec<v1::PreviewItem>) -> Vec<v1::PreviewItem> {
-        let mut text = Vec::new();
+        let (mut text, mut messages) = (Vec::new(), Vec::new());
         items.retain_mut(|item| {
             match &mut item.item {
                 Some(Item::Summary(summary)) => self.plan_summary(summary),
                 Some(Item::Resource(resource)) => self.planned_resource(resource),
                 Some(Item::Document(part)) if part.kind() == Kind::Text => {
                     text.extend_from_slice(&part.data);
+                }
+                Some(Item::Document(part)) if part.kind() == Kind::Messages => {
+                    messages.extend_from_slice(&part.data);
                 }
                 Some(Item::Document(_)) | None => {}
             }
@@ -73,16 +76,17 @@ impl Redactor {
         // The parts are joined first, because a secret can span two parts.
         let mut text = String::from_utf8_lossy(&text).into_owned();
         self.text(&mut text);
-        items.extend(
-            text.as_bytes()
-                .chunks(TEXT_PART_BYTES)
-                .map(|data| v1::PreviewItem {
-                    item: Some(Item::Document(v1::PlanDocument {
-                        kind: Kind::Text.into(),
-                        data: data.to_vec().into(),
-                    })),
-                }),
-        );
+        let mut messages = String::from_utf8_lossy(&messages).into_owned();
+        self.json(&mut messages);
+        for (kind, document) in [(Kind::Text, text), (Kind::Messages, messages)] {
+            let parts = document.as_bytes().chunks(TEXT_PART_BYTES);
+            items.extend(parts.map(|data| v1::PreviewItem {
+                item: Some(Item::Document(v1::PlanDocument {
+                    kind: kind.into(),
+                    data: data.to_vec().into(),
+                })),
+            }));
+        }
         items
     }
 

@@ -1,14 +1,18 @@
 //! Plans a submission on the leader, and stores the result for review.
 
+use std::io::Read as _;
+
 use anneal_proto::v1::{self, ReviewState, plan_document, text_part::Kind};
 use anneal_statemachine::{StateMachine, level::Feature};
 use anneal_submission::{ReceivedSubmission, StackReader as _, SubmitError, request_id};
 use anneal_telemetry::clock::now_ms;
+use flate2::{Compression, read::GzEncoder};
+use prost::Message as _;
 use tonic::Status;
 
 use super::{
     invalid_argument, plan,
-    store::{Entry, credentials_version},
+    store::{Entry, MAX_REVIEW_BYTES, credentials_version},
 };
 use crate::{
     access::identity::Identity,
@@ -30,6 +34,8 @@ struct Planned {
     /// For a Terraform configuration, the encoded list of planned changes. At apply time, the plan
     /// is recomputed and checked against this record.
     record: Vec<u8>,
+    /// For a Terraform configuration, the compressed JSON plan, which is not redacted.
+    terraform_json_gzip: Vec<u8>,
     stack_id: u64,
     is_destructive: bool,
 }
@@ -62,6 +68,7 @@ impl Api {
         let Planned {
             mut plan,
             record,
+            terraform_json_gzip,
             stack_id,
             is_destructive,
         } = self.plan_for_review(received).await?;
@@ -97,10 +104,15 @@ impl Api {
         if header.configuration.is_some() {
             plan.ephemeral_variables = message.ephemeral_variables;
         }
-        let content = v1::StoredReviewContent {
+        let mut content = v1::StoredReviewContent {
             submission: Some(submission),
             plan: Some(plan),
+            terraform_json_gzip: terraform_json_gzip.into(),
         };
+        // A review that fits only without its JSON form can still be read as text, and applied.
+        if content.encoded_len() > MAX_REVIEW_BYTES {
+            content.terraform_json_gzip.clear();
+        }
         self.insert_review(&entry, &content).await?;
         Ok(entry)
     }
@@ -123,14 +135,19 @@ impl Api {
         }
     }
 
-    async fn plan_for_review(&self, received: ReceivedSubmission) -> Result<Planned, Status> {
+    async fn plan_for_review(&self, mut received: ReceivedSubmission) -> Result<Planned, Status> {
         self.check_planner(&received)?;
+        if let Some(configuration) = &mut received.header.configuration {
+            configuration.push_extra_documents(plan_document::Kind::ShowJson);
+        }
         let header = received.header.clone();
         let stack = self.replica.stack(&header.namespace, &header.name);
         let items = self.preview_as_leader(received).await;
         let redactor = self.plan_redactor(&header).await?;
         let items = items.map_err(|error| redactor.plan_error(&error))?;
         let record = plan::document(&items, plan_document::Kind::Record);
+        let json = plan::document(&items, plan_document::Kind::ShowJson);
+        let terraform_json_gzip = compress(json).await?;
         let mut plan = plan::collect(redactor.plan(items));
         plan.settings = plan::settings(&header);
         plan.settings.iter_mut().for_each(|it| redactor.text(it));
@@ -139,9 +156,25 @@ impl Api {
                 || plan::weakens_stack(&header, stack.as_ref()),
             plan,
             record,
+            terraform_json_gzip,
             stack_id: stack.map_or(0, |it| it.id.0),
         })
     }
+}
+
+/// Compresses a JSON plan. The plan lists unchanged objects too, and would otherwise use up the
+/// space of a namespace's reviews.
+async fn compress(json: Vec<u8>) -> Result<Vec<u8>, Status> {
+    if json.is_empty() {
+        return Ok(json);
+    }
+    let compressed = tokio::task::spawn_blocking(move || {
+        let mut compressed = Vec::new();
+        let read = GzEncoder::new(&*json, Compression::fast()).read_to_end(&mut compressed);
+        read.map(|_| compressed)
+    });
+    let compressed = compressed.await.map_err(std::io::Error::other).flatten();
+    compressed.map_err(|error| Status::internal(format!("cannot compress the plan: {error}")))
 }
 
 /// Removes any plan id and plan record that the client supplied, and resets the display options, so
@@ -152,6 +185,7 @@ fn normalize(mut submission: v1::SubmitWhole) -> v1::SubmitWhole {
     (header.plan_id, header.in_full) = (None, false);
     if let Some(configuration) = &mut header.configuration {
         (configuration.color, configuration.terraform_json) = (false, false);
+        configuration.extra_documents.clear();
     }
     submission
 }

@@ -10,6 +10,8 @@ mod plan;
 mod planner_role;
 mod store;
 
+use std::io::Read as _;
+
 use anneal_proto::v1::{
     self, ReviewState,
     reviews_client::ReviewsClient,
@@ -17,6 +19,7 @@ use anneal_proto::v1::{
 };
 use anneal_statemachine::access::Role;
 use anneal_submission::{SubmitError, namespace, request_id};
+use flate2::read::GzDecoder;
 use tonic::{Code, Request, Response, Status};
 
 pub(super) use self::gate::Unplanned;
@@ -89,7 +92,13 @@ impl Reviews for Api {
         let message = authorize(request)?;
         let entry = self.find_review(&message.namespace, &message.id).await?;
         let is_operator = caller.has_role(Role::Operator, Some(&entry.review.namespace));
+        let terraform_json = if message.terraform_json {
+            self.terraform_json(&entry).await?
+        } else {
+            Vec::new()
+        };
         let mut details = self.review_details(entry, &identity, message.show_secrets);
+        details.terraform_json = terraform_json.into();
         if !is_operator {
             "approving a plan requires the operator role".clone_into(&mut details.cannot_approve);
         }
@@ -168,7 +177,27 @@ impl Api {
             review: Some(entry.review),
             plan: content.plan,
             sources: submission.map(plan::sources).unwrap_or_default(),
+            ..Default::default()
         }
+    }
+
+    /// Returns the JSON plan of an open review, with its secrets. Empty if none is stored.
+    async fn terraform_json(&self, entry: &Entry) -> Result<Vec<u8>, Status> {
+        let compressed = self
+            .review_content(entry)
+            .unwrap_or_default()
+            .terraform_json_gzip;
+        if compressed.is_empty() {
+            return Ok(Vec::new());
+        }
+        let json = tokio::task::spawn_blocking(move || {
+            let mut json = Vec::new();
+            GzDecoder::new(&*compressed)
+                .read_to_end(&mut json)
+                .map(|_| json)
+        });
+        let json = json.await.map_err(std::io::Error::other).flatten();
+        json.map_err(|error| Status::internal(format!("cannot read the stored plan: {error}")))
     }
 
     /// Records a decision on a review, such as an approval. The `decision` callback returns the

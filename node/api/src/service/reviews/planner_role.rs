@@ -17,12 +17,19 @@ impl Api {
     /// Previews a submission, and redacts the result unless the caller is an operator.
     pub(in crate::service) async fn preview_for_caller(
         &self,
-        received: ReceivedSubmission,
+        mut received: ReceivedSubmission,
     ) -> Result<Vec<v1::PreviewItem>, Status> {
         if !is_plan_only(&received.header) {
             return self.preview_as_leader(received).await;
         }
         self.check_planner(&received)?;
+        // The redactor would drop this document, which needs a full plan.
+        if let Some(configuration) = &mut received.header.configuration {
+            let show_json = i32::from(v1::plan_document::Kind::ShowJson);
+            configuration
+                .extra_documents
+                .retain(|kind| *kind != show_json);
+        }
         let header = received.header.clone();
         let items = self.preview_as_leader(received).await;
         let redactor = self.plan_redactor(&header).await?;

@@ -1,0 +1,356 @@
+//! The stream of JSON lines that `tofu plan -json` and `tofu apply -json` print.
+//!
+//! Standard output belongs to the process, and so does the stream. After [`enable`], [`Out`]
+//! discards its text, so that no other line can break a tool's parser.
+
+use std::collections::BTreeMap;
+use std::io::{self, BufWriter};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::SystemTime;
+
+use anneal_client::v1;
+use anneal_hcl_config::address::InstanceAddress;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::address::with_addresses;
+use crate::exit::{Failure, Outcome};
+use crate::{Out, classify};
+
+/// The version of OpenTofu's format for messages.
+const UI_VERSION: &str = "1.2";
+
+static IS_ENABLED: AtomicBool = AtomicBool::new(false);
+static APPLY: Mutex<Apply> = Mutex::new(Apply {
+    steps: BTreeMap::new(),
+    planned: Counts::NONE,
+    applied: Counts::NONE,
+    outputs: Vec::new(),
+});
+
+struct Apply {
+    /// The unfinished steps of the last plan, by resource name.
+    steps: BTreeMap<(String, Action), Step>,
+    planned: Counts,
+    /// The sum over the plans that were applied. Deferred blocks need further plans.
+    applied: Counts,
+    /// The stack's outputs after the last plan that was applied.
+    outputs: Vec<v1::Output>,
+}
+
+struct Step {
+    resource: Value,
+    is_started: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Action {
+    Delete,
+    Create,
+    Update,
+    Read,
+}
+
+impl Action {
+    /// Returns the steps of a planned action, or the step that a running or failed action is.
+    fn steps(name: &str) -> &'static [Self] {
+        match name {
+            "create" => &[Self::Create],
+            "update" => &[Self::Update],
+            "delete" => &[Self::Delete],
+            "replace" => &[Self::Delete, Self::Create],
+            "read" => &[Self::Read],
+            _ => &[],
+        }
+    }
+
+    fn verb_and_noun(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Create => ("Creating", "Creation"),
+            Self::Update => ("Modifying", "Modifications"),
+            Self::Delete => ("Destroying", "Destruction"),
+            Self::Read => ("Refreshing", "Refresh"),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct Counts {
+    add: u64,
+    change: u64,
+    import: u64,
+    remove: u64,
+    forget: u64,
+}
+
+impl Counts {
+    const NONE: Self = Self {
+        add: 0,
+        change: 0,
+        import: 0,
+        remove: 0,
+        forget: 0,
+    };
+
+    fn summary(self, is_destroy: bool) -> String {
+        let Self {
+            add,
+            change,
+            remove,
+            ..
+        } = self;
+        if is_destroy {
+            return format!("Destroy complete! Resources: {remove} destroyed.");
+        }
+        let imported = (self.import > 0).then(|| format!("{} imported, ", self.import));
+        let forgotten = (self.forget > 0).then(|| format!(", {} forgotten", self.forget));
+        let [imported, forgotten] = [imported, forgotten].map(Option::unwrap_or_default);
+        format!(
+            "Apply complete! Resources: {imported}{add} added, {change} changed, {remove} \
+             destroyed{forgotten}."
+        )
+    }
+}
+
+fn apply() -> MutexGuard<'static, Apply> {
+    APPLY.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Starts the stream with the message that names the `version` of OpenTofu.
+pub fn enable(version: &str) -> Outcome {
+    IS_ENABLED.store(true, Ordering::Relaxed);
+    let text = format!("OpenTofu {version}");
+    emit(json!({"@message": text, "tofu": version, "type": "version", "ui": UI_VERSION}))
+}
+
+pub fn is_enabled() -> bool {
+    IS_ENABLED.load(Ordering::Relaxed)
+}
+
+fn emit(message: Value) -> Outcome {
+    emit_with(message, "")
+}
+
+/// Prints `message`, followed by `fields`, which is empty or JSON text such as `,"a":1`.
+fn emit_with(mut message: Value, fields: &str) -> Outcome {
+    let mut line = json!({
+        "@level": "info",
+        "@message": "",
+        "@module": "tofu.ui",
+        "@timestamp": humantime::format_rfc3339_micros(SystemTime::now()).to_string(),
+    });
+    for (name, value) in message.as_object_mut().into_iter().flatten() {
+        line[name] = value.take();
+    }
+    let mut line = line.to_string();
+    line.insert_str(line.len() - 1, fields);
+    let mut out = Out(BufWriter::new(Box::new(io::stdout())));
+    out.write_escaped_json(&line)?;
+    out.bytes(b"\n")?;
+    out.finish()
+}
+
+/// Prints a diagnostic that has the format of `validate -json`. Write errors are ignored.
+pub fn diagnostic(diagnostic: Value) {
+    let (level, label) = match diagnostic["severity"].as_str() {
+        Some("warning") => ("warn", "Warning"),
+        _ => ("error", "Error"),
+    };
+    let text = format!(
+        "{label}: {}",
+        diagnostic["summary"].as_str().unwrap_or_default()
+    );
+    let _ = emit(
+        json!({"@level": level, "@message": text, "diagnostic": diagnostic, "type": "diagnostic"}),
+    );
+}
+
+/// Prints a member's error or warning about a configuration.
+pub fn problem(problem: &v1::Problem) {
+    // The detail is the last paragraph that `rendered` introduces with an equals sign.
+    let context = format!("= in {}", problem.field);
+    let lines = problem.rendered.lines().skip(1).map(str::trim);
+    let lines = lines.skip_while(|line| !line.starts_with("= ") || *line == context);
+    let detail = Vec::from_iter(lines).join("\n");
+    let mut json = json!({
+        "severity": problem.severity,
+        "summary": problem.message,
+        "detail": detail.trim_start_matches("= "),
+    });
+    if !problem.field.is_empty() {
+        json["address"] = problem.field.as_str().into();
+    }
+    if problem.line > 0 {
+        let position = json!({"line": problem.line, "column": problem.column, "byte": 0});
+        json["range"] = json!({"filename": problem.source, "start": position, "end": position});
+    }
+    diagnostic(json);
+}
+
+/// Prints an error whose first line is its summary.
+pub(crate) fn error(text: &str, address: Option<&Value>) {
+    let text = with_addresses(text.trim_start_matches("error: "));
+    let (summary, detail) = text.split_once('\n').unwrap_or((&text, ""));
+    let mut json = json!({"severity": "error", "summary": summary, "detail": detail.trim()});
+    if let Some(address) = address {
+        json["address"] = address.clone();
+    }
+    diagnostic(json);
+}
+
+/// Prints the `messages` of a plan, and expects the events of its steps.
+///
+/// # Errors
+///
+/// Returns an error if the plan has no messages, or if they cannot be printed.
+pub fn plan(messages: &[u8]) -> Outcome {
+    let messages: Vec<Value> = serde_json::from_slice(messages).map_err(|_| {
+        Failure::with_hint(
+            "-json is not available for this plan, which an older release of Anneal computed",
+            "nothing was changed; omit -json, or upgrade the members and plan again",
+        )
+    })?;
+    let mut apply = apply();
+    apply.steps.clear();
+    for message in messages {
+        if let Ok(counts) = Counts::deserialize(&message["changes"]) {
+            apply.planned = counts;
+        }
+        let (change, resource) = (&message["change"], &message["change"]["resource"]);
+        let address = resource["addr"]
+            .as_str()
+            .and_then(|text| text.parse::<InstanceAddress>().ok());
+        if let Some(address) = address.filter(|_| message["type"] == "planned_change") {
+            for action in Action::steps(change["action"].as_str().unwrap_or_default()) {
+                let step = Step {
+                    resource: resource.clone(),
+                    is_started: false,
+                };
+                apply
+                    .steps
+                    .insert((address.to_resource_name(), *action), step);
+            }
+        }
+        emit(message)?;
+    }
+    Ok(())
+}
+
+impl Step {
+    fn start(&mut self, action: Action) -> Outcome {
+        if std::mem::replace(&mut self.is_started, true) {
+            return Ok(());
+        }
+        let text = format!("{}: {}...", self.address(), action.verb_and_noun().0);
+        let hook = json!({"resource": self.resource, "action": action});
+        emit(json!({"@message": text, "hook": hook, "type": "apply_start"}))
+    }
+
+    /// Reports that the step is `complete` or has `errored`. No event reports the start of a short
+    /// step, so the start may be reported here too.
+    fn end(&mut self, action: Action, result: &str, seconds: u64) -> Outcome {
+        self.start(action)?;
+        self.is_started = false;
+        let noun = action.verb_and_noun().1;
+        let text = format!("{}: {noun} {result} after {seconds}s", self.address());
+        let hook = json!({"resource": self.resource, "action": action, "elapsed_seconds": seconds});
+        emit(json!({"@message": text, "hook": hook, "type": format!("apply_{result}")}))
+    }
+
+    fn address(&self) -> &str {
+        self.resource["addr"].as_str().unwrap_or_default()
+    }
+}
+
+/// Reports the start of the planned steps that are running.
+pub(crate) fn running(resources: &[v1::Resource]) -> Outcome {
+    let steps = &mut apply().steps;
+    for resource in resources {
+        for action in Action::steps(&resource.action) {
+            let step = steps.get_mut(&(resource.name.clone(), *action));
+            step.map_or(Ok(()), |step| step.start(*action))?;
+        }
+    }
+    Ok(())
+}
+
+/// Reports the end of a planned step. Ignores other events.
+pub(crate) fn event(event: &v1::Event) -> Outcome {
+    let actions: &[Action] = match event.kind.as_str() {
+        "created" if !classify::is_import(event) => &[Action::Create, Action::Read],
+        "updated" => &[Action::Update, Action::Read],
+        "instance_deleted" => &[Action::Delete],
+        "failed" => Action::steps(&event.action),
+        _ => return Ok(()),
+    };
+    let steps = &mut apply().steps;
+    let mut keys = actions
+        .iter()
+        .map(|action| (event.resource.clone(), *action));
+    let step = keys.find_map(|key| steps.remove_entry(&key));
+    let begun_ms = if event.begun_ms > 0 {
+        event.begun_ms
+    } else {
+        event.time_ms
+    };
+    let seconds = event.time_ms.saturating_sub(begun_ms) / 1000;
+    if event.kind != "failed" {
+        return step.map_or(Ok(()), |((_, action), mut step)| {
+            step.end(action, "complete", seconds)
+        });
+    }
+    if let Some((key, mut step)) = step {
+        step.end(key.1, "errored", seconds)?;
+        steps.insert(key, step);
+    }
+    if !event.resource.is_empty() {
+        error(
+            &event.text,
+            Some(&with_addresses(&event.resource).as_ref().into()),
+        );
+    }
+    Ok(())
+}
+
+/// Records that the last plan was applied, and reports the steps whose events were missed.
+pub fn applied(outputs: Vec<v1::Output>) -> Outcome {
+    let apply = &mut *apply();
+    apply.outputs = outputs;
+    let (sum, plan) = (&mut apply.applied, apply.planned);
+    (sum.add, sum.change) = (sum.add + plan.add, sum.change + plan.change);
+    (sum.import, sum.remove) = (sum.import + plan.import, sum.remove + plan.remove);
+    sum.forget += plan.forget;
+    let mut steps = std::mem::take(&mut apply.steps).into_iter();
+    steps.try_for_each(|((_, action), mut step)| step.end(action, "complete", 0))
+}
+
+/// Ends the stream of a successful apply with its counts and the stack's outputs.
+pub fn finish(is_destroy: bool) -> Outcome {
+    let apply = apply();
+    let mut changes = json!(apply.applied);
+    changes["operation"] = if is_destroy { "destroy" } else { "apply" }.into();
+    let summary = apply.applied.summary(is_destroy);
+    emit(json!({"@message": summary, "changes": changes, "type": "change_summary"}))?;
+    let outputs = apply
+        .outputs
+        .iter()
+        .filter(|output| output.error.is_empty() && output.json != "null");
+    let entries = Vec::from_iter(outputs.map(output_entry));
+    let message = json!({"@message": format!("Outputs: {}", entries.len()), "type": "outputs"});
+    emit_with(message, &format!(r#","outputs":{{{}}}"#, entries.join(",")))
+}
+
+/// Formats an output as text, because parsing its value would round large numbers.
+fn output_entry(output: &v1::Output) -> String {
+    let is_sensitive = output.sensitive || output.hidden;
+    let mut fields = format!(r#""sensitive":{is_sensitive}"#);
+    if !output.type_json.is_empty() {
+        fields.extend([r#","type":"#, &output.type_json]);
+    }
+    if !is_sensitive {
+        fields.extend([r#","value":"#, &output.json]);
+    }
+    format!("{}:{{{fields}}}", Value::from(&*output.name))
+}
