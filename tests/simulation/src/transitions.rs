@@ -425,7 +425,10 @@ fn check_assignment_admissible(
     if assignment.action == Action::Delete
         && before.level >= Feature::ChunksSpareRetained.since()
         && before.is_retained(new.resource)
-        && before.instances.get(&id).is_some_and(|old| !old.tainted)
+        && before
+            .instances
+            .get(&id)
+            .is_some_and(|old| !old.tainted || before.retains_tainted(new.resource))
     {
         return violated(
             "a retained object is never deleted",

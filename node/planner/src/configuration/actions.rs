@@ -6,7 +6,8 @@ use std::collections::{HashMap, HashSet};
 use anneal_statemachine::{
     StateMachine,
     command::{
-        Definition, Difference, MAX_PLANNED_ACTIONS, PlannedActions, ReplacementPolicy, StepActions,
+        Definition, DeletionPolicy, Difference, MAX_PLANNED_ACTIONS, PlannedActions,
+        ReplacementPolicy, StepActions,
     },
     id::{InstanceId, StackId},
     level::Feature,
@@ -46,6 +47,8 @@ pub(super) fn planned_actions(
     let mut actions = PlannedActions::default();
     let mut forgotten = HashSet::new();
     let mut created_first = HashSet::new();
+    let tainted = stack.instances.iter().filter(|stored| stored.is_tainted);
+    let tainted: HashMap<u64, &str> = tainted.map(|stored| (stored.id, &*stored.name)).collect();
     for planned in &plan.instances {
         let Some(id) = planned.instance.map(InstanceId) else {
             continue;
@@ -60,6 +63,14 @@ pub(super) fn planned_actions(
             InstanceAction::Forget => drop(forgotten.insert(name)),
             InstanceAction::Delete if !removed.contains(name) && stack.declared.contains(name) => {
                 actions.destroy.push(id)
+            }
+            // A tainted object stays under its old name, where the new `destroy = false` would not
+            // apply.
+            InstanceAction::Replace { .. }
+                if new.is_some_and(retains)
+                    && tainted.get(&id.0).is_some_and(|old| *old != name) =>
+            {
+                actions.forget.push(id);
             }
             InstanceAction::Replace { is_forced: true } => actions.taint.push(id),
             // Submit a create-before-destroy replacement as an update, with permission to delete
@@ -80,10 +91,14 @@ pub(super) fn planned_actions(
             _ => {}
         }
     }
+    // An object that was replaced with `destroy = false` is kept, even if this plan lifts the setting.
+    let is_kept = |stored: &StoredInstance| {
+        stored.is_deposed && stored.is_retained && !plan.postponed.contains(&stored.id)
+    };
     let forget = stack
         .instances
         .iter()
-        .filter(|it| forgotten.contains(&*it.name));
+        .filter(|stored| forgotten.contains(&*stored.name) || is_kept(stored));
     actions.forget.extend(forget.map(|it| InstanceId(it.id)));
     let is_declared = |name: &str| {
         set.contains_key(name) || (stack.declared.contains(name) && !removed.contains(name))
@@ -177,6 +192,26 @@ fn ends_instance(planned: &PlannedInstance) -> bool {
 /// Returns whether the cluster applies plans as permits, in as many log entries as necessary.
 pub(super) fn has_permits(replica: &Replica) -> bool {
     replica.read(|state| state.feature_level()) >= Feature::Permits.since()
+}
+
+fn retains(definition: &Definition) -> bool {
+    definition.policy.deletion == DeletionPolicy::Retain
+}
+
+/// Rejects `destroy = false` at a feature level at which the engine deletes tainted objects anyway.
+pub(super) fn check_retention_is_supported(
+    replica: &Replica,
+    difference: &Difference,
+) -> Result<(), SubmitError> {
+    let mut resources = difference.set.iter();
+    match resources.find(|resource| resource.definition.as_ref().is_some_and(retains)) {
+        Some(resource) if !has_permits(replica) => Err(SubmitError::Argument(format!(
+            "{}: `destroy = false` requires a higher cluster feature level: run `anneal cluster \
+             upgrade` first",
+            resource.name
+        ))),
+        _ => Ok(()),
+    }
 }
 
 fn check_size(actions: &PlannedActions, is_staged: bool) -> Result<(), SubmitError> {

@@ -1,6 +1,6 @@
 //! Converts a Terraform plan to the [`Plan`] that the state machine applies.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use anneal_statemachine::{
     command::{ConfigurationSteps, Directive, Plan, PlanItem, PlannedActions},
@@ -8,7 +8,7 @@ use anneal_statemachine::{
     row::ActionSet,
 };
 
-use super::{ConfigurationPlan, InstanceAction, PlannedInstance, StoredInstance};
+use super::{ConfigurationPlan, InstanceAction, PlannedInstance, RecordedDrift, StoredInstance};
 
 /// Permits the actions that `plan` shows, and attaches the explicit `actions` to their instances.
 pub(super) fn to_plan(
@@ -17,22 +17,47 @@ pub(super) fn to_plan(
     actions: PlannedActions,
 ) -> Plan {
     let planned = &plan.instances;
-    let mut items = Vec::from_iter(planned.iter().filter_map(|instance| {
-        let actions = permitted(instance);
-        (actions != ActionSet::NONE && plan.refreshed.is_empty())
-            .then(|| PlanItem::new(instance.name.as_str(), actions))
-    }));
+    let retained = stored.iter().filter(|instance| instance.is_retained);
+    let retained: HashSet<u64> = retained.map(|instance| instance.id).collect();
+    // A `removed` block can order the deletion of an object that had `destroy = false`. Its permit
+    // travels with the directive, because the permit alone would make the engine forget the object.
+    let mut releases = Vec::new();
+    let mut items = Vec::new();
+    for instance in planned {
+        let item = PlanItem::new(instance.name.as_str(), permitted(instance));
+        let is_deleted = instance.action == InstanceAction::Delete
+            && instance.drift != Some(RecordedDrift::Vanished);
+        match instance
+            .instance
+            .filter(|id| is_deleted && retained.contains(id))
+        {
+            Some(id) => releases.push((id, item)),
+            None if item.actions != ActionSet::NONE => items.push(item),
+            None => {}
+        }
+    }
     // A deposed object needs no permit, but its item makes the apply wait for the deletion.
     let deposed = (stored.iter()).filter(|it| it.is_deposed && !plan.postponed.contains(&it.id));
     items.extend(deposed.map(|it| PlanItem::new(it.name.as_str(), ActionSet::NONE)));
     // A tainted object does not move with its resource, and is deleted under its old name.
     let tainted = stored.iter().filter(|it| it.is_tainted);
     let tainted: HashMap<u64, &str> = tainted.map(|it| (it.id, it.name.as_str())).collect();
-    items.extend(planned.iter().filter_map(|it| {
-        let old_name = tainted.get(&it.instance?).filter(|old| **old != it.name)?;
-        let is_replaced = matches!(it.action, InstanceAction::Replace { .. });
-        is_replaced.then(|| PlanItem::new(*old_name, ActionSet::DELETE))
-    }));
+    let replaced =
+        (planned.iter()).filter(|it| matches!(it.action, InstanceAction::Replace { .. }));
+    for (id, name) in replaced.filter_map(|it| Some((it.instance?, &it.name))) {
+        let Some(old_name) = tainted.get(&id).filter(|old| *old != name) else {
+            continue;
+        };
+        let item = PlanItem::new(*old_name, ActionSet::DELETE);
+        match (
+            actions.forget.contains(&InstanceId(id)),
+            retained.contains(&id),
+        ) {
+            (true, _) => {}
+            (false, true) => releases.push((id, item)),
+            (false, false) => items.push(item),
+        }
+    }
     let old_names = stored.iter().map(|it| (it.id, it.name.as_str()));
     let new_names = (planned.iter()).filter_map(|it| Some((it.instance?, it.name.as_str())));
     let names: HashMap<u64, &str> = old_names.chain(new_names).collect();
@@ -53,6 +78,10 @@ pub(super) fn to_plan(
             })
         }));
     }
+    items.extend(releases.into_iter().map(|(id, item)| PlanItem {
+        directive: Some((InstanceId(id), Directive::StopRetaining)),
+        ..item
+    }));
     let (order, skip, host) = (actions.order, actions.skip, actions.host);
     let configuration = Some(ConfigurationSteps { order, skip, host });
     Plan {

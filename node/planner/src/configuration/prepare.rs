@@ -19,7 +19,8 @@ use super::{
     Attempt, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest, Incremental,
     InstanceAction, Purpose, StoredStack,
     actions::{
-        check_deletions_are_planned, check_unfinished_deletions_are_targeted, planned_actions,
+        check_deletions_are_planned, check_retention_is_supported,
+        check_unfinished_deletions_are_targeted, planned_actions,
     },
     cache::{CachedModules, ModuleCache},
     declare::Declarer,
@@ -262,6 +263,7 @@ impl ConfigurationSources<'_> {
                 }
             }
         };
+        check_retention_is_supported(replica, &difference)?;
         let mut actions = PlannedActions::default();
         if let Some((current, stack)) = base {
             running::check(replica, stack, plan, &difference)?;

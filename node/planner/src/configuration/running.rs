@@ -92,13 +92,18 @@ impl Check<'_> {
         // A dependency that has a running action is checked by itself.
         let will_change =
             |id: &InstanceId| self.planned.contains(&id.0) && state.assignment(*id).is_none();
-        let is_replaced =
-            |planned: &PlannedInstance| matches!(planned.action, InstanceAction::Replace { .. });
+        // The state machine cannot forget an instance whose action is running.
+        let is_given_up = |planned: &PlannedInstance| {
+            matches!(
+                planned.action,
+                InstanceAction::Replace { .. } | InstanceAction::Forget
+            )
+        };
         Some(match running.action {
             Action::Delete => running.first_delete && stored.is_some_and(|it| !it.is_deposed),
             Action::Create | Action::Update | Action::Probe => {
                 Some(running.definition) != digest
-                    || change.planned.is_some_and(is_replaced)
+                    || change.planned.is_some_and(is_given_up)
                     || row.requires.iter().any(will_change)
             }
         })

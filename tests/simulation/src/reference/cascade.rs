@@ -74,7 +74,9 @@ impl ReferenceModel<'_> {
         let row = self.instances[&instance];
         let is_retained = self.policy(row.resource).deletion == DeletionPolicy::Retain;
         let is_set_aside = row.role != Role::Current && row.consent.is_missing;
-        (is_retained && !row.tainted) || row.traits.is_reference() || is_set_aside
+        (is_retained && (!row.tainted || self.retains_tainted(row.resource)))
+            || row.traits.is_reference()
+            || is_set_aside
     }
 
     fn requires_replacement(&self, instance: InstanceId) -> bool {

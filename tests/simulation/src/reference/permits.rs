@@ -19,6 +19,11 @@ impl ReferenceModel<'_> {
         (self.stack_of(resource)).is_some_and(|stack| stack.consent.plan.is_some())
     }
 
+    /// Returns whether retention also covers the resource's tainted objects.
+    pub fn retains_tainted(&self, resource: ResourceId) -> bool {
+        self.level >= Feature::Permits.since() && self.is_configuration(resource)
+    }
+
     /// Returns whether the subject's action has failed and waits for a user's request.
     pub fn has_ended(&self, subject: RetrySubject) -> bool {
         (self.retry_state(subject)).is_some_and(|retry| retry.class == ErrorClass::Final)
