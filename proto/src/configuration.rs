@@ -1,12 +1,12 @@
 //! What the settings of a Terraform configuration imply. Clients and members must agree on these
 //! answers.
 
-use crate::v1::Configuration;
+use crate::v1::{Configuration, publishing::Mode};
 
 impl Configuration {
     /// Returns whether the plan may leave some objects as they are, whatever the configuration says.
     pub fn is_partial(&self) -> bool {
-        !self.targets.is_empty() || self.level_3_option().is_some()
+        !self.targets.is_empty() || self.partial_option().is_some()
     }
 
     /// Returns whether applying the plan deletes the stack itself, with all its objects.
@@ -31,8 +31,15 @@ impl Configuration {
     }
 
     /// Names the option, if any, that needs feature level 3. A member of release 0.2.0 would ignore
-    /// the option, and plan the whole configuration.
+    /// the option.
     pub fn level_3_option(&self) -> Option<&'static str> {
+        let mode = self.publishing.as_ref().map(|publishing| publishing.mode());
+        let publishes = matches!(mode, Some(Mode::On | Mode::Resume));
+        self.partial_option()
+            .or(publishes.then_some("-publish-state"))
+    }
+
+    fn partial_option(&self) -> Option<&'static str> {
         let options = [
             ("a state edit", !self.state_edits.is_empty()),
             ("-refresh-only", self.refresh_only),

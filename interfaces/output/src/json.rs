@@ -67,6 +67,18 @@ pub struct Stack {
     allow_destructive_repair: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     out_of_date: Vec<ChangedSource>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    publication: Option<Publication>,
+}
+
+/// JSON representation of the progress of writing a stack's state to a Terraform backend.
+#[derive(Debug, Serialize)]
+struct Publication {
+    backend: String,
+    status: String,
+    problem: Option<String>,
+    revision: u64,
+    serial: u64,
 }
 
 /// JSON representation of a stack whose outputs have changed since another stack read them.
@@ -112,6 +124,13 @@ impl Stack {
             verified_ms: Some(stack.verified_ms).filter(|time_ms| *time_ms > 0),
             unreadable: stack.unreadable,
             out_of_date: stack.out_of_date.into_iter().map(Into::into).collect(),
+            publication: stack.publication.map(|publication| Publication {
+                backend: publication.backend,
+                status: publication.status,
+                problem: Some(publication.problem).filter(|problem| !problem.is_empty()),
+                revision: publication.revision,
+                serial: publication.serial,
+            }),
             allow_destructive_repair: stack
                 .options
                 .is_some_and(|it| it.allow_destructive_repair()),

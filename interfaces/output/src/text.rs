@@ -181,6 +181,28 @@ pub fn stack_arguments(stack: &StackName) -> String {
     }
 }
 
+/// Describes how current a stack's Terraform backend is.
+pub fn publication(publication: &v1::Publication) -> String {
+    let v1::Publication {
+        backend,
+        status,
+        problem,
+        revision,
+        serial,
+    } = publication;
+    let last = match revision {
+        0 => "not yet".to_owned(),
+        _ => format!("revision {revision} as serial {serial}"),
+    };
+    let place = if backend.is_empty() { "" } else { " to " };
+    let state = match (status.as_str(), problem.as_str()) {
+        ("published", _) => String::new(),
+        (_, "") => format!("; {status}"),
+        _ => format!("; {status}: {problem}"),
+    };
+    printable(&format!("{last}{place}{backend}{state}")).to_string()
+}
+
 /// Converts an empty string to `None`, because absent values are always null in the output.
 pub(super) fn non_empty(text: String) -> Option<String> {
     (!text.is_empty()).then_some(text)

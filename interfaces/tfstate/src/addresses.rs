@@ -7,7 +7,7 @@ use std::mem::discriminant;
 use anneal_terraform::state_file::{AddressParts, Provider, address};
 
 use crate::ADDRESS_KEY;
-use crate::error::Error;
+use crate::Error;
 
 /// Returns a resource's Terraform address. Uses `declared`, the address in the resource's metadata,
 /// if that address has the resource type `type_name`. Otherwise derives an address from `name`.

@@ -6,8 +6,8 @@ use anneal_terraform::state_file::StateFile;
 use anneal_tfconfig::run::Invocation;
 use serde_json::{Map, Value as Json, json};
 
+use crate::Error;
 use crate::configuration::Configuration;
-use crate::error::Error;
 use crate::generated::GeneratedTemplate;
 use crate::object::{self, ImportedObject};
 use crate::providers::ProviderPlugins;

@@ -9,7 +9,7 @@ use anneal_hcl_syntax::printable;
 use anneal_template::TemplateRenderer;
 use serde_json::{Map, Value as Json, json};
 
-use crate::error::Error;
+use crate::Error;
 
 /// A generated template with its secrets and notes.
 #[derive(Debug, Default)]

@@ -10,7 +10,6 @@ mod configuration;
 mod configured;
 mod conversion;
 mod dependencies;
-mod error;
 pub mod export;
 mod generated;
 mod names;
@@ -22,8 +21,8 @@ mod recorded;
 mod selection;
 mod template;
 
+pub use anneal_state_export::Error;
 pub use conversion::{Conversion, ConversionOptions};
-pub use error::Error;
 pub use generated::GeneratedTemplate;
 
 /// Resource metadata key that holds the object's Terraform address.

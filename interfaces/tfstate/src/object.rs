@@ -11,8 +11,8 @@ use anneal_terraform::schema::{Attribute, Block, Schema};
 use anneal_terraform::state_file::{Instance, Provider, Resource, StateFile, address};
 use serde_json::{Map, Value as Json, json};
 
+use crate::Error;
 use crate::block::ResourceBlock;
-use crate::error::Error;
 use crate::names::{ObjectAddress, names};
 use crate::providers::ProviderPlugins;
 use crate::recorded::Extent;

@@ -7,9 +7,9 @@ use anneal_hcl_compile::trace::Origin;
 use anneal_terraform::state_file::Provider;
 use serde_json::{Map, Value as Json, json};
 
+use crate::Error;
 use crate::configuration::Configuration;
 use crate::configured::{Shape, Targets, Writer};
-use crate::error::Error;
 use crate::generated::{GeneratedTemplate, parameter_name};
 use crate::object::ImportedObject;
 

@@ -13,7 +13,7 @@ use anneal_terraform::state_file::Provider;
 use anneal_terraform::{PortableState, TerraformProviders};
 use serde_json::{Map, Value as Json};
 
-use crate::error::Error;
+use crate::Error;
 
 const LOCK_FILE: &str = ".terraform.lock.hcl";
 

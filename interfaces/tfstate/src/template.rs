@@ -8,10 +8,10 @@ use anneal_template::render_template;
 use anneal_terraform::state_file::Provider;
 use serde_json::{Map, Value as Json, json};
 
+use crate::Error;
 use crate::configuration::Configuration;
 use crate::configured::{Shape, Targets, Writer};
 use crate::dependencies::{self, Uses};
-use crate::error::Error;
 use crate::generated::{GeneratedTemplate, Secrets};
 use crate::object::{ImportedObject, Source};
 use crate::provider_config::{provider_entry, provider_names};

@@ -20,6 +20,7 @@ mod namespace;
 mod partial_destroy;
 mod pin;
 mod problems;
+mod publishing;
 mod record;
 mod remote_state;
 mod resources;

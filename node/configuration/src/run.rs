@@ -21,6 +21,7 @@ use anneal_hcl_host::providers::{PluginOptions, PluginPool, Plugins, read_lock_f
 use anneal_hcl_plan::{AppliedConfigs, Context, Options, Plan, Providers, State};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
 use anneal_plan::id_of;
+use anneal_planner::configuration::publication::Destination;
 use anneal_planner::configuration::{
     Attempt, ConfigurationPlan, ConfigurationRequest, Purpose, StoredStack,
 };
@@ -36,6 +37,7 @@ use crate::directory::WorkingDirectory;
 use crate::files::TrackingHost;
 use crate::late::LateInputs;
 use crate::problems::{Failure, to_problems};
+use crate::publishing::Publishing;
 use crate::record::{self, Record};
 use crate::remote_state::SourceStacks;
 use crate::stored::{self, Stored};
@@ -120,6 +122,7 @@ impl Run<'_> {
             let checked = record.plan.check_inputs(&reviewed.plan);
             checked.map_err(SubmitError::from)?;
         }
+        let publishing = Publishing::of(self.request, self.configuration, &loaded.config)?;
         let ephemeral = late::ephemeral_variables(&loaded);
         record.set_ephemeral_variables(&ephemeral, reviewed)?;
 
@@ -170,6 +173,12 @@ impl Run<'_> {
             let values = &mut changes.compiled.as_mut()?.parameters;
             sources.store(values, !changes.retained.is_empty())
         });
+        let compiled = changes
+            .as_mut()
+            .and_then(|changes| changes.compiled.as_mut());
+        if let Some(compiled) = compiled {
+            Destination::set(&mut compiled.parameters, publishing.after.as_ref());
+        }
         record.run.sources = sources.digest(&record.seed());
         record.run.files = host.digests();
         record.run.data_sources = recorder.results.take();
@@ -202,6 +211,7 @@ impl Run<'_> {
         } else {
             let (inputs, mut notes) = (&options.variables, self.notes(&plan));
             notes.extend(sources_note.clone());
+            notes.extend(publishing.note());
             notes.extend(
                 record
                     .run
@@ -229,7 +239,7 @@ impl Run<'_> {
         }
         budget::spend(0).map_err(|exhausted| Diagnostic::error(exhausted.to_string()))?;
         let mut finished = self.finish(&plan, changes, &record, document);
-        finished.summary.has_changes |= sources_note.is_some();
+        finished.summary.has_changes |= sources_note.is_some() || publishing.note().is_some();
         finished.unchanged_modules = unchanged;
         finished.resources = resources;
         finished.extra_documents = extra_documents;

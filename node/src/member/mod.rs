@@ -26,6 +26,7 @@ mod log_recovery;
 mod offload;
 mod parts;
 mod port;
+mod publisher;
 mod rebootstrap;
 mod recheck;
 mod registration;

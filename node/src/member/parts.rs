@@ -28,7 +28,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::service::RoutesBuilder;
 
-use super::{Config, Encryption, directories, revisions::Revisions};
+use super::{Config, Encryption, directories, publisher, revisions::Revisions};
 
 /// State shared by all components of a member. Cheap to clone.
 #[derive(Clone)]
@@ -97,7 +97,7 @@ pub(super) async fn start(
     let notifier = anneal_notify::run(context.replica.clone());
     tokio::spawn(context.stop.clone().run_until_cancelled_owned(notifier));
     directories::spawn_cleanup(&context.replica, &context.stop);
-    Ok(vec![engine, workers, late])
+    Ok(vec![engine, workers, late, publisher::start(context)])
 }
 
 /// Implements the runtime's `LateEvaluator` with `LateInputs`, which evaluates Terraform arguments

@@ -17,6 +17,10 @@ const LOG_TARGET: &str = "anneal_node::seen::alarms";
 /// stack names, so the API restricts who can read the text.
 pub const APPROVAL_REQUIRED: &str = "approval_required";
 
+/// Name of the alarm for stacks whose state cannot be written to their Terraform backend. Its text
+/// contains stack names too.
+pub const STATE_NOT_PUBLISHED: &str = "state_not_published";
+
 /// A condition that needs an operator's attention.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Alarm {

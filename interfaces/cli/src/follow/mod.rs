@@ -7,6 +7,7 @@ mod failures;
 mod notes;
 mod other_stacks;
 mod provisioners;
+mod publication;
 mod refresh;
 mod report;
 mod summary;
@@ -290,7 +291,10 @@ pub(crate) async fn finish_with_goal(
             .await?;
         }
     }
-    report::report_result(ctx, session, &change, goal, end, &tracker).await
+    let remaining = wait_mode.remaining_after(started.elapsed());
+    let published = publication::wait(session, &change, &mut end, remaining).await;
+    let reported = report::report_result(ctx, session, &change, goal, end, &tracker).await;
+    publication::combine(reported, published)
 }
 
 /// Prints the result of a command that was interrupted after its change was committed, but before

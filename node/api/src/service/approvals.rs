@@ -10,7 +10,7 @@ use anneal_statemachine::{
     outcome::HoldReason,
 };
 use anneal_submission::SubmitError;
-use anneal_telemetry::alarms::APPROVAL_REQUIRED;
+use anneal_telemetry::alarms::{APPROVAL_REQUIRED, STATE_NOT_PUBLISHED};
 use tonic::Status;
 
 use super::{
@@ -97,13 +97,17 @@ impl Api {
     }
 }
 
-/// Removes the names of stacks and resources from the `approval_required` alarm, unless the caller
-/// may view every namespace.
+/// Removes the names of stacks and resources from alarms, unless the caller may view every
+/// namespace.
 pub(super) fn redact_alarms(permit: &Permit, alarms: &mut [v1::Alarm]) {
-    let is_restricted =
-        |alarm: &&mut v1::Alarm| alarm.name == APPROVAL_REQUIRED && !permit.views_all_namespaces();
-    for alarm in alarms.iter_mut().filter(is_restricted) {
-        "actions are held for approval: run `anneal stack list` to see whether your stacks are affected".clone_into(&mut alarm.text);
+    for alarm in alarms.iter_mut().filter(|_| !permit.views_all_namespaces()) {
+        let problem = match alarm.name.as_str() {
+            APPROVAL_REQUIRED => "actions are held for approval",
+            STATE_NOT_PUBLISHED => "a Terraform backend is out of date",
+            _ => continue,
+        };
+        alarm.text =
+            format!("{problem}: run `anneal stack list` to see whether your stacks are affected");
     }
 }
 

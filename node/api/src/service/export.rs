@@ -69,6 +69,42 @@ pub(super) fn chunks(
     ReceiverStream::new(receiver)
 }
 
+/// Returns the whole export of a stack, including its secrets. This function blocks.
+///
+/// # Errors
+///
+/// Returns a message if the stack cannot be read, or changes meanwhile.
+pub fn export_with_secrets(
+    replica: &Replica,
+    registry: &Arc<Registry>,
+    stack: StackId,
+) -> Result<Vec<u8>, String> {
+    let (sender, mut receiver) = mpsc::channel(BUFFERED_CHUNKS);
+    let mut writer = ExportWriter {
+        replica: replica.clone(),
+        registry: Arc::clone(registry),
+        stack,
+        show_secrets: true,
+        show_defaults: true,
+        redactor: None,
+        revision: Revision::default(),
+        earlier: None,
+        requested_revision: None,
+        buffer: String::new(),
+        sender,
+    };
+    std::thread::scope(|scope| {
+        let reader = scope.spawn(move || {
+            let chunks = std::iter::from_fn(|| receiver.blocking_recv());
+            Vec::from_iter(chunks.flatten().flat_map(|chunk| chunk.data))
+        });
+        let written = writer.write().map_err(|error| error.to_string());
+        drop(writer);
+        let document = reader.join().map_err(|_| "the export has panicked");
+        written.and(document.map_err(str::to_owned))
+    })
+}
+
 struct ExportWriter {
     replica: Replica,
     registry: Arc<Registry>,

@@ -79,6 +79,7 @@ use tokio::sync::watch as tokio_watch;
 use tokio_util::sync::CancellationToken;
 use tonic::service::RoutesBuilder;
 
+pub use self::export::export_with_secrets;
 use self::source_stacks::SummaryCache;
 use crate::{access::sessions::Sessions, overview::OverviewCache};
 

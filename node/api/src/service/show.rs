@@ -1,7 +1,7 @@
 //! Reads a single stack, its outputs, or a single resource. Each read starts with the in-memory
 //! state, and then loads the details from storage.
 
-use anneal_planner::preview::given_properties;
+use anneal_planner::{configuration::publication, preview::given_properties};
 use anneal_proto::v1;
 use anneal_statemachine::id::StackId;
 use anneal_submission::{
@@ -49,6 +49,7 @@ impl Api {
         }
         self.add_provider_details(&mut snapshot.stack, disclosure);
         snapshot.stack.out_of_date = self.changed_sources(id);
+        snapshot.stack.publication = self.replica.read(|state| publication::describe(state, id));
         let renderer = self.output_renderer(id, disclosure);
         let parameters = parameters(&renderer, (snapshot.head, values));
         Ok(v1::Stack {

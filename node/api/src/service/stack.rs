@@ -3,6 +3,7 @@
 
 pub(super) mod reason;
 
+use anneal_planner::configuration::publication;
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
@@ -50,7 +51,8 @@ pub(crate) fn snapshot_stack(
         description: String::new(),
         created_ms: view.row.created_wall_ms,
         updated_ms: view.row.revised_wall_ms,
-        stuck: view.status != Status::Converged && !view.can_progress,
+        stuck: (view.status != Status::Converged && !view.can_progress)
+            || is_deletion_unpublished(state, id),
         action: action.to_owned(),
         action_status: action_status.to_owned(),
         deleted_ms: 0,
@@ -74,6 +76,14 @@ pub(crate) fn snapshot_stack(
         stack,
         head: view.row.head,
     })
+}
+
+/// Returns whether the stack's deletion cannot finish, because the empty state cannot be published.
+pub(super) fn is_deletion_unpublished(state: &StateMachine, id: StackId) -> bool {
+    publication::is_destroyed(state, id)
+        && publication::describe(state, id).is_some_and(|publication| {
+            matches!(&*publication.status, "locked" | "failed" | "conflict")
+        })
 }
 
 /// Converts `snapshot` to a full `v1::Stack` by adding the description and outputs from the stored

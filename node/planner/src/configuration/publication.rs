@@ -37,13 +37,18 @@ impl Destination {
         })
     }
 
-    pub fn store(&self, values: &mut ParameterValues) {
-        let (lineage, serial) = self.imported.clone().unzip();
+    /// Stores `destination` in the parameters of a revision, or removes the stored one.
+    pub fn set(values: &mut ParameterValues, destination: Option<&Self>) {
+        let Some(destination) = destination else {
+            values.remove(PARAMETER);
+            return;
+        };
+        let (lineage, serial) = destination.imported.clone().unzip();
         let stored = json!({
-            "backend": self.backend,
-            "generation": self.generation,
+            "backend": destination.backend,
+            "generation": destination.generation,
             "lineage": lineage,
-            "name": self.name,
+            "name": destination.name,
             "serial": serial,
         });
         // Every string in a hidden parameter is masked wherever it occurs, so store only one.

@@ -25,7 +25,8 @@ impl StackGate {
         self.0.send_if_modified(|stacks| stacks.insert(stack));
     }
 
-    pub(super) fn is_open(&self, stack: StackId) -> bool {
+    /// Returns whether the actions of `stack` may start.
+    pub fn is_open(&self, stack: StackId) -> bool {
         self.0.borrow().contains(&stack)
     }
 

@@ -4,6 +4,7 @@
 
 use std::collections::HashSet;
 
+use anneal_planner::configuration::publication;
 use anneal_proto::{codes, v1};
 use anneal_statemachine::{
     StateMachine,
@@ -47,6 +48,9 @@ pub(crate) fn status_reason(
         reasons.push(approvals_pending(view));
     }
     reasons.extend(failed_deletion(state, view.id).map(|failed| failed.message(None)));
+    let has_failed = publication::progress(state, view.id)
+        .is_some_and(|progress| publication::has_failed(&progress));
+    let is_unpublished = has_failed || super::is_deletion_unpublished(state, view.id);
     if let Some(host) = view.lost_host {
         reasons.push(Message::HostUnavailable { host: host.clone() });
     }
@@ -62,6 +66,10 @@ pub(crate) fn status_reason(
         reasons.push(Message::ResourcesDrifted {
             count: view.drifted as u64,
         });
+    }
+    if is_unpublished {
+        let stack = view.row.name.clone();
+        reasons.push(Message::StateNotPublished { stack });
     }
     reasons.iter().map(coded).collect()
 }

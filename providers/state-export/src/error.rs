@@ -10,11 +10,11 @@ pub struct Error {
 }
 
 impl Error {
-    pub(crate) fn new(message: String) -> Self {
+    pub fn new(message: String) -> Self {
         Self::with_hint(message, "")
     }
 
-    pub(crate) fn with_hint(message: String, hint: impl Into<String>) -> Self {
+    pub fn with_hint(message: String, hint: impl Into<String>) -> Self {
         Self {
             message,
             hint: hint.into(),

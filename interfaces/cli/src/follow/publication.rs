@@ -1,0 +1,120 @@
+//! Waits until a stack's state has reached its Terraform backend.
+
+use std::time::Duration;
+
+use anneal_client::{Error, Read};
+use tokio::time::sleep;
+
+use super::{CommittedChange, WaitResult};
+use crate::cli::WaitMode;
+use crate::client_error::failure;
+use crate::context::Session;
+use crate::duration::FOREVER;
+use crate::exit::{Failure, Outcome};
+use crate::interrupt::Interrupts;
+use crate::output::{self, text};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Waits for the publication of the change that ended with `end`, and brings `end` up to date.
+pub(super) async fn wait(
+    session: &Session,
+    change: &CommittedChange<'_>,
+    end: &mut WaitResult,
+    wait_mode: WaitMode,
+) -> Outcome {
+    let may_publish = match &*end {
+        WaitResult::Reached(stack) => !stack.language.is_empty(),
+        WaitResult::Failed(stack) => !stack.language.is_empty() || stack.status == "deleting",
+        other => matches!(other, WaitResult::ReachedThenRevised),
+    };
+    if !may_publish {
+        return Ok(());
+    }
+    let limit = match wait_mode {
+        WaitMode::Limited(limit) => limit,
+        _ => FOREVER,
+    };
+    let mut interrupts = Interrupts::listen()?;
+    tokio::select! {
+        result = poll(session, change, end) => return result,
+        // Even after the time limit, find out whether the stack publishes at all.
+        () = sleep(limit.max(super::POLL_TIMEOUT)) => {}
+        () = interrupts.next() => {}
+    }
+    let name = text::stack_arguments(change.stack);
+    Err(Failure::GaveUp(format!(
+        "{}: stopped waiting for the state to be published\n  for its progress, run: anneal stack show {name}",
+        change.stack
+    )))
+}
+
+async fn poll(session: &Session, change: &CommittedChange<'_>, end: &mut WaitResult) -> Outcome {
+    let mut noted = String::new();
+    loop {
+        let stack = match session
+            .client
+            .show_stack(change.stack, Read::default())
+            .await
+        {
+            Ok(stack) if stack.status != "deleted" && !change.is_other_stack(stack.id) => stack,
+            Ok(_) | Err(Error::NotFound(_)) => {
+                if matches!(end, WaitResult::Failed(stack) if stack.status == "deleting") {
+                    *end = WaitResult::Gone;
+                }
+                return Ok(());
+            }
+            Err(Error::Unavailable(_)) => {
+                sleep(POLL_INTERVAL).await;
+                continue;
+            }
+            Err(error) => return Err(failure(error)),
+        };
+        let Some(publication) = stack.publication.clone() else {
+            return Ok(());
+        };
+        if let WaitResult::Reached(observed) = end
+            && (observed.revision, &observed.status) == (stack.revision, &stack.status)
+        {
+            **observed = stack;
+        }
+        let (backend, problem) = (
+            text::printable(&publication.backend),
+            text::printable(&publication.problem),
+        );
+        match publication.status.as_str() {
+            "published" => return Ok(()),
+            // The stack is still working on a failed change, or already on a later one.
+            "waiting"
+                if matches!(end, WaitResult::Failed(_))
+                    || publication.revision >= change.revision =>
+            {
+                return Ok(());
+            }
+            "failed" | "conflict" => {
+                let stack = change.stack;
+                return Err(Failure::new(format!(
+                    "{stack}: cannot publish the state to {backend}: {problem}"
+                )));
+            }
+            _ if problem.is_empty() || problem == noted => {}
+            _ => {
+                output::note(&format!(
+                    "waiting to publish the state to {backend}: {problem}"
+                ));
+                noted = problem.to_string();
+            }
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Combines the results of a change and of its publication. A failed change decides the exit code.
+pub(super) fn combine(reported: Outcome, published: Outcome) -> Outcome {
+    if let (Err(_), Err(Failure::General { message, .. } | Failure::GaveUp(message))) =
+        (&reported, &published)
+    {
+        output::note(message);
+    }
+    reported.and(published)
+}

@@ -1,0 +1,389 @@
+//! A single attempt to bring a backend up to date. The attempt may be cut off at any point.
+
+use std::time::{Duration, SystemTime};
+
+use anneal_backend::{Backend, Connection, Content, Environment, Lock, Locking};
+use anneal_planner::configuration::publication::{Destination, is_destroyed, progress};
+use anneal_proto::stored::v1::{Publication, publication::Outcome};
+use anneal_statemachine::{
+    command::CommandKind,
+    id::StackId,
+    outcome::Outcome as CommandOutcome,
+    record::{RecordKey, RecordWrite},
+    row::StackRow,
+};
+use anneal_store::replica::Leadership;
+use anneal_submission::{StackReader as _, read_parameters};
+use anneal_telemetry::clock::now_ms;
+use prost::Message;
+
+use crate::{
+    Context,
+    next_state::{self, Objects, digest},
+};
+
+/// Maximum number of remembered writes with an unknown outcome.
+const MAX_UNCONFIRMED: usize = 16;
+/// How long an abandoned stack, or one that stops publishing, waits for its lock to be released.
+const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(20);
+
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) enum Work {
+    /// Publish this version of the stack's objects.
+    Publish(String),
+    /// Release a lock that an earlier attempt may have left.
+    Unlock,
+    /// Release that lock, and remove the record.
+    Withdraw,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ending {
+    Failed,
+    /// The attempt has finished its work, met a lock, or was overtaken by a change.
+    Other,
+}
+
+enum Problem {
+    /// The stack, the record, the backend's state or the leader changed during the attempt.
+    Overtaken,
+    Locked(String),
+    Failed(String),
+    Conflict(String),
+}
+
+impl From<anneal_backend::Error> for Problem {
+    fn from(error: anneal_backend::Error) -> Self {
+        Self::Failed(error.to_string())
+    }
+}
+
+pub(crate) struct Attempt<'a> {
+    context: &'a Context,
+    leadership: &'a Leadership,
+    stack: StackId,
+    row: StackRow,
+    is_destroyed: bool,
+    environment: Environment,
+    progress: Publication,
+    /// The record's value as last committed.
+    saved: Publication,
+}
+
+impl<'a> Attempt<'a> {
+    pub(crate) fn new(
+        context: &'a Context,
+        leadership: &'a Leadership,
+        stack: StackId,
+    ) -> Option<Self> {
+        let (row, is_destroyed, sandbox, progress) = context.replica.read(|state| {
+            let row = state.stack(stack)?.row.clone();
+            let sandbox = anneal_resource::sandbox::of_namespace(state, &row.namespace);
+            Some((
+                row,
+                is_destroyed(state, stack),
+                sandbox,
+                progress(state, stack)?,
+            ))
+        })?;
+        Some(Self {
+            context,
+            leadership,
+            stack,
+            row,
+            is_destroyed,
+            environment: Environment::of(&sandbox),
+            saved: progress.clone(),
+            progress,
+        })
+    }
+
+    pub(crate) async fn run(mut self, work: Work, reports_failure: bool) -> Ending {
+        let result = match work {
+            Work::Publish(version) => {
+                let result = self.publish(&version).await;
+                self.conclude(version, result, reports_failure).await
+            }
+            Work::Unlock => self.release().await,
+            Work::Withdraw if self.row.abandoning || !self.row.options.publishes_state => {
+                self.release_or_warn().await;
+                self.remove().await
+            }
+            Work::Withdraw => Err(Problem::Overtaken),
+        };
+        let Err(Problem::Failed(error)) = result else {
+            return Ending::Other;
+        };
+        let (namespace, stack) = (&self.row.namespace, &self.row.name);
+        anneal_telemetry::warn!(%namespace, %stack, %error, "failed to publish the state");
+        Ending::Failed
+    }
+
+    async fn publish(&mut self, version: &str) -> Result<(), Problem> {
+        let objects = self.objects();
+        let destination = self.destination();
+        self.check_version(version)?;
+        let destination = destination?;
+        if self.progress.lock_backend != destination.backend {
+            self.release_or_warn().await;
+        }
+        self.progress.backend.clone_from(&destination.name);
+        if self.progress.generation != destination.generation {
+            self.progress.generation = destination.generation;
+            self.progress.set_outcome(Outcome::Unspecified);
+            let earlier = std::mem::take(&mut self.progress.digest);
+            self.remember(earlier);
+        } else if self.progress.outcome() == Outcome::Conflict {
+            return Err(Problem::Conflict(self.progress.problem.clone()));
+        }
+        let objects = match objects {
+            Ok(objects) => objects,
+            Err(problem) => return self.release().await.and(Err(Problem::Failed(problem))),
+        };
+        let connection = self.connect(&destination.backend).await?;
+        let before = connection.content().await?;
+        let next = match next_state::compute(objects, &before.bytes, &self.progress, &destination) {
+            Ok(next) => next,
+            Err(reason) => {
+                self.release().await?;
+                return Err(Problem::Conflict(format!(
+                    "{reason}. Publishing has stopped. Bring the stack and that state into agreement, then \
+                     repeat the `apply` or `apply --destroy` with --publish-state=resume"
+                )));
+            }
+        };
+        let written = digest(&next.bytes);
+        // An unconfirmed write is repeated, because its digest may be missing from DynamoDB.
+        if written != self.progress.digest || next.bytes != before.bytes {
+            let current = digest(&before.bytes);
+            if self.progress.unconfirmed.contains(&current) {
+                self.remember(current);
+            }
+            self.remember(written.clone());
+            if self.progress.lock_id.is_empty() {
+                self.progress.lock_id = uuid::Uuid::new_v4().to_string();
+            }
+            self.progress.lock_backend = destination.backend;
+            self.save().await?;
+            self.write(&connection, &before, &next.bytes).await?;
+            self.forget_lock();
+        }
+        self.release().await?;
+        self.progress
+            .unconfirmed
+            .retain(|digest| *digest != written);
+        self.progress.digest = written;
+        (self.progress.revision, self.progress.serial) = (self.row.revision.0, next.serial);
+        Ok(())
+    }
+
+    /// Takes the lock, replaces `before` with `state`, and releases the lock.
+    async fn write(
+        &self,
+        connection: &Connection,
+        before: &Content,
+        state: &[u8],
+    ) -> Result<(), Problem> {
+        let lock = self.lock();
+        if let Locking::HeldBy(holder) = connection.lock(&lock).await? {
+            return Err(Problem::Locked(format!("the state is locked by {holder}")));
+        }
+        let written = async {
+            let locked = connection.content().await?;
+            if locked.bytes != before.bytes {
+                return Err(Problem::Overtaken);
+            }
+            self.check_leadership().await?;
+            Ok(connection.write(&lock, &locked, state).await?)
+        };
+        let written = written.await;
+        // A later leader may be using the lock by now.
+        self.check_leadership().await?;
+        let unlocked = connection.unlock(&lock).await;
+        written.and(unlocked.map_err(Problem::from))
+    }
+
+    /// Releases the lock in the record, if the cluster holds that lock. First completes an
+    /// interrupted write, which Terraform might otherwise refuse to read.
+    async fn release(&mut self) -> Result<(), Problem> {
+        if self.progress.lock_id.is_empty() {
+            return Ok(());
+        }
+        let (connection, lock) = (
+            self.connect(&self.progress.lock_backend).await?,
+            self.lock(),
+        );
+        if connection.lock(&lock).await? == Locking::Taken {
+            let completed = async {
+                let content = connection.content().await?;
+                if self.progress.unconfirmed.contains(&digest(&content.bytes)) {
+                    self.check_leadership().await?;
+                    connection.write(&lock, &content, &content.bytes).await?;
+                }
+                Ok::<_, Problem>(())
+            };
+            let completed = completed.await;
+            self.check_leadership().await?;
+            connection.unlock(&lock).await?;
+            completed?;
+        }
+        self.forget_lock();
+        self.save().await
+    }
+
+    /// Like [`Self::release`], for a backend that the stack no longer uses. Such a backend may be
+    /// gone for good, and must not hold up the stack.
+    async fn release_or_warn(&mut self) {
+        let released = tokio::time::timeout(WITHDRAW_TIMEOUT, self.release()).await;
+        if matches!(released, Err(_) | Ok(Err(Problem::Failed(_)))) {
+            let (backend, lock) = (&self.progress.backend, &self.progress.lock_id);
+            anneal_telemetry::warn!(%backend, %lock, "a lock may remain; release it with Terraform's `force-unlock`");
+            self.forget_lock();
+        }
+    }
+
+    /// Records the result of [`Self::publish`].
+    async fn conclude(
+        &mut self,
+        version: String,
+        result: Result<(), Problem>,
+        reports_failure: bool,
+    ) -> Result<(), Problem> {
+        let (outcome, problem) = match &result {
+            Ok(()) if self.is_destroyed => return self.remove().await,
+            Ok(()) => (Outcome::Published, ""),
+            Err(Problem::Locked(problem)) => (Outcome::Locked, problem.as_str()),
+            Err(Problem::Conflict(problem)) => (Outcome::Conflict, problem.as_str()),
+            Err(Problem::Failed(problem))
+                if reports_failure && self.progress.outcome() != Outcome::Conflict =>
+            {
+                (Outcome::Failed, problem.as_str())
+            }
+            Err(Problem::Failed(_) | Problem::Overtaken) => return result,
+        };
+        if outcome != self.progress.outcome() {
+            self.progress.problem_since_ms = now_ms();
+        }
+        self.progress.set_outcome(outcome);
+        (self.progress.version, self.progress.problem) = (version, problem.to_owned());
+        self.save().await.and(result)
+    }
+
+    fn objects(&self) -> Result<Objects, String> {
+        let importing = self.context.replica.read(|state| {
+            let resources = state.resources_after(self.stack, None);
+            let mut resources = resources.filter_map(|id| state.resource(id));
+            Some(
+                resources
+                    .find(|resource| resource.import.is_some())?
+                    .name
+                    .clone(),
+            )
+        });
+        // The backend's state may be the only record of an object that is not imported yet.
+        if let Some(name) = importing.filter(|_| self.progress.digest.is_empty()) {
+            return Err(format!("the import of {name} has not finished"));
+        }
+        Objects::read(&(self.context.export)(self.stack)?, self.is_destroyed)
+    }
+
+    fn destination(&self) -> Result<Destination, Problem> {
+        let blob = self
+            .row
+            .parameters
+            .map(|digest| self.context.replica.blob(digest));
+        let values = blob.and_then(|blob| read_parameters(&blob.ok()?).ok());
+        let unreadable =
+            || Problem::Failed("the stored backend settings cannot be read".to_owned());
+        values
+            .as_ref()
+            .and_then(Destination::load)
+            .ok_or_else(unreadable)
+    }
+
+    /// Fails if the stack has changed since `version` became due, and so perhaps while it was read.
+    fn check_version(&self, version: &str) -> Result<(), Problem> {
+        let current = self
+            .context
+            .replica
+            .read(|state| state.objects_version(self.stack));
+        (current.as_deref() == Some(version))
+            .then_some(())
+            .ok_or(Problem::Overtaken)
+    }
+
+    /// Fails unless a quorum still follows this leader.
+    async fn check_leadership(&self) -> Result<(), Problem> {
+        let replica = &self.context.replica;
+        let is_leader = replica.linearize().await.is_ok()
+            && replica.leadership().borrow().leading() == Some(self.leadership);
+        is_leader.then_some(()).ok_or(Problem::Overtaken)
+    }
+
+    async fn connect(&self, backend: &str) -> Result<Connection, Problem> {
+        let unreadable = |_| Problem::Failed("the stored backend settings are invalid".to_owned());
+        let backend: Backend = serde_json::from_str(backend).map_err(unreadable)?;
+        Ok(backend.connect(&self.environment).await?)
+    }
+
+    fn lock(&self) -> Lock {
+        let who = format!("anneal stack {}/{}", self.row.namespace, self.row.name);
+        Lock::new(&self.progress.lock_id, &who, SystemTime::now())
+    }
+
+    fn forget_lock(&mut self) {
+        self.progress.lock_id.clear();
+        self.progress.lock_backend.clear();
+    }
+
+    /// Makes `digest` the newest of the states that the cluster may have written.
+    fn remember(&mut self, digest: String) {
+        let digests = &mut self.progress.unconfirmed;
+        digests.retain(|other| *other != digest);
+        digests.extend(Some(digest).filter(|digest| !digest.is_empty()));
+        digests.drain(..digests.len().saturating_sub(MAX_UNCONFIRMED));
+    }
+
+    async fn save(&mut self) -> Result<(), Problem> {
+        if self.progress != self.saved {
+            self.commit(Some(self.progress.encode_to_vec()), None)
+                .await?;
+            self.saved = self.progress.clone();
+        }
+        Ok(())
+    }
+
+    /// Removes the record, unless the stack has received another revision.
+    async fn remove(&mut self) -> Result<(), Problem> {
+        let version = self.context.replica.read(|state| {
+            let is_current = state.stack(self.stack)?.row.revision == self.row.revision;
+            is_current.then_some(state.publication(self.stack)?.version)
+        });
+        self.commit(None, Some(version.ok_or(Problem::Overtaken)?))
+            .await
+    }
+
+    async fn commit(
+        &self,
+        value: Option<Vec<u8>>,
+        expected_version: Option<u64>,
+    ) -> Result<(), Problem> {
+        let command = CommandKind::WriteRecords {
+            request: None,
+            writes: vec![RecordWrite {
+                key: RecordKey::publication(self.row.namespace.clone(), self.stack),
+                value: value.map(Into::into),
+                expected_version,
+            }],
+            audit: None,
+        };
+        let committed = self
+            .context
+            .replica
+            .propose_until_applied(self.leadership, command);
+        match committed.await.map(|committed| committed.outcome) {
+            Ok(CommandOutcome::Rejected(_)) | Err(_) => Err(Problem::Overtaken),
+            Ok(_) => Ok(()),
+        }
+    }
+}

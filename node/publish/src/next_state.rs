@@ -1,0 +1,209 @@
+//! Decides whether a backend's state may be replaced, and builds its successor. Performs no I/O.
+
+use anneal_planner::configuration::publication::Destination;
+use anneal_proto::stored::v1::Publication;
+use anneal_state_export::ExportedConfiguration;
+use anneal_terraform::state_file::StateFile;
+use serde_json::Value;
+
+/// The objects and outputs to publish.
+pub(crate) struct Objects {
+    exported: ExportedConfiguration,
+    is_destroyed: bool,
+}
+
+impl Objects {
+    pub(crate) fn read(export: &[u8], is_destroyed: bool) -> Result<Self, String> {
+        let exported = ExportedConfiguration::read(export).map_err(|error| error.message)?;
+        Ok(Self {
+            exported,
+            is_destroyed,
+        })
+    }
+}
+
+pub(crate) struct NextState {
+    /// Equal to the previous bytes if nothing has changed.
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) serial: u64,
+}
+
+/// Identifies a state regardless of its formatting, which some `http` servers do not keep.
+pub(crate) fn digest(state: &[u8]) -> String {
+    let sorted = serde_json::from_slice(state).map(|mut json: Value| {
+        json.sort_all_objects();
+        json.to_string()
+    });
+    blake3::hash(sorted.as_ref().map_or(state, String::as_bytes)).to_string()
+}
+
+/// Returns the state that replaces `before`, or the reason why `before` belongs to someone else.
+pub(crate) fn compute(
+    objects: Objects,
+    before: &[u8],
+    progress: &Publication,
+    destination: &Destination,
+) -> Result<NextState, String> {
+    let Objects {
+        exported,
+        is_destroyed,
+    } = objects;
+    let mut previous = previous_state(&exported, before, progress, destination)?;
+    let mut outputs = previous
+        .as_ref()
+        .map(|state| state.outputs.clone())
+        .unwrap_or_default();
+    // As in Terraform, an output keeps its value if a failed apply could not compute the new one.
+    outputs.retain(|name, _| exported.unknown_outputs.contains(name));
+    // The stack lists every object that remains, including the deposed ones.
+    previous
+        .iter_mut()
+        .for_each(|state| state.resources.clear());
+    let mut state = exported.into_state(previous);
+    state.outputs.append(&mut outputs);
+    if is_destroyed {
+        state.outputs.clear();
+    }
+    let encode = |state: &StateFile| {
+        let text = state.write().map_err(|_| "the state cannot be encoded")?;
+        Ok::<_, String>(NextState {
+            bytes: text.into_bytes(),
+            serial: state.serial,
+        })
+    };
+    state.serial -= 1;
+    let unchanged = encode(&state)?;
+    if unchanged.bytes == before {
+        return Ok(unchanged);
+    }
+    state.serial += 1;
+    encode(&state)
+}
+
+fn previous_state(
+    exported: &ExportedConfiguration,
+    before: &[u8],
+    progress: &Publication,
+    destination: &Destination,
+) -> Result<Option<StateFile>, String> {
+    let is_first = progress.digest.is_empty();
+    if before.is_empty() {
+        return is_first
+            .then_some(None)
+            .ok_or_else(|| "someone else has deleted the state".to_owned());
+    }
+    // The parser's own message could quote a secret.
+    let state = anneal_backend::State::parse(before.to_vec()).map_err(|error| error.to_string());
+    let state = state.and_then(|state| {
+        StateFile::read(&state.bytes).map_err(|_| "the state is malformed".to_owned())
+    })?;
+    let digest = digest(before);
+    if digest == progress.digest || progress.unconfirmed.contains(&digest) {
+        return Ok(Some(state));
+    }
+    let mut instances = state
+        .resources
+        .iter()
+        .flat_map(|resource| &resource.instances);
+    let imported = (destination.imported.as_ref()).filter(|(lineage, _)| *lineage == state.lineage);
+    let conflict = match imported {
+        Some((_, serial)) if is_first && *serial == state.serial => None,
+        _ if !is_first || imported.is_some_and(|(_, serial)| *serial < state.serial) => {
+            Some(format!(
+                "someone else has written serial {} of the state",
+                state.serial
+            ))
+        }
+        _ if instances.any(|instance| instance.deposed.is_some()) => {
+            Some("the state contains a deposed object".to_owned())
+        }
+        _ => exported.overwrite_conflict(&state),
+    };
+    conflict.map_or(Ok(Some(state)), Err)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Returns a state with an object that the exported stack lacks.
+    fn state(serial: u64) -> Vec<u8> {
+        let resource = json!({
+            "mode": "managed", "type": "a_b", "name": "c", "instances": [{ "attributes": {} }],
+        });
+        let state =
+            json!({ "version": 4, "lineage": "l", "serial": serial, "resources": [resource] });
+        state.to_string().into_bytes()
+    }
+
+    fn next(
+        before: &[u8],
+        progress: &Publication,
+        imported: Option<u64>,
+    ) -> Result<NextState, String> {
+        let export = br#"{"language":"","id":"1","objects":[],"outputs":[]}"#;
+        let destination = Destination {
+            name: String::new(),
+            backend: String::new(),
+            generation: 0,
+            imported: imported.map(|serial| ("l".to_owned(), serial)),
+        };
+        compute(
+            Objects::read(export, false).unwrap(),
+            before,
+            progress,
+            &destination,
+        )
+    }
+
+    #[test]
+    fn first_publication_replaces_only_an_absent_or_the_imported_state() {
+        let first = |before: &[u8], imported| {
+            next(before, &Publication::default(), imported).map(|next| next.serial)
+        };
+        assert_eq!(first(b"", None), Ok(1));
+        assert_eq!(first(&state(7), Some(7)), Ok(8));
+        for (before, imported, reason) in [
+            (state(8), Some(7), "written serial 8"),
+            (state(7), None, "not in the stack: a_b.c"),
+            (br#"{"encrypted_data":"x"}"#.to_vec(), None, "encrypted"),
+        ] {
+            assert!(
+                first(&before, imported).unwrap_err().contains(reason),
+                "{reason}"
+            );
+        }
+    }
+
+    #[test]
+    fn later_publication_replaces_only_own_writes() {
+        let progress = Publication {
+            digest: digest(&state(7)),
+            unconfirmed: vec![digest(&state(8))],
+            ..Publication::default()
+        };
+        let later = |before: &[u8]| {
+            next(before, &progress, Some(6))
+                .map(|next| next.serial)
+                .ok()
+        };
+        let results =
+            [state(6), state(7), state(8), state(9), Vec::new()].map(|before| later(&before));
+        assert_eq!(results, [None, Some(8), Some(9), None, None]);
+    }
+
+    #[test]
+    fn unchanged_state_keeps_its_serial() {
+        let written = next(&state(7), &Publication::default(), Some(7))
+            .unwrap()
+            .bytes;
+        assert_eq!(StateFile::read(&written).unwrap().lineage, "l");
+        let progress = Publication {
+            digest: digest(&written),
+            ..Publication::default()
+        };
+        assert_eq!(next(&written, &progress, None).unwrap().bytes, written);
+    }
+}

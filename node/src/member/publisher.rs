@@ -1,0 +1,55 @@
+//! Runs the task that writes the states of stacks to their Terraform backends.
+
+use std::{sync::Arc, time::Duration};
+
+use anneal_api::service::export_with_secrets;
+use anneal_runtime::engine::Part;
+use async_trait::async_trait;
+use tokio::sync::Mutex;
+use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
+
+use super::Context;
+
+/// How long a stopping member waits for its last publications, so that it leaves no lock behind.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(30);
+
+struct Publisher {
+    finish: CancellationToken,
+    task: Mutex<Option<AbortOnDropHandle<()>>>,
+}
+
+pub(super) fn start(context: &Context) -> Arc<dyn Part> {
+    let (replica, registry) = (context.replica.clone(), Arc::new(context.providers.clone()));
+    let finish = CancellationToken::new();
+    let gate = context.config.stack_gate.clone();
+    let publisher = anneal_publish::run(anneal_publish::Context {
+        replica: context.replica.clone(),
+        export: Arc::new(move |stack| export_with_secrets(&replica, &registry, stack)),
+        gate: gate.map(|gate| Arc::new(move |stack| gate.is_open(stack)) as _),
+        finish: finish.clone(),
+    });
+    let stop = context.stop.clone();
+    let task = tokio::spawn(async move {
+        stop.run_until_cancelled(publisher).await;
+    });
+    let task = Mutex::new(Some(AbortOnDropHandle::new(task)));
+    Arc::new(Publisher { finish, task })
+}
+
+#[async_trait]
+impl Part for Publisher {
+    // The results of the actions that are still running have yet to be published.
+    fn drain(&self) {}
+
+    async fn idle(&self) {}
+
+    async fn stop(&self) {
+        self.finish.cancel();
+        let task = self.task.lock().await.take();
+        if let Some(task) = task
+            && tokio::time::timeout(FINISH_TIMEOUT, task).await.is_err()
+        {
+            tracing::warn!("timed out publishing a state; the next leader or apply continues");
+        }
+    }
+}
