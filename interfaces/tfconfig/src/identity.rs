@@ -4,6 +4,7 @@
 //! and the workspace. Without a remote backend, the identity also includes the repository and the
 //! path. A tag on the stack holds a digest of the identity, so the stack's name is only a label.
 
+mod complete;
 mod init;
 mod repository;
 mod select;
@@ -16,8 +17,9 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
+pub(crate) use self::complete::all_settings;
 pub use self::init::BackendOptions;
-pub(crate) use self::init::remember;
+pub(crate) use self::init::{RECORD_FILE, remember};
 use self::repository::Remote;
 pub use self::select::{Choice, Refusal, Related, Selection, conflicting_workspace, is_link_tag};
 pub(crate) use self::stack::Request;

@@ -3,6 +3,7 @@
 //!
 //! The crate sends no request to a cluster, and knows nothing about command-line flags.
 
+pub mod backend;
 mod console;
 pub mod identity;
 pub mod install;

@@ -1,6 +1,7 @@
 //! Remembers the `-backend-config` arguments of `init` in the data directory.
 //!
-//! Only identifying settings are stored, so the record contains no credentials.
+//! For a backend that Anneal can read, the record holds every setting, and so may hold credentials,
+//! as Terraform's own record does. Only its owner can read the record, and no plan uploads it.
 
 use std::fs;
 use std::io;
@@ -15,17 +16,24 @@ use anneal_hcl_host::sources::Reader;
 use anneal_hcl_syntax::{Body, Diagnostic, Source, closest, parse_expression, parse_file};
 use anneal_hcl_value::{Name, Value, json};
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value as Json};
 
 use super::read_optional;
 use super::settings::{self, Settings};
 use super::stack::Request;
 
-const RECORD_FILE: &str = "anneal-backend.json";
+pub(crate) const RECORD_FILE: &str = "anneal-backend.json";
 
 /// The file in which `terraform init` records all settings of the backend.
 const TERRAFORM_FILE: &str = "terraform.tfstate";
 
 const FORMAT: u32 = 1;
+
+/// The settings whose value in `-backend-config=NAME=VALUE` is an expression instead of a string.
+const STRUCTURED: &str = "endpoints workspaces headers assume_role assume_role_with_web_identity \
+    assume_role_policy_arns assume_role_tags assume_role_transitive_tag_keys state_tags lock_tags \
+    shared_config_files shared_credentials_files allowed_account_ids forbidden_account_ids \
+    impersonate_service_account_delegates";
 
 const RECONFIGURE: &str = "Run `anneal init -reconfigure`, with the -backend-config arguments of \
     the environment that you want to change.";
@@ -45,7 +53,11 @@ pub struct BackendOptions {
 struct Record {
     format: u32,
     kind: String,
+    /// The identifying settings among the arguments.
     settings: Settings,
+    /// All arguments, if Anneal can read the backend. `None` in a record of release 0.2.0.
+    #[serde(default)]
+    arguments: Option<Map<String, Json>>,
     /// The constants of the backend block, which reveal a later edit of an overridden setting.
     #[serde(default)]
     block: Settings,
@@ -63,19 +75,33 @@ pub(crate) fn remember(
         return Ok(());
     }
     let kind = Backend::of_block(root.backend.as_ref(), "").kind;
-    let mut settings = Settings::new();
+    let is_readable = kind == "local" || anneal_backend::Backend::is_supported(kind);
+    let (mut settings, mut arguments) = (Settings::new(), Map::new());
     for argument in options.arguments.iter().filter(|text| !text.is_empty()) {
         if root.backend.is_none() || kind == "cloud" || settings::identifying(kind).is_empty() {
             let summary = "-backend-config needs a `backend` block of a type that Anneal knows";
             let detail = "Add such a block, or omit the flag and select a stack with --stack.";
             return Err(Diagnostic::error(summary).with_detail(detail));
         }
-        settings.extend(parse_argument(&options.directory, root, kind, argument)?);
+        let object = parse_argument(&options.directory, root, kind, argument)?;
+        let not_constant = |name: &str| {
+            Diagnostic::error(format!(
+                "`{name}` in -backend-config must be a constant string in quotes"
+            ))
+        };
+        for (name, text) in settings::extract(kind, &object) {
+            settings.insert(name.to_owned(), text.ok_or_else(|| not_constant(name))?);
+        }
+        for (name, value) in object.entries().iter().filter(|_| is_readable) {
+            let value = to_json(value).ok_or_else(|| not_constant(name))?;
+            arguments.insert(name.to_string(), value);
+        }
     }
     let record = Record {
         format: FORMAT,
         kind: kind.to_owned(),
         settings,
+        arguments: Some(arguments),
         block: block_constants(root),
         terraform_modified: terraform_modified(data_dir),
     };
@@ -101,9 +127,9 @@ fn parse_argument(
     root: &Module,
     kind: &str,
     argument: &str,
-) -> Result<Settings, Diagnostic> {
+) -> Result<Value, Diagnostic> {
     let object = match argument.split_once('=') {
-        Some((name @ ("endpoints" | "workspaces"), text)) => {
+        Some((name, text)) if STRUCTURED.split(' ').any(|known| known == name) => {
             let expr = parse_expression(&Source::new("", text)).ok();
             let value = expr.and_then(|expr| evaluate_constant(&expr).ok());
             Value::object([(name, value.unwrap_or_else(Value::dynamic))])
@@ -131,14 +157,12 @@ fn parse_argument(
         }
     };
     (object.entries().keys()).try_for_each(|name| check_name(kind, name))?;
-    let known = |(name, text): (&str, Option<String>)| {
-        let summary = format!("`{name}` in -backend-config must be a constant string in quotes");
-        Ok((name.to_owned(), text.ok_or(Diagnostic::error(summary))?))
-    };
-    settings::extract(kind, &object)
-        .into_iter()
-        .map(known)
-        .collect()
+    Ok(object)
+}
+
+/// Returns `None` if a part of `value` is unknown.
+pub(super) fn to_json(value: &Value) -> Option<Json> {
+    serde_json::from_str(&json::encode(&value.unmark_deep().0).ok()?).ok()
 }
 
 fn constants(body: &Body) -> Value {
@@ -222,6 +246,24 @@ pub(super) fn apply(
     Ok(())
 }
 
+/// All settings that `init` remembered.
+pub(super) struct Remembered {
+    /// The arguments of `anneal init`. `None` if an earlier release recorded only some of them.
+    pub(super) anneal: Option<Map<String, Json>>,
+    /// The `type` and `config` that `terraform init` recorded, unless `anneal init` ran later.
+    pub(super) terraform: Option<Value>,
+}
+
+pub(super) fn remembered(data_dir: &Path) -> Result<Remembered, Diagnostic> {
+    let record = read_record(data_dir)?;
+    let terraform = match &record {
+        Some(record) if record.terraform_modified == terraform_modified(data_dir) => None,
+        _ => terraform_backend(data_dir)?,
+    };
+    let anneal = record.map_or_else(|| Some(Map::new()), |record| record.arguments);
+    Ok(Remembered { anneal, terraform })
+}
+
 fn read_record(data_dir: &Path) -> Result<Option<Record>, Diagnostic> {
     let path = data_dir.join(RECORD_FILE);
     let Some(text) = read(&path)? else {
@@ -233,16 +275,24 @@ fn read_record(data_dir: &Path) -> Result<Option<Record>, Diagnostic> {
     }
 }
 
-/// Returns the settings that `terraform init` recorded for a backend of the type `kind`.
-fn read_terraform(data_dir: &Path, kind: &str) -> Result<Option<Settings>, Diagnostic> {
+fn terraform_backend(data_dir: &Path) -> Result<Option<Value>, Diagnostic> {
     let path = data_dir.join(TERRAFORM_FILE);
     let Some(text) = read(&path)?.filter(|text| !text.is_empty()) else {
         return Ok(None);
     };
     let file = json::decode(&text).map_err(|_| damaged(&path))?;
-    let backend = file.get("backend");
-    let backend =
-        backend.filter(|backend| backend.get("type").and_then(Value::as_str) == Some(kind));
+    Ok(file
+        .get("backend")
+        .filter(|backend| !backend.is_null())
+        .cloned())
+}
+
+/// Returns the settings that `terraform init` recorded for a backend of the type `kind`.
+fn read_terraform(data_dir: &Path, kind: &str) -> Result<Option<Settings>, Diagnostic> {
+    let backend = terraform_backend(data_dir)?;
+    let backend = backend
+        .as_ref()
+        .filter(|backend| backend.get("type").and_then(Value::as_str) == Some(kind));
     Ok(backend
         .and_then(|backend| backend.get("config"))
         .map(|config| {

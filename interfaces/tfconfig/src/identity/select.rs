@@ -47,6 +47,9 @@ pub struct Related {
     /// Whether the stack probably holds another environment of the configuration, so that moving
     /// its identity would be a mistake.
     pub is_other_environment: bool,
+    /// Whether the stack has only a name or another environment in common with the configuration.
+    /// Otherwise, the configuration's backend block may have been edited.
+    pub is_distinct: bool,
 }
 
 /// The reason why no stack can be selected.
@@ -169,6 +172,9 @@ impl StackIdentity {
             origin: describe(stack),
             is_selectable: self.is_named(stack),
             is_other_environment: self.is_parameterized && self.has_source(stack),
+            is_distinct: !self.is_named(stack)
+                && identity_of(stack).is_some()
+                && (self.is_parameterized || !self.has_source(stack)),
         });
         Ok(Selection {
             related: related.collect(),

@@ -137,8 +137,9 @@ fn remote_backend_identifies_a_stack_however_its_settings_are_given() {
         .unwrap();
     assert_eq!(clone.tag(), expected);
     assert_eq!(clone.identity().unwrap().default_name(), "web-prod");
-    let record = fs::read_to_string(clone.top.path().join("anneal-backend.json")).unwrap();
-    assert!(!record.contains("hunter2"), "{record}");
+    assert!(!format!("{:?}", clone.identity()).contains("hunter2"));
+    let record = fs::metadata(clone.top.path().join(RECORD_FILE)).unwrap();
+    assert_eq!(std::os::unix::fs::MetadataExt::mode(&record) & 0o077, 0);
     for other in [
         "key=staging",
         "bucket=c",

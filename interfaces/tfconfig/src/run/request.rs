@@ -15,6 +15,7 @@ use anneal_proto::v1::{self, variable_source::Kind};
 
 use super::session::{ROOT, Session};
 use super::tasks::check;
+use crate::backend::StateLocation;
 use crate::identity::StackIdentity;
 use crate::load::{VariableOption, variable_sources};
 use crate::upload::Layout;
@@ -47,6 +48,7 @@ pub struct Prepared {
     /// Describes an existing Terraform state that may already track objects of this configuration,
     /// such as "the state stored in the Terraform backend".
     pub terraform_state: Option<String>,
+    pub state_location: StateLocation,
 }
 
 pub(super) fn prepare(
@@ -95,6 +97,7 @@ pub(super) fn prepare(
         storable_variables: storable_variables(&loaded),
         files,
         terraform_state: session.unused_state(config),
+        state_location: session.state_location(&config.root().module, &loaded.inputs),
     })
 }
 

@@ -10,6 +10,7 @@ use anneal_hcl_plan::Context;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors, printable};
 
 use super::{Invocation, report};
+use crate::backend::StateLocation;
 use crate::identity::{self, BackendOptions, DEFAULT_WORKSPACE, Identity, StackIdentity, setting};
 use crate::install::{self, Installer};
 use crate::load::{self, Inputs, VariableOption};
@@ -118,15 +119,31 @@ impl<'a> Session<'a> {
         inputs: &InputValues,
         is_local: bool,
     ) -> Result<StackIdentity, Diagnostic> {
-        StackIdentity::new(&identity::Request {
+        let host = LocalHost::new(ROOT, Phase::Plan);
+        StackIdentity::new(&self.request(root, inputs, &host, is_local))
+    }
+
+    pub(super) fn state_location(&self, root: &Arc<Module>, inputs: &InputValues) -> StateLocation {
+        let host = LocalHost::new(ROOT, Phase::Plan);
+        StateLocation::new(&self.request(root, inputs, &host, false), self.state_file())
+    }
+
+    fn request<'b>(
+        &'b self,
+        root: &'b Arc<Module>,
+        inputs: &'b InputValues,
+        host: &'b LocalHost,
+        is_local: bool,
+    ) -> identity::Request<'b> {
+        identity::Request {
             module: &self.identity,
             root,
             inputs,
-            host: &LocalHost::new(ROOT, Phase::Plan),
+            host,
             data_dir: &self.data_dir,
             environment: &setting,
             is_local,
-        })
+        }
     }
 
     /// Returns the arguments of `-var-file`.
@@ -162,6 +179,11 @@ impl<'a> Session<'a> {
         if has_backend || config.root().module.backend.is_some() {
             return Some("the state stored in the Terraform backend".into());
         }
+        self.state_file()
+    }
+
+    /// Describes the workspace's default state file, if that file may have objects.
+    fn state_file(&self) -> Option<String> {
         let file = match self.identity.workspace.as_str() {
             DEFAULT_WORKSPACE => "terraform.tfstate".to_owned(),
             workspace => format!("terraform.tfstate.d/{workspace}/terraform.tfstate"),

@@ -349,7 +349,11 @@ fn is_absent(error: &io::Error) -> bool {
 fn is_tool_data(name: &str) -> bool {
     matches!(
         name,
-        ".git" | ".anneal" | ".terraform" | ".terraform.tfstate.lock.info"
+        ".git"
+            | ".anneal"
+            | ".terraform"
+            | ".terraform.tfstate.lock.info"
+            | crate::identity::RECORD_FILE
     )
 }
 

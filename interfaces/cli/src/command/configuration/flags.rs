@@ -110,9 +110,10 @@ impl Args for Variables {
 /// Flags that control whether a new stack imports the objects of an existing Terraform state.
 #[derive(Debug, Default, Args)]
 pub(crate) struct StateFlags {
-    /// Import the objects of a Terraform state file into a new stack, or `-` for standard input
+    /// Import the objects of a Terraform state into a new stack. Reads FILE, standard input for
+    /// `-`, or else the configured backend
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
-    pub(crate) import_state: Option<PathBuf>,
+    pub(crate) import_state: Option<Option<PathBuf>>,
 
     /// With --import-state, allow a plan that changes the imported objects
     #[arg(long, requires = "import_state", help_heading = HEADING)]
@@ -125,6 +126,11 @@ pub(crate) struct StateFlags {
 }
 
 impl StateFlags {
+    /// Returns the argument of `--import-state`.
+    pub(crate) fn file(&self) -> Option<&std::path::Path> {
+        self.import_state.as_ref()?.as_deref()
+    }
+
     /// Fails if any of these flags was given. Call this when planning a template, because the flags
     /// apply only to `.tf` files.
     pub(crate) fn reject_for_template(&self) -> Outcome {

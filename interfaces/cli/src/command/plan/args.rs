@@ -150,7 +150,7 @@ impl ChangeArgs {
     pub(super) fn has_inputs(&self) -> bool {
         self.adjusts_change()
             || self.destroy
-            || self.state.import_state.is_some()
+            || self.state.file().is_some()
             || self.refresh.is_some()
             || self.refresh_only
             || self.selection.file.is_some()

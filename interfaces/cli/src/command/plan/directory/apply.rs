@@ -50,6 +50,7 @@ pub(in crate::command::plan) async fn apply(
         if args.destroy {
             return Err(no_stack(&change));
         }
+        change.consult_backend().await?;
         change.refuse_duplicates()?;
     }
     let session = ctx.open_or_create(Purpose::ChangeThenExecute).await?;
@@ -135,8 +136,8 @@ pub(in crate::command::plan) fn refuse_duplicates(unused_state: Option<&str>) ->
             "the stack does not exist yet, so applying would duplicate any objects that are \
              already recorded in {state}; nothing was changed"
         ),
-        "to import the objects, pass --import-state FILE, with a file from `terraform state pull` or \
-         `anneal stack export --tfstate`\n  to create new objects instead, pass --start-empty",
+        "to import the objects, pass --import-state, which reads the backend, or --import-state FILE, \
+         with a file from `terraform state pull` or `anneal stack export --tfstate`\n  to create new objects instead, pass --start-empty",
     ))
 }
 

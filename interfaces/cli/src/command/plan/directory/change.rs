@@ -1,6 +1,8 @@
 //! Builds the request to plan or apply a directory of `.tf` files, and finds the stack that belongs
 //! to the directory.
 
+mod start;
+
 use std::path::Path;
 
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, StackName, Text, v1};
@@ -9,6 +11,7 @@ use anneal_tfconfig::identity::{
 };
 use anneal_tfconfig::run::{RequestOptions, StorableVariables};
 
+use self::start::{BackendUse, Start};
 use super::{absolute, refuse_duplicates, running};
 use crate::cli::OutputChoice;
 use crate::command::change::Imports;
@@ -36,8 +39,9 @@ pub(super) struct Change {
     /// Description of an existing Terraform state or local Anneal state in the directory, for use
     /// in warnings. A new stack would duplicate the objects recorded in that state.
     other_state: Option<String>,
-    /// Whether the user passed `--import-state` or `--start-empty`.
+    /// Whether a state is imported, or the user passed `--start-empty`.
     is_start_decided: bool,
+    start: Start,
     pub(super) stack_exists: bool,
     /// If the stack does not exist, another stack that may already manage the same objects.
     pub(super) related: Option<Related>,
@@ -53,7 +57,7 @@ impl Change {
         flags: &PlanFlags,
     ) -> Outcome<Self> {
         check_flags(args)?;
-        let (state_file, limits) = (args.state.import_state.as_deref(), ctx.template_limits());
+        let (state_file, limits) = (args.state.file(), ctx.template_limits());
         let state = state_file.map(|path| read_document(path, &limits));
         let (targets, excludes) = (flags.targets()?, flags.excludes()?);
         let options = RequestOptions {
@@ -113,6 +117,13 @@ impl Change {
         request.header.refresh = args.refresh.unwrap_or(!ctx.has_endpoints());
         let has_local_state = ctx.has_endpoints() && Embedded::exists_in(directory);
         let local_state = has_local_state.then(|| "the local state in .anneal".to_owned());
+        let is_start_decided = state_file.is_some() || args.state.start_empty;
+        let is_checked = ctx.compatible.is_some() && prepared.state_location.is_supported();
+        let purpose = match args.state.import_state {
+            Some(None) => BackendUse::Import,
+            _ if is_checked && !is_start_decided => BackendUse::Check,
+            _ => BackendUse::None,
+        };
         Ok(Self {
             request,
             storable_variables: prepared.storable_variables,
@@ -120,14 +131,20 @@ impl Change {
             choice,
             ambiguous_name: ambiguous_name.map(str::to_owned),
             tags: args.options.tags(),
-            other_state: local_state.or(prepared.terraform_state),
-            is_start_decided: state_file.is_some() || args.state.start_empty,
+            other_state: local_state.clone().or(prepared.terraform_state),
+            is_start_decided,
+            start: Start {
+                location: prepared.state_location,
+                purpose,
+                local_state,
+                has_objects: None,
+            },
             stack_exists: false,
             related: None,
         })
     }
 
-    /// Finds the stack for this configuration, and sets `stack_exists`.
+    /// Finds the stack for this configuration, sets `stack_exists`, and consults the backend.
     ///
     /// An existing stack without an identity receives one if `is_applicable` is set. A plan that is
     /// only displayed omits the identity, which would otherwise count as a change.
@@ -168,8 +185,8 @@ impl Change {
         self.related = found
             .related
             .into_iter()
-            .min_by_key(|stack| !stack.is_selectable);
-        Ok(())
+            .min_by_key(|stack| (!stack.is_selectable, stack.is_distinct));
+        self.consult_backend().await
     }
 
     /// Returns a description of a Terraform state, local Anneal state or related stack that the
@@ -240,7 +257,7 @@ fn check_flags(args: &ChangeArgs) -> Outcome {
          write an `import` block or pass --import-state FILE"
     } else if args.destroy && !args.replace.is_empty() {
         "--destroy cannot be combined with --replace"
-    } else if args.destroy && args.state.import_state.is_some() {
+    } else if args.destroy && args.state.file().is_some() {
         "--destroy cannot be combined with --import-state"
     } else {
         return Ok(());

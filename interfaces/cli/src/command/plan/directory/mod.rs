@@ -58,6 +58,7 @@ impl Plan {
         let plan = if ctx.has_endpoints() || Embedded::exists() || destination.is_some() {
             plan_on_member(ctx, &mut change, destination.as_deref()).await?
         } else {
+            change.consult_backend().await?;
             let plan = plan_without_stack(ctx, &change)?;
             if change.request.terraform_state.is_none() {
                 crate::output::note(NO_STATE_NOTE);

@@ -16,7 +16,7 @@ const STYLES: [&str; 7] = ["0", "1", "2", "31", "32", "33", "36"];
 
 const UNUSED_STATE: &str = "The plan therefore proposes to create objects that Terraform may \
     already manage, and shows no deletions. To plan against the Terraform state, pass \
-    --import-state FILE.";
+    --import-state, or --import-state FILE.";
 
 /// Prints the result of `anneal plan`.
 pub(super) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) -> Outcome {

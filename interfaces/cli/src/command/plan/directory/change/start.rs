@@ -1,0 +1,95 @@
+//! Consults Terraform's backend about the objects with which a new stack starts.
+
+use anneal_client::Text;
+use anneal_tfconfig::backend::StateLocation;
+
+use super::{Change, has_setting};
+use crate::exit::{Failure, Outcome};
+use crate::output;
+
+const EXISTS_NOTE: &str = "note: the stack already exists, so no state is imported\n";
+const EMPTY_NOTE: &str = "note: Terraform's state has no objects, so the stack starts empty\n";
+
+/// The reason for reading Terraform's backend.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum BackendUse {
+    None,
+    /// The compatible command line creates a stack if the backend has no objects.
+    Check,
+    /// `--import-state` has no file.
+    Import,
+}
+
+pub(super) struct Start {
+    pub(super) location: StateLocation,
+    pub(super) purpose: BackendUse,
+    /// Describes local state that a cluster does not use.
+    pub(super) local_state: Option<String>,
+    /// Whether the backend has objects. `None` until the backend has been read.
+    pub(super) has_objects: Option<bool>,
+}
+
+impl Change {
+    /// Imports the backend's state into a new stack, or lets the stack start empty if the backend
+    /// has no objects. Call this method once `stack_exists` is known.
+    pub(in crate::command::plan::directory) async fn consult_backend(&mut self) -> Outcome {
+        if self.stack_exists && self.start.purpose == BackendUse::Import {
+            self.skip_import(EXISTS_NOTE);
+            self.start.purpose = BackendUse::None;
+        }
+        let is_destroy = has_setting(&self.request, |settings| settings.destroy);
+        if self.stack_exists || is_destroy || self.start.purpose == BackendUse::None {
+            return Ok(());
+        }
+        if self.start.has_objects.is_none() {
+            self.start.has_objects = Some(self.read_backend().await?);
+        }
+        // A remote backend identifies its state completely, so a similar name proves nothing.
+        if self.start.has_objects == Some(false) && self.start.location.is_remote() {
+            self.related.take_if(|stack| stack.is_distinct);
+        }
+        Ok(())
+    }
+
+    /// Returns whether the backend has objects.
+    async fn read_backend(&mut self) -> Outcome<bool> {
+        let imports = self.start.purpose == BackendUse::Import;
+        let state = self.start.location.read_objects().await.map_err(|reason| {
+            let hint = if imports {
+                "to import a file from `terraform state pull` instead, pass --import-state=FILE"
+            } else {
+                "the stack does not exist yet, and that state may have objects\n  to import them, \
+                 pass -import-state, or -import-state=FILE with a file from `terraform state \
+                 pull`\n  to create new objects instead, pass -start-empty"
+            };
+            let message = format!("cannot read Terraform's state: {reason}");
+            self.add_hint(Failure::with_hint(message, hint))
+        })?;
+        let Some(bytes) = state else {
+            if imports {
+                self.skip_import(EMPTY_NOTE);
+            }
+            self.other_state = (self.start.local_state.take()).or(self.start.location.leftover());
+            return Ok(false);
+        };
+        if !imports {
+            return Err(self.add_hint(Failure::with_hint(
+                "the stack does not exist yet, but Terraform's state has objects, which applying \
+                 would duplicate; nothing was changed",
+                "to import the objects, pass -import-state\n  to create new objects instead, pass \
+                 -start-empty",
+            )));
+        }
+        self.request.terraform_state = Some(Text::new("Terraform's state", bytes));
+        self.is_start_decided = true;
+        Ok(true)
+    }
+
+    fn skip_import(&mut self, note: &str) {
+        output::note(note);
+        self.request.terraform_state = None;
+        if let Some(settings) = &mut self.request.header.configuration {
+            settings.accept_changes = false;
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! Locates and reads the state that Terraform keeps for a configuration, as the user who runs the
+//! command.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use anneal_backend::{Backend, Environment, LockHolder, State};
+use anneal_hcl_config::backend::Backend as Block;
+use anneal_hcl_value::{Value, json};
+
+use crate::identity::{Request, all_settings};
+
+/// Where Terraform keeps the state of a configuration and workspace.
+#[derive(Clone, Debug)]
+pub struct StateLocation {
+    /// The root module's directory, at which relative paths start.
+    directory: PathBuf,
+    place: Place,
+    /// The reason why an empty backend does not rule out objects, if any.
+    leftover: Option<String>,
+}
+
+#[derive(Clone, Debug)]
+enum Place {
+    File(PathBuf),
+    Remote(Backend),
+    /// The settings cannot be determined, for the given reason.
+    Unknown(String),
+    /// The type of a backend that Anneal cannot read.
+    Unsupported(String),
+}
+
+impl StateLocation {
+    /// Combines the backend block with the settings that `init` remembered. `leftover` describes a
+    /// state file with objects in the directory.
+    pub(crate) fn new(request: &Request<'_>, leftover: Option<String>) -> Self {
+        let (directory, workspace) = (&request.module.directory, &request.module.workspace);
+        let kind = Block::of_block(request.root.backend.as_ref(), workspace).kind;
+        let locate = || {
+            let settings = all_settings(request, kind)?;
+            if kind != "local" {
+                return Ok(Place::Remote(Backend {
+                    kind: kind.to_owned(),
+                    settings,
+                    workspace: workspace.clone(),
+                }));
+            }
+            let settings = json::decode(&serde_json::Value::Object(settings).to_string());
+            let block = Block {
+                kind,
+                settings: settings.unwrap_or_else(|_| Value::dynamic()),
+                workspace,
+            };
+            Ok(Place::File(directory.join(block.local_path()?)))
+        };
+        let place = if kind == "local" || Backend::is_supported(kind) {
+            locate().unwrap_or_else(Place::Unknown)
+        } else {
+            Place::Unsupported(kind.to_owned())
+        };
+        Self {
+            directory: directory.clone(),
+            place,
+            leftover,
+        }
+    }
+
+    /// Returns whether Anneal has a client for the backend's type. False for the `local` backend.
+    pub fn is_remote(&self) -> bool {
+        matches!(self.place, Place::Remote(_))
+    }
+
+    /// Returns whether Anneal can read backends of this type.
+    pub fn is_supported(&self) -> bool {
+        !matches!(self.place, Place::Unsupported(_))
+    }
+
+    /// Describes a state file with objects that the directory has in addition to its backend.
+    pub fn leftover(&self) -> Option<String> {
+        self.leftover.clone()
+    }
+
+    /// Returns the remote backend with all of its settings, including credentials.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason if the backend is not one that `anneal-backend` supports, or if a setting
+    /// is not known.
+    pub fn backend(&self) -> Result<&Backend, String> {
+        match &self.place {
+            Place::Remote(backend) => Ok(backend),
+            Place::File(_) => Err("the configuration has no remote backend".to_owned()),
+            Place::Unknown(reason) => Err(reason.clone()),
+            Place::Unsupported(kind) => Err(format!(
+                "Anneal supports only the backends s3, gcs, azurerm and http, not {kind:?}"
+            )),
+        }
+    }
+
+    /// Returns the state if it has objects, and `None` if it certainly has none.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason if the state cannot be read, or if Terraform has locked the state and may
+    /// be about to change it.
+    pub async fn read_objects(&self) -> Result<Option<Vec<u8>>, String> {
+        let state = match &self.place {
+            Place::File(path) => read_file(path)?,
+            _ => self.read_remote(self.backend()?).await?,
+        };
+        let state = state.filter(|state| state.has_objects);
+        Ok(state.map(|state| state.bytes))
+    }
+
+    async fn read_remote(&self, backend: &Backend) -> Result<Option<State>, String> {
+        let environment = Environment::of(&Default::default()).in_directory(&self.directory);
+        let describe = |error: anneal_backend::Error| error.to_string();
+        let connection = backend.connect(&environment).await.map_err(describe)?;
+        if let Some(holder) = connection.lock_holder().await.map_err(describe)? {
+            return Err(format!(
+                "the state is locked by {holder}; wait for that run, or release the lock with \
+                 Terraform's `force-unlock`"
+            ));
+        }
+        connection.read().await.map_err(describe)
+    }
+}
+
+fn read_file(path: &Path) -> Result<Option<State>, String> {
+    let read = |path: &Path| match fs::read(path) {
+        Ok(bytes) => Ok(Some(bytes)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(format!("{}: {error}", path.display())),
+    };
+    let name = path.file_name().unwrap_or_default().display();
+    let lock = path.with_file_name(format!(".{name}.lock.info"));
+    if let Some(info) = read(&lock)? {
+        let (holder, lock) = (LockHolder::parse(&info), lock.display());
+        return Err(format!(
+            "the state is locked by {holder}; wait for that run, or delete {lock} if it has ended"
+        ));
+    }
+    let bytes = read(path)?.filter(|bytes| !bytes.is_empty());
+    (bytes.map(State::parse).transpose()).map_err(|error| format!("{}: {error}", path.display()))
+}
