@@ -9,6 +9,7 @@ pub mod identity;
 pub mod install;
 pub mod load;
 pub mod outputs;
+pub mod publishing;
 pub mod run;
 mod upload;
 

@@ -123,6 +123,19 @@ pub(crate) struct StateFlags {
     /// state
     #[arg(long, conflicts_with = "import_state", help_heading = HEADING)]
     pub(crate) start_empty: bool,
+
+    /// Write the stack's state to the configuration's backend after this and every later change.
+    /// `false` ends that, and `resume` continues after someone else has written to the backend
+    #[arg(
+        long,
+        value_name = "MODE",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true",
+        value_parser = anneal_tfconfig::publishing::parse_mode,
+        help_heading = HEADING
+    )]
+    pub(crate) publish_state: Option<anneal_client::v1::publishing::Mode>,
 }
 
 impl StateFlags {
@@ -134,6 +147,9 @@ impl StateFlags {
     /// Fails if any of these flags was given. Call this when planning a template, because the flags
     /// apply only to `.tf` files.
     pub(crate) fn reject_for_template(&self) -> Outcome {
+        if self.publish_state.is_some() {
+            return Err(needs_configuration("--publish-state"));
+        }
         match (&self.import_state, self.start_empty) {
             (Some(_), _) => Err(needs_configuration("--import-state")),
             (None, true) => Err(needs_configuration("--start-empty")),
@@ -243,6 +259,7 @@ fn addresses(given: &[String], files: &[PathBuf]) -> Outcome<Vec<String>> {
 fn needs_configuration(flag: &str) -> Failure {
     let tip = match flag {
         "--var-file" => "to read template parameters from an environment file, pass -e FILE",
+        "--publish-state" => "a template has no Terraform backend",
         "--move-identity" => "the stack of a template is selected only by its name",
         "--target" | "--exclude" => "the plan of a template always covers the whole stack",
         _ => "to import an object into the stack of a template, pass --import RESOURCE=ID",

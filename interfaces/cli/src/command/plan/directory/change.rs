@@ -9,6 +9,7 @@ use anneal_client::{ConfigurationPlan, ConfigurationRequest, StackName, Text, v1
 use anneal_tfconfig::identity::{
     Choice, INCOMPLETE_BACKEND, Related, StackIdentity, conflicting_workspace, is_link_tag,
 };
+use anneal_tfconfig::publishing;
 use anneal_tfconfig::run::{RequestOptions, StorableVariables};
 
 use self::start::{BackendUse, Start};
@@ -68,6 +69,8 @@ impl Change {
         };
         let state = state.transpose()?;
         let prepared = configuration::prepare(ctx, directory, &flags.variables, &options)?;
+        let mode = args.state.publish_state;
+        let publishing = mode.map(|mode| publishing::request(&prepared.state_location, mode));
         let settings = v1::Configuration {
             destroy: args.destroy,
             excludes,
@@ -76,6 +79,7 @@ impl Change {
             accept_changes: args.state.accept_changes,
             color: flags.color() && ctx.output_choice() == OutputChoice::Table,
             terraform_json: ctx.output_choice() == OutputChoice::TerraformJson,
+            publishing: publishing.transpose().map_err(Failure::new)?,
             ..prepared.configuration
         };
         if let Some(conflict) = settings.conflict(!args.replace.is_empty()) {
@@ -165,6 +169,19 @@ impl Change {
         let settings = header.configuration.get_or_insert_default();
         settings.identity = found.identity;
         settings.moves_identity = matches!(self.choice, Choice::Move(_));
+        // A stack that already publishes its state follows changes of the backend's settings.
+        let (location, stack) = (
+            &self.start.location,
+            StackName::within(&header.namespace, &found.name),
+        );
+        if settings.publishing.is_none()
+            && found.exists
+            && location.is_remote()
+            && (find_stack(client, &stack).await?).is_some_and(|stack| stack.publication.is_some())
+        {
+            let request = publishing::request(location, v1::publishing::Mode::Unspecified);
+            settings.publishing = Some(request.map_err(Failure::new)?);
+        }
         let is_adopted = is_applicable && !settings.destroy;
         let links =
             found.gains_identity && (!found.exists || settings.moves_identity || is_adopted);

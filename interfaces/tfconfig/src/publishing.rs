@@ -1,0 +1,48 @@
+//! Builds the part of a request that makes a stack publish its state.
+
+use anneal_backend::Environment;
+use anneal_proto::v1::{Publishing, publishing::Mode};
+
+use crate::backend::StateLocation;
+use crate::identity::setting;
+
+/// Parses the value of `--publish-state`.
+///
+/// # Errors
+///
+/// Returns a message that lists the valid values.
+pub fn parse_mode(text: &str) -> Result<Mode, &'static str> {
+    match text {
+        "true" => Ok(Mode::On),
+        "false" => Ok(Mode::Off),
+        "resume" => Ok(Mode::Resume),
+        _ => Err("expected true, false or resume"),
+    }
+}
+
+/// Returns the request for `mode`, with the backend's current settings unless publishing ends.
+///
+/// # Errors
+///
+/// Returns a message if Anneal cannot write the backend as Terraform would.
+pub fn request(location: &StateLocation, mode: Mode) -> Result<Publishing, String> {
+    let encode = || {
+        if setting("TF_ENCRYPTION").is_some() {
+            return Err("TF_ENCRYPTION is set, and Anneal would write plain text".to_owned());
+        }
+        let environment = Environment::of(&Default::default());
+        let backend = location
+            .backend()?
+            .clone()
+            .with_destination_from(&environment);
+        serde_json::to_string(&backend).map_err(|error| error.to_string())
+    };
+    let backend = (mode != Mode::Off).then(encode).transpose();
+    let backend = backend.map_err(|reason| {
+        format!("cannot publish the state: {reason}\n  to apply without publishing, pass --publish-state=false")
+    })?;
+    Ok(Publishing {
+        mode: mode.into(),
+        backend_json: backend.unwrap_or_default(),
+    })
+}
