@@ -25,6 +25,13 @@ const SECRETS_PREFIX: &str = "$stack_secrets.";
 /// state that Terraform would use for the same configuration.
 pub const BACKEND: &str = "$backend";
 
+/// Name of the hidden parameter with the fingerprint of the Terraform state that a stack imported.
+pub const IMPORTED_STATE: &str = "$imported_state";
+
+/// Name of the hidden parameter that lists the [`IMPORTED_STATE`] of each stack that a reader has
+/// ever read, separated by spaces.
+pub const FROZEN_STATES: &str = "$frozen_states";
+
 /// Returns whether `name` is a hidden parameter that stores outputs read from another stack.
 pub fn is_record(name: &str) -> bool {
     name.starts_with(RECORD_PREFIX) || name.starts_with(SECRETS_PREFIX)

@@ -71,6 +71,12 @@ impl Environment {
         self
     }
 
+    #[cfg(test)]
+    pub(crate) fn with_machine_identity(mut self) -> Self {
+        self.has_machine_identity = true;
+        self
+    }
+
     pub(crate) fn sandbox(&self) -> &Sandbox {
         &self.sandbox
     }

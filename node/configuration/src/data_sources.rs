@@ -103,9 +103,9 @@ impl Providers for Recorder<'_> {
         let forwarded = lookups.iter().filter(|it| it.3).map(|it| it.0.clone());
         let mut responses = self.read_plugins(forwarded.collect()).into_iter();
         let respond = |(request, key, reviewed, is_forwarded): (&ReadRequest, _, _, bool)| {
-            // Always read another stack's outputs afresh. The results saved by the preview are sent
-            // back by the client, which could have altered them.
-            if let Some(response) = self.sources.read(request) {
+            // Always read the outputs of a stack or a backend afresh. The results saved by the
+            // preview are sent back by the client, which could have altered them.
+            if let Some(response) = self.sources.read(request, self.copies) {
                 return response;
             }
             let fresh = is_forwarded.then(|| responses.next()).flatten();
@@ -113,7 +113,7 @@ impl Providers for Recorder<'_> {
                 (Some(fresh), _) if fresh.value.is_none() => fresh,
                 (_, Some(reviewed)) => Response::ok(reviewed),
                 (Some(fresh), None) => fresh,
-                (None, None) => remote_state::read(&request.config, self.host),
+                (None, None) => remote_state::read(request, self.sources, self.host),
             };
             if let (Some(key), Some(value)) = (key, &response.value)
                 && let Ok(text) = json::encode_typed(value, &Type::Dynamic)

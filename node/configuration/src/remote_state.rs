@@ -1,12 +1,13 @@
-//! The data source `terraform_remote_state`, which reads another stack or a local state file.
+//! The data source `terraform_remote_state`, which reads another stack or Terraform's state.
 
+mod backends;
 mod stacks;
 mod usage;
 
 use anneal_definition::Compiled;
 use anneal_hcl_config::backend::Backend;
 use anneal_hcl_functions::Host;
-use anneal_hcl_plan::Response;
+use anneal_hcl_plan::{ReadRequest, Response};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::{Name, Value};
 
@@ -14,10 +15,15 @@ pub(crate) use self::stacks::SourceStacks;
 use crate::state_file;
 
 /// Returns the result of a data source that reads a state file of the `local` backend.
-pub(crate) fn read(config: &Value, host: &dyn Host) -> Response<Value> {
+pub(crate) fn read(
+    request: &ReadRequest,
+    sources: &SourceStacks<'_>,
+    host: &dyn Host,
+) -> Response<Value> {
+    let config = &request.config;
     let path = Backend::of_data_source(config).local_path();
     let path = path.unwrap_or_default();
-    match read_file(config, &path, host) {
+    match read_file(config, &path, sources, host) {
         Ok(result) => Response::ok(result),
         Err(reason) => Response::error(format!("cannot read the state file {path}"), reason),
     }
@@ -41,13 +47,21 @@ pub(crate) fn reject_pending(compiled: &Compiled) -> Result<(), Diagnostic> {
     })
 }
 
-fn read_file(config: &Value, path: &str, host: &dyn Host) -> Result<Value, String> {
+fn read_file(
+    config: &Value,
+    path: &str,
+    sources: &SourceStacks<'_>,
+    host: &dyn Host,
+) -> Result<Value, String> {
     let bytes = host.read_file(path)?.ok_or(
         "The file does not exist, and no stack that you can view uses this state path. On a \
          cluster, the file must be among the uploaded files.",
     )?;
     let stored = state_file::read_outputs(&bytes);
     let stored = stored.map_err(|error| format!("{}. {}", error.summary, error.detail))?;
+    if let Ok(state) = anneal_backend::State::parse(bytes.to_vec()) {
+        backends::reject_frozen(sources.request, &state)?;
+    }
     // As in OpenTofu, outputs lose their `sensitive` mark when they are read from a state file.
     let outputs = stored.into_iter().map(|it| (it.0, it.1.unmark_deep().0));
     Ok(with_outputs(config, outputs))

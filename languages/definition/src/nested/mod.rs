@@ -13,7 +13,7 @@ mod scale;
 mod view;
 
 use crate::definition::ParameterValues;
-use crate::source_stack::{BACKEND, RECORD_PREFIX};
+use crate::source_stack::{BACKEND, FROZEN_STATES, IMPORTED_STATE, RECORD_PREFIX};
 
 pub use bookkeeping::{
     clear_rejections, is_sensitive, mark_sensitive_properties, reject_on_rollback, reject_resolved,
@@ -106,6 +106,7 @@ pub fn is_nested(name: &str) -> bool {
 /// secret.
 pub fn is_internal_parameter(name: &str) -> bool {
     [NESTED, BACKEND, crate::provider::COMPUTED_MARKER].contains(&name)
+        || [IMPORTED_STATE, FROZEN_STATES].contains(&name)
         || [
             RECORD_PREFIX,
             GROUP_STATE_PREFIX,

@@ -11,7 +11,9 @@ use std::{
 
 use anneal_definition::{
     ParameterValues,
-    source_stack::{BACKEND, OutputValue, SourceOutput, SourceOutputs, SourceStack, is_record},
+    source_stack::{
+        BACKEND, IMPORTED_STATE, OutputValue, SourceOutput, SourceOutputs, SourceStack, is_record,
+    },
 };
 use anneal_proto::{stored::v1 as stored, v1};
 use anneal_statemachine::{
@@ -43,6 +45,7 @@ impl SummaryCache {
 #[derive(Clone)]
 struct Summary {
     backend: Option<Arc<str>>,
+    imported_state: Option<Arc<str>>,
     has_sources: bool,
 }
 
@@ -100,6 +103,20 @@ impl OutputReader for Api {
         let outputs = self.permitted_outputs(found.id, &declared, reads_secrets);
         let source = SourceStack::new(found.namespace, found.name, found.id.0, outputs);
         Ok(Some(source))
+    }
+
+    fn imported_state(&self, id: u64) -> Option<String> {
+        Some(self.summary(StackId(id))?.imported_state?.to_string())
+    }
+
+    fn is_imported(&self, fingerprint: &str) -> bool {
+        let stacks: Vec<StackId> = self.replica.read(|state| {
+            let namespaces = state.namespaces();
+            let stacks = namespaces.flat_map(|namespace| state.stacks_after(namespace, ""));
+            stacks.collect()
+        });
+        let mut summaries = stacks.into_iter().filter_map(|id| self.summary(id));
+        summaries.any(|summary| summary.imported_state.as_deref() == Some(fingerprint))
     }
 }
 
@@ -233,9 +250,10 @@ impl Api {
             return Some(summary.clone());
         }
         let (digest, values) = self.parameter_values(id)?;
-        let backend = values.get(BACKEND).and_then(|it| it.value.as_str());
+        let text = |name: &str| values.get(name)?.value.as_str().map(Arc::from);
         let summary = Summary {
-            backend: backend.map(Arc::from),
+            backend: text(BACKEND),
+            imported_state: text(IMPORTED_STATE),
             has_sources: values.keys().any(|name| is_record(name)),
         };
         let mut summaries = self.summaries.lock();

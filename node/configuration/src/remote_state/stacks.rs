@@ -1,4 +1,5 @@
-//! Resolves `terraform_remote_state` to the outputs of another stack, and records what was read.
+//! Resolves `terraform_remote_state` to the outputs of another stack, or else of a remote backend,
+//! and records what was read.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -10,7 +11,7 @@ use anneal_definition::source_stack::{
     BACKEND, OutputValue, SourceOutput, SourceStack, hidden, is_record,
 };
 use anneal_hcl_config::Config;
-use anneal_hcl_config::backend::{Backend, LOCAL_PREFIX};
+use anneal_hcl_config::backend::{Backend, LOCAL_PREFIX, url_location};
 use anneal_hcl_plan::{ReadRequest, Response};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::{Marks, Value, convert, json};
@@ -19,7 +20,7 @@ use anneal_proto::v1;
 use anneal_submission::SourceSelector;
 
 use super::usage::Usage;
-use super::with_outputs;
+use super::{backends, with_outputs};
 use crate::load;
 
 /// With `backend = "anneal"`, a `terraform_remote_state` block selects an Anneal stack by name.
@@ -30,7 +31,7 @@ const NAME_THE_STACK: &str =
 
 /// Reads and caches the outputs of other stacks for a plan's `terraform_remote_state` data sources.
 pub(crate) struct SourceStacks<'a> {
-    request: &'a ConfigurationRequest<'a>,
+    pub(super) request: &'a ConfigurationRequest<'a>,
     configuration: &'a v1::Configuration,
     config: &'a Config,
     /// The path of the root module's directory during the apply. Expressions see this path during
@@ -38,6 +39,9 @@ pub(crate) struct SourceStacks<'a> {
     root: &'a str,
     /// The stacks read so far, keyed by `NAMESPACE/STACK` or by backend identity.
     read: RefCell<BTreeMap<String, SourceStack>>,
+    /// The states read from backends, keyed by a digest of their settings. Never stored, because
+    /// nothing tracks their changes.
+    states: RefCell<BTreeMap<String, SourceStack>>,
     warnings: RefCell<Diagnostics>,
 }
 
@@ -54,25 +58,41 @@ impl<'a> SourceStacks<'a> {
             config,
             root,
             read: RefCell::default(),
+            states: RefCell::default(),
             warnings: RefCell::default(),
         }
     }
 
-    /// Reads a `terraform_remote_state` data source from the outputs of the matching stack. Returns
-    /// `None` for other data sources, and if the data source names a local state file that matches
-    /// no stack.
-    pub(crate) fn read(&self, request: &ReadRequest) -> Option<Response<Value>> {
+    /// Reads a `terraform_remote_state` data source from the matching stack, or else from its remote
+    /// backend. Returns `None` for other data sources, and if the data source names a local state
+    /// file that matches no stack.
+    ///
+    /// `copies` holds the paths of `plan/` and `apply/`, if they differ.
+    pub(crate) fn read(
+        &self,
+        request: &ReadRequest,
+        copies: Option<(&str, &str)>,
+    ) -> Option<Response<Value>> {
         if !request.provider.config.provider.is_builtin() {
             return None;
         }
-        match self.outputs(request) {
+        let (plan, apply) = copies.unwrap_or_default();
+        match self.outputs(request, &self.root.replacen(apply, plan, 1)) {
             Ok(outputs) => outputs.map(Response::ok),
             Err(reason) => Some(Response::error("cannot read the remote state", reason)),
         }
     }
 
-    fn outputs(&self, request: &ReadRequest) -> Result<Option<Value>, String> {
+    fn outputs(&self, request: &ReadRequest, plan_root: &str) -> Result<Option<Value>, String> {
         let backend = Backend::of_data_source(&request.config);
+        let address = backend.optional("address").ok().flatten();
+        // An address with a query is the identity of no stack.
+        if let Some(address) = address.filter(|url| backend.kind == "http" && url.contains('?')) {
+            let reference = format!("http:{}", url_location(address));
+            return self
+                .read_state(&backend, &reference, request, plan_root)
+                .map(Some);
+        }
         let reference = self.reference(&backend).map_err(|reason| {
             let kind = backend.kind;
             format!(
@@ -89,9 +109,44 @@ impl<'a> SourceStacks<'a> {
                     self.warn_about_local_state(&backend, request);
                     return Ok(None);
                 }
+                None if anneal_backend::Backend::is_supported(backend.kind) => {
+                    return self
+                        .read_state(&backend, entry.key(), request, plan_root)
+                        .map(Some);
+                }
                 None => return Err(self.not_found(&backend, entry.key())),
             },
         };
+        self.result(source, request).map(Some)
+    }
+
+    /// Reads the state that Terraform keeps in `backend`, whose identity is `reference`.
+    fn read_state(
+        &self,
+        backend: &Backend<'_>,
+        reference: &str,
+        request: &ReadRequest,
+        plan_root: &str,
+    ) -> Result<Value, String> {
+        // Servers that differ only in their endpoint have the same identity.
+        let settings = json::encode(&backend.settings.unmark_deep().0).unwrap_or_default();
+        let key = blake3::hash(format!("{reference} {settings}").as_bytes());
+        let mut states = self.states.borrow_mut();
+        let source = match states.entry(key.to_string()) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => {
+                let source = backends::read(self.request, backend, Path::new(plan_root));
+                let source = source.map_err(|reason| {
+                    format!("No stack that you can view uses the state {reference}. {reason}")
+                })?;
+                self.warn_about_untracked(&format!("the state {reference}"), request);
+                entry.insert(source)
+            }
+        };
+        self.result(source, request)
+    }
+
+    fn result(&self, source: &SourceStack, request: &ReadRequest) -> Result<Value, String> {
         self.mark_used(source, request)?;
         // The data source's whole result may be persisted. Leave out sensitive outputs that the
         // configuration never uses, so that they are not stored needlessly.
@@ -101,7 +156,7 @@ impl<'a> SourceStacks<'a> {
             SourceOutput::Known(output) => Some((name.as_str().into(), typed(output)?)),
             SourceOutput::Withheld | SourceOutput::Unavailable(_) => None,
         });
-        Ok(Some(with_outputs(&request.config, known)))
+        Ok(with_outputs(&request.config, known))
     }
 
     fn reference(&self, backend: &Backend<'_>) -> Result<String, String> {
@@ -156,9 +211,9 @@ impl<'a> SourceStacks<'a> {
                      the stack"
                 ),
                 format!(
-                    "Anneal does not read Terraform's backends, so first use Anneal to apply \
-                     the configuration that owns this state. If that configuration's backend \
-                     settings are incomplete, {NAME_THE_STACK}"
+                    "Anneal reads only the backends s3, gcs, azurerm and http, so first use Anneal \
+                     to apply the configuration that owns this state. If that configuration's \
+                     backend settings are incomplete, {NAME_THE_STACK}"
                 ),
             ),
         };
@@ -187,8 +242,17 @@ impl<'a> SourceStacks<'a> {
         Ok(())
     }
 
-    /// Warns if the state file lies in a directory that has its own `.anneal` state. Anneal manages
-    /// that directory without updating the state file, so the file may be out of date.
+    /// Warns that `state` is read instead of a stack. The warning is the same whether or not a
+    /// hidden stack has the state's identity.
+    fn warn_about_untracked(&self, state: &str, request: &ReadRequest) {
+        let summary = format!("the outputs come from {state}, not from a stack");
+        let detail = "These outputs are out of date if their configuration has moved to a stack \
+             that this plan cannot see, and that stack does not publish its state.";
+        self.warn(Diagnostic::warning(summary).with_detail(detail), request);
+    }
+
+    /// Warns that a state file is read. The warning is more specific if the file lies in a
+    /// directory that has its own `.anneal` state, because Anneal then does not update the file.
     fn warn_about_local_state(&self, backend: &Backend<'_>, request: &ReadRequest) {
         let is_embedded = !self.configuration.local_directory.is_empty();
         let has_local_state = |directory: &Path| {
@@ -208,6 +272,9 @@ impl<'a> SourceStacks<'a> {
                  stack export STACK --tfstate FILE --show-secrets`, or apply both \
                  configurations to the same cluster.";
             self.warn(Diagnostic::warning(summary).with_detail(detail), request);
+        } else {
+            let path = backend.local_path().unwrap_or_default();
+            self.warn_about_untracked(&format!("the state file {path}"), request);
         }
     }
 
@@ -227,10 +294,14 @@ impl<'a> SourceStacks<'a> {
         records
     }
 
-    /// Returns a keyed digest of the outputs that the plan read from other stacks. The apply
+    /// Returns a keyed digest of the outputs that the plan read from stacks and backends. The apply
     /// compares this digest to detect outputs that have changed since the preview.
     pub(crate) fn digest(&self, key: &[u8; 32]) -> Vec<u8> {
-        let records = self.records().into_iter();
+        let mut records = self.records();
+        for (key, state) in self.states.borrow().iter() {
+            state.store(key, &mut records);
+        }
+        let records = records.into_iter();
         let records: serde_json::Value = records.map(|(name, it)| (name, it.value)).collect();
         let digest = blake3::keyed_hash(key, records.to_string().as_bytes());
         digest.as_bytes().to_vec()
@@ -243,6 +314,7 @@ impl<'a> SourceStacks<'a> {
     /// Set `retains` if some resources keep their old definitions. Those definitions may use
     /// previously saved outputs, so those outputs are kept too.
     pub(crate) fn store(&self, values: &mut ParameterValues, retains: bool) -> Option<String> {
+        backends::store(self.request, self.read.borrow().values(), values);
         let stored = self.request.stack.into_iter().flat_map(|it| &it.parameters);
         let stored = stored.filter(|(name, _)| is_record(name) || *name == BACKEND);
         let mut before: ParameterValues = stored.map(|(k, v)| (k.clone(), v.clone())).collect();

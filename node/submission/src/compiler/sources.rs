@@ -35,6 +35,13 @@ pub trait OutputReader: Send + Sync {
         header: &v1::SubmitHeader,
         selector: SourceSelector<'_>,
     ) -> Result<Option<SourceStack>, String>;
+
+    /// Returns the fingerprint of the Terraform state that the stack `id` imported, if any.
+    fn imported_state(&self, id: u64) -> Option<String>;
+
+    /// Returns whether any stack, even one that the caller may not view, imported the Terraform
+    /// state with this fingerprint.
+    fn is_imported(&self, fingerprint: &str) -> bool;
 }
 
 /// Where a compilation gets the values of other stacks' outputs from.

@@ -1,6 +1,7 @@
 //! Reading the outputs of state files and of other stacks.
 
 mod access;
+mod backends;
 mod configurations;
 mod templates;
 

@@ -22,7 +22,8 @@ const NET: &str = r#"
 const CONFIGURATION: &str = r#"
     data "terraform_remote_state" "net" {
       backend = "gcs"
-      config  = { bucket = "states" }
+      # The unsupported setting keeps a plan without the stack from contacting Google.
+      config = { bucket = "states", universe_domain = "test" }
     }
     resource "terraform_data" "server" { input = data.terraform_remote_state.net.outputs.cidr }
 "#;
@@ -53,7 +54,7 @@ fn apply_net(project: &Project) {
 
 /// Creates an API token by running `anneal token create` with the arguments `grants`. Returns a CLI
 /// runner that authenticates with that token.
-fn with_token(project: &Project, grants: &str) -> Anneal {
+pub(super) fn with_token(project: &Project, grants: &str) -> Anneal {
     let command = format!("token create {grants}");
     let token = project.ok(&Vec::from_iter(command.split(' '))).out;
     let mut variables = project.variables();
@@ -61,7 +62,7 @@ fn with_token(project: &Project, grants: &str) -> Anneal {
     project.anneal().with_variables(variables)
 }
 
-fn text(anneal: &Anneal, args: &[&str], code: i32) -> String {
+pub(super) fn text(anneal: &Anneal, args: &[&str], code: i32) -> String {
     let output = anneal.run(args);
     assert_eq!(output.code, code, "{args:?}: {output:#?}");
     output.out + &output.err

@@ -23,7 +23,8 @@ const NET: &str = r#"
 const BY_BACKEND: &str = r#"
     data "terraform_remote_state" "net" {
       backend  = "s3"
-      config   = { bucket = "states", key = "net.tfstate", region = "eu-west-1" }
+      # The unsupported setting keeps a plan without the stack from contacting AWS.
+      config   = { bucket = "states", key = "net.tfstate", use_fips_endpoint = true }
       defaults = { size = 3, cidr = "default" }
     }
 "#;
