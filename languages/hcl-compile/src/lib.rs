@@ -42,5 +42,6 @@ pub use encode::is_hcl_body;
 pub use evaluator::{HclEvaluator, output_references, output_value};
 pub use record::InstanceRecord;
 pub use stack::{
-    Compilation, CompileOptions, LANGUAGE, compile, compile_destroy, compile_refresh, is_auxiliary,
+    Compilation, CompileOptions, LANGUAGE, compile, compile_destroy, compile_import,
+    compile_refresh, constant_output, is_auxiliary,
 };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anneal_budget as budget;
-use anneal_hcl_config::address::{ConfigResource, ProviderAddress, ResourceMode};
+use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ProviderAddress, ResourceMode};
 use anneal_hcl_eval::Scope;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::Value;
@@ -49,6 +49,30 @@ pub fn plan(context: Context<'_>, options: &Options, prior: &State) -> (Option<P
     let plan = try_plan(context, options, prior, &report);
     let is_valid = report.error_count() == 0 && budget::exhausted().is_none();
     (plan.filter(|_| is_valid), finish(report))
+}
+
+/// Plans only the import of the object `id` to `address`. Evaluates the provider's configuration
+/// against `prior`, but neither validates nor evaluates the arguments of managed resources.
+pub fn plan_import(
+    context: Context<'_>,
+    options: &Options,
+    prior: &State,
+    (address, id): (&InstanceAddress, &str),
+) -> (Option<Plan>, Diagnostics) {
+    let report = Report::default();
+    let options = Options {
+        variables: options.variables.clone(),
+        skip_refresh: true,
+        ..Options::default()
+    };
+    let graph = Graph::for_import(context, &report).filter(|_| report.error_count() == 0);
+    let plan = graph.and_then(|graph| {
+        Walk::new(&graph, &report, Mode::Destroy, &options, prior).plan_import(address, id)
+    });
+    (
+        plan.filter(|_| budget::exhausted().is_none()),
+        finish(report),
+    )
 }
 
 fn try_plan(

@@ -12,6 +12,7 @@ mod blocks;
 mod data_sources;
 mod directory;
 mod document;
+mod edits;
 mod files;
 mod late;
 mod load;
@@ -44,7 +45,9 @@ use anneal_terraform::FileAccess;
 
 use crate::directory::WorkingDirectory;
 pub use crate::directory::{Cleanup, WorkingDirectories};
+use crate::edits::Edit;
 pub use crate::late::LateInputs;
+use crate::problems::Failure;
 use crate::thread::on_large_stack;
 
 /// The settings of a member that affect plans.
@@ -110,6 +113,16 @@ impl Configurations {
             )
         };
         let configuration = request.header.configuration.as_ref().ok_or_else(missing)?;
+        let failed = |failure: Failure| failure.into_error(Vec::new());
+        let edit = Edit::of(request, configuration).map_err(|error| failed(error.into()))?;
+        let import = match edit {
+            Some(Edit::Stored(edit)) => {
+                let plan = edits::plan(request, configuration, &edit);
+                return plan.map(Attempt::Complete).map_err(failed);
+            }
+            Some(Edit::Import(address, id)) => Some((address, id)),
+            None => None,
+        };
         let host_directory = &self.settings.host_directory;
         request
             .sandbox
@@ -138,6 +151,7 @@ impl Configurations {
             pool: &self.pool,
             late: self.late.as_deref(),
             is_display_only,
+            import,
         };
         run.execute()
     }

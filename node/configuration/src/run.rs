@@ -2,6 +2,7 @@
 
 mod changes;
 mod directory;
+mod import;
 mod incremental;
 mod late;
 mod refresh;
@@ -15,7 +16,7 @@ use std::sync::Arc;
 
 use anneal_definition::budget;
 use anneal_hcl_config::Config;
-use anneal_hcl_config::address::ProviderAddress;
+use anneal_hcl_config::address::{InstanceAddress, ProviderAddress};
 use anneal_hcl_host::files::{LocalHost, Phase};
 use anneal_hcl_host::providers::{PluginOptions, PluginPool, Plugins, read_lock_file};
 use anneal_hcl_plan::{AppliedConfigs, Context, Options, Plan, Providers, State};
@@ -23,7 +24,7 @@ use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
 use anneal_plan::id_of;
 use anneal_planner::configuration::publication::Destination;
 use anneal_planner::configuration::{
-    Attempt, ConfigurationPlan, ConfigurationRequest, Purpose, StoredStack,
+    Attempt, ConfigurationPlan, ConfigurationRequest, PlannedEdit, Purpose, StoredStack,
 };
 use anneal_proto::v1;
 use anneal_submission::SubmitError;
@@ -63,6 +64,8 @@ pub(crate) struct Run<'a> {
     pub(crate) late: Option<&'a LateInputs>,
     /// Whether to stop after planning, without compiling.
     pub(crate) is_display_only: bool,
+    /// If set, the plan only imports the object with this id to this address.
+    pub(crate) import: Option<(InstanceAddress, String)>,
 }
 
 /// State shared by the steps of a plan, once the configuration is loaded and its provider plugins
@@ -153,7 +156,13 @@ impl Run<'_> {
         let mut options = self.options(&session, &record)?;
         options.variables = loaded.inputs;
         options.stored_providers = stored.undeclared_providers(&state, context);
-        let (mut plan, mut found) = anneal_hcl_plan::plan(context, &options, &state);
+        let (mut plan, mut found) = match &self.import {
+            Some((address, id)) => {
+                import::check_vacant(address, &state, stored)?;
+                anneal_hcl_plan::plan_import(context, &options, &state, (address, id))
+            }
+            None => anneal_hcl_plan::plan(context, &options, &state),
+        };
         if let Some(first) = &plan
             && unfinished_imports::add(&mut state, first, stored)?
         {
@@ -425,6 +434,7 @@ impl Run<'_> {
             document,
             extra_documents: Vec::new(),
             record: encoded.unwrap_or_default(),
+            edit: self.import.as_ref().map(|_| PlannedEdit::default()),
         }
     }
 }

@@ -244,6 +244,12 @@ pub(crate) fn applied_provider(instance: &StoredInstance) -> Option<ProviderInst
     Some(ProviderInstance { config, key })
 }
 
+/// Returns whether the next plan replaces the instance's object, whatever its configuration says.
+pub(crate) fn is_tainted(instance: &StoredInstance) -> bool {
+    let portable = PortableState::from_private(&instance.private);
+    instance.is_tainted || (portable.is_some_and(|state| state.half_made) && !instance.is_untainted)
+}
+
 fn state_object(instance: &StoredInstance) -> Result<StateObject, String> {
     let portable = PortableState::from_private(&instance.private);
     let portable = portable.ok_or("the object's saved Terraform state cannot be decoded")?;

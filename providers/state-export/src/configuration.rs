@@ -142,6 +142,8 @@ struct StoredObject {
     is_deposed: bool,
     is_tainted: bool,
     #[serde(default)]
+    is_untainted: bool,
+    #[serde(default)]
     is_retained: bool,
     /// The Terraform details that the stack stores for this instance, as an encoded
     /// `InstanceRecord`. `None` if the resource is no longer in the configuration.
@@ -274,7 +276,8 @@ fn instance(
             InstanceKey::Int(index) => Some(Json::from(*index)),
             InstanceKey::String(key) => Some(Json::from(&**key)),
         },
-        status: (object.is_tainted || state.half_made).then(|| "tainted".to_owned()),
+        status: (object.is_tainted || (state.half_made && !object.is_untainted))
+            .then(|| "tainted".to_owned()),
         // Terraform identifies a deposed (replaced but not yet deleted) object by a key of exactly
         // eight characters. Derive the key from the instance id.
         deposed: (object.is_deposed).then(|| format!("{:08x}", object.instance & 0xffff_ffff)),

@@ -4,6 +4,7 @@
 mod conditions;
 mod credentials;
 mod dependencies;
+mod edits;
 mod hashing;
 mod instances;
 mod interiors;
@@ -30,6 +31,7 @@ use serde_json::{Value as Json, json};
 
 pub use self::conditions::is_auxiliary;
 use self::dependencies::{BARRIER, Dependencies};
+pub use self::edits::{compile_import, constant_output};
 use self::instances::Instance;
 use self::providers::ProviderConfigs;
 use crate::data::to_plain;
@@ -61,6 +63,8 @@ pub struct CompileOptions {
     pub seed: [u8; 32],
     /// The names of the resources in the stack's current revision.
     pub declared: BTreeSet<String>,
+    /// The names of the resources whose objects were imported, and have no applied arguments yet.
+    pub only_imported: BTreeSet<String>,
     /// The name and the body of each output in the stack's current revision.
     pub outputs: Vec<(String, Vec<u8>)>,
     /// The providers of the instances that an incremental plan skipped. The stack must still

@@ -158,22 +158,50 @@ impl Compiler<'_> {
             (removed.destroy && !removed.provisioners.is_empty()).then_some((module, removed))
         });
         let Some((module, removed)) = found else {
-            return Ok(None);
+            return self.imported_provisioners(change);
         };
         if !self.options.can_provision_removed {
             let summary = "a provisioner in a `removed` block needs a higher cluster feature level";
             let error = Diagnostic::error(summary).with_detail("Run `anneal cluster upgrade`.");
             return Err(error.at(&removed.span).into());
         }
+        self.destroy_entry(change, &module, &removed.provisioners, None)
+    }
+
+    /// Like [`Self::removed_provisioners`], for the `resource` block of an object that was only
+    /// imported. No apply has stored the block's provisioners with such an object.
+    fn imported_provisioners(&self, change: &ResourceChange) -> Result<Option<Json>, Obstacle> {
+        let name = self.plan.stored_address(change).to_resource_name();
+        let (address, config) = (&change.address, self.context.config);
+        let block = config.resource(&address.config_resource());
+        let Some(block) = block.filter(|_| self.options.only_imported.contains(&name)) else {
+            return Ok(None);
+        };
+        let mut provisioners = block.provisioners.to_vec();
+        provisioners.retain(|provisioner| provisioner.when == ProvisionerWhen::Destroy);
+        if provisioners.is_empty() || !self.options.can_provision_removed {
+            return Ok(None);
+        }
+        let connection = block.connection.as_ref();
+        self.destroy_entry(change, &address.module, &provisioners, connection)
+    }
+
+    fn destroy_entry(
+        &self,
+        change: &ResourceChange,
+        module: &ModuleInstance,
+        provisioners: &[Provisioner],
+        connection: Option<&Connection>,
+    ) -> Result<Option<Json>, Obstacle> {
         let name = self.plan.stored_address(change).to_resource_name();
         let provisioned = Provisioned {
-            provisioners: &removed.provisioners,
-            connection: None,
+            provisioners,
+            connection,
             name: &name,
             object: own_object(&name, &unknown_object(&change.schema), &change.before),
         };
         let symbolic = &self.symbolic;
-        let site = symbolic.site(&module)?.instance(&address.key, None);
+        let site = symbolic.site(module)?.instance(&change.address.key, None);
         let steps = symbolic.run(|| compile(symbolic, &site, &provisioned))?;
         let steps = encode(&steps, &mut BTreeSet::new())?.to_json();
         Ok(Some(json!({ "resource": name, "provisioners": steps })))

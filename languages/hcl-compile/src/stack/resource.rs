@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use anneal_definition::value::Entries;
 use anneal_definition::{CompiledResource, Definition, Fragment, Meta, body, budget};
-use anneal_hcl_config::address::ResourceMode;
+use anneal_hcl_config::Resource;
+use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
 use anneal_hcl_plan::ProviderInstance;
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::{Marks, Name, Value, json};
@@ -39,7 +40,7 @@ impl<'a> Compiler<'a> {
             ResourceMode::Data => format!("data.{}", address.resource.type_name).into(),
             _ => address.resource.type_name.clone(),
         };
-        let record = self.record(instance);
+        let record = self.record(address, block, instance.provider, instance.planned);
         // A null or unknown `prevent_destroy` does not allow a deletion, so it protects the object.
         let protection = self.plan.prevent_destroy.get(&address.abs_resource());
         let prevents_destroy = protection.is_some_and(|value| *value != Some(false));
@@ -198,8 +199,14 @@ impl<'a> Compiler<'a> {
         Ok(Some(Term::object(self.symbolic.run(members)?)))
     }
 
-    fn record(&self, instance: &Instance<'a>) -> InstanceRecord {
-        let (block, span) = (instance.address.config_resource(), &instance.block.span);
+    pub(super) fn record(
+        &self,
+        address: &InstanceAddress,
+        declaration: &Resource,
+        provider: &ProviderInstance,
+        planned: &Value,
+    ) -> InstanceRecord {
+        let (block, span) = (address.config_resource(), &declaration.span);
         let dependencies = self
             .plan
             .dependencies
@@ -207,9 +214,9 @@ impl<'a> Compiler<'a> {
             .into_iter()
             .flat_map(|it| it.iter());
         InstanceRecord {
-            provider: instance.provider.to_string(),
+            provider: provider.to_string(),
             dependencies: dependencies.map(ToString::to_string).collect(),
-            sensitive: sensitive_steps(instance.planned),
+            sensitive: sensitive_steps(planned),
             create_before_destroy: self.plan.create_before_destroy.contains(&block),
             file: span.source().name().to_owned(),
             line: span.start().line,

@@ -92,7 +92,12 @@ impl<'a> Graph<'a> {
 
     /// Loads each resource's schema from its provider, turning `UntypedResource` nodes into
     /// `Resource` nodes. Also adds a node for each provider configuration in use.
-    pub(super) fn load_schemas(&mut self, stored: &[ProviderConfigAddress], report: &Report) {
+    pub(super) fn load_schemas(
+        &mut self,
+        stored: &[ProviderConfigAddress],
+        checks_managed: bool,
+        report: &Report,
+    ) {
         for id in 0..self.nodes.len() {
             let (module, Some(block)) = (self.nodes[id].module, self.nodes[id].block()) else {
                 continue;
@@ -100,6 +105,9 @@ impl<'a> Graph<'a> {
             let mut diagnostics = Vec::new();
             if let Some(resource) = self.load_resource(module, block, &mut diagnostics, report) {
                 self.nodes[id].kind = NodeKind::Resource(Box::new(resource));
+                if !checks_managed && self.nodes[id].is_managed() {
+                    continue;
+                }
             }
             let path = &self.modules[module].config.path;
             let diagnostics = diagnostics.into_iter();

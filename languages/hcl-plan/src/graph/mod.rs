@@ -133,7 +133,14 @@ impl<'a> Graph<'a> {
         report: &Report,
     ) -> Option<Self> {
         let mut graph = Self::declare(context);
-        graph.load_schemas(stored_providers, report);
+        graph.load_schemas(stored_providers, true, report);
+        graph.connect(report)
+    }
+
+    /// Like [`Self::new`], but accepts `resource` blocks with invalid or missing arguments.
+    pub(crate) fn for_import(context: Context<'a>, report: &Report) -> Option<Self> {
+        let mut graph = Self::declare(context);
+        graph.load_schemas(&[], false, report);
         graph.connect(report)
     }
 

@@ -20,7 +20,7 @@ pub(super) struct PendingImport {
     /// The id, or the identity as JSON.
     pub(super) id: String,
     pub(super) identity: Option<Value>,
-    span: Span,
+    pub(super) span: Span,
 }
 
 impl<'a> Walk<'a> {

@@ -18,6 +18,7 @@ mod protection;
 mod providers;
 mod refresh;
 mod resources;
+mod single_import;
 mod targets;
 mod task;
 mod unchanged;

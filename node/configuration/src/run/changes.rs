@@ -123,7 +123,11 @@ impl Run<'_> {
         if self.configuration.is_partial() && stored.stack.can_postpone_deletions {
             postponed = actions::untargeted_deletions(plan, stored);
         }
-        actions::add_unfinished_deletions(plan, stored, context.providers, survives);
+        if self.import.is_some() {
+            postponed = crate::edits::postponed(stored);
+        } else {
+            actions::add_unfinished_deletions(plan, stored, context.providers, survives);
+        }
         plan.deposed = document::deposed(context, plan, stored.stack, &postponed);
         let mut instances = actions::managed(plan, stored, imports_all)?;
         actions::retain_renames(&mut compiled, &instances);
@@ -156,6 +160,9 @@ impl Run<'_> {
         options: &CompileOptions,
     ) -> Result<Compilation, Diagnostic> {
         let context = session.context;
+        if self.import.is_some() {
+            return super::import::declare(session, plan, options);
+        }
         let mut compilation = if self.configuration.destroy {
             self.declare_destroy(session, plan, options)?
         } else {
@@ -230,6 +237,8 @@ impl Run<'_> {
             session.stored.current.contains_key(&**name) || stack.importing.contains_key(name)
         });
         let outputs = stack.outputs.iter();
+        let objects = session.stored.current.values();
+        let only_imported = objects.filter(|instance| instance.properties.is_none());
         CompileOptions {
             plugins: session.programs.clone(),
             directory: directory.unwrap_or_else(|| "/".to_owned()),
@@ -241,6 +250,9 @@ impl Run<'_> {
             deleting_providers: session.stored.deleting_providers(plan),
             can_provision_removed: stack.can_postpone_deletions,
             declared,
+            only_imported: only_imported
+                .map(|instance| instance.name.clone())
+                .collect(),
             outputs: outputs.map(|it| (it.0.clone(), it.1.to_vec())).collect(),
         }
     }

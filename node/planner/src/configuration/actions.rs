@@ -17,7 +17,7 @@ use anneal_submission::{StackReader as _, SubmitError};
 
 use super::{
     ConfigurationPlan, InstanceAction, PlannedInstance, RecordedDrift, StoredInstance, StoredStack,
-    blocks, order, retained,
+    blocks, edits, order, retained,
 };
 
 /// Maximum number of actions in a plan's `order` steps, and of instances in its `skip` list. Both
@@ -106,6 +106,9 @@ pub(super) fn planned_actions(
     actions.restore = restored(replica, stack, plan, is_declared);
     actions.skip = skipped(replica, stack, plan, &set);
     (actions.skip).extend(plan.postponed.iter().copied().map(InstanceId));
+    if plan.edit.is_some() {
+        actions.skip.extend(edits::touched(stack, plan, difference));
+    }
     if !plan.blocks.by_name.is_empty() {
         let blocks = blocks::collect(replica, stack, plan, &removed, &created_first);
         actions.order = order::steps(blocks);

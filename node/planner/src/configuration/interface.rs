@@ -261,6 +261,19 @@ pub struct ConfigurationPlan {
     /// The planned actions and data source results, encoded. Passed back in [`Purpose::Apply`], so
     /// that the apply can be checked against the preview. Empty if the preview cannot be applied.
     pub record: Vec<u8>,
+    /// Set if the plan only edits the state. Without `compiled`, the stack then keeps its source.
+    pub edit: Option<PlannedEdit>,
+}
+
+/// What an edit of the state does, besides the imports and removals in the plan's `instances`.
+#[derive(Clone, Debug, Default)]
+pub struct PlannedEdit {
+    /// The new name of each moved resource, by its stored name.
+    pub moves: BTreeMap<String, String>,
+    /// The resource and the instance to taint (`true`) or to untaint.
+    pub taint: Option<(String, u64, bool)>,
+    /// Bodies without references, for the outputs that read a moved or forgotten resource.
+    pub constant_outputs: BTreeMap<String, Vec<u8>>,
 }
 
 /// The dependency graph of the configuration's blocks, used to order the plan's actions. All

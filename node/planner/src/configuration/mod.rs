@@ -3,7 +3,8 @@
 //! The `stored` module loads the stack, and a [`ConfigurationPlanner`] plans the configuration
 //! against that stack. `declare` converts the plan to definition changes, and `actions` converts
 //! the plan to actions on instances. `blocks` and `order` determine the order of those actions.
-//! `retained` and `running` deal with the unfinished work of earlier applies.
+//! `retained` and `running` deal with the unfinished work of earlier applies. `edits` prepares the
+//! plans that change only the state.
 //!
 //! `host` chooses where to plan: a stack with a working directory is planned on the host of that
 //! directory. `incremental` and `cache` let plans of large stacks skip unchanged modules.
@@ -12,6 +13,7 @@ mod actions;
 mod blocks;
 mod cache;
 mod declare;
+mod edits;
 mod host;
 mod identity;
 mod incremental;
@@ -31,8 +33,9 @@ pub use host::PlanningHost;
 pub(crate) use host::planning_host;
 pub use interface::{
     Attempt, BlockGraph, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest,
-    Incremental, IncrementalPlans, InstanceAction, PlannedInstance, Purpose, RecordedDrift,
-    RefreshedInstance, Retry, StoredInstance, StoredStack, UnchangedModule, split_name,
+    Incremental, IncrementalPlans, InstanceAction, PlannedEdit, PlannedInstance, Purpose,
+    RecordedDrift, RefreshedInstance, Retry, StoredInstance, StoredStack, UnchangedModule,
+    split_name,
 };
 pub(crate) use prepare::{ConfigurationSources, PreparedConfiguration};
 pub use stacks::StoredStacks;

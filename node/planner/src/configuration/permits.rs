@@ -82,6 +82,7 @@ pub(super) fn to_plan(
         directive: Some((InstanceId(id), Directive::StopRetaining)),
         ..item
     }));
+    items.extend(plan.edit.as_ref().and_then(|edit| edit.item()));
     let (order, skip, host) = (actions.order, actions.skip, actions.host);
     let configuration = Some(ConfigurationSteps { order, skip, host });
     Plan {

@@ -24,7 +24,7 @@ use super::{
     },
     cache::{CachedModules, ModuleCache},
     declare::Declarer,
-    identity, planning_host, refresh, retained, running,
+    edits, identity, planning_host, refresh, retained, running,
     stacks::isolation,
     stored,
 };
@@ -253,9 +253,10 @@ impl ConfigurationSources<'_> {
             instances: &plan.instances,
             retained: &plan.retained,
         };
-        let mut difference = match plan.compiled.take() {
-            Some(compiled) => declarer.difference(compiled, options)?,
-            None => {
+        let mut difference = match (plan.compiled.take(), base.zip(plan.edit.as_ref())) {
+            (Some(compiled), _) => declarer.difference(compiled, options)?,
+            (None, Some((base, edit))) => edits::removals(replica, base, plan, edit, options)?,
+            (None, None) => {
                 let declared = base.into_iter().flat_map(|(_, stack)| &stack.declared);
                 Difference {
                     remove: declared.map(|name| name.as_str().into()).collect(),
@@ -267,7 +268,12 @@ impl ConfigurationSources<'_> {
         let mut actions = PlannedActions::default();
         if let Some((current, stack)) = base {
             running::check(replica, stack, plan, &difference)?;
-            retained::withdraw_pending_work(replica, stack, &plan.retained, &mut difference)?;
+            if let Some(edit) = &plan.edit {
+                edits::check_idle(replica, stack)?;
+                edits::relink(replica, stack, plan, edit, &mut difference)?;
+            } else {
+                retained::withdraw_pending_work(replica, stack, &plan.retained, &mut difference)?;
+            }
             check_removals(replica, current, &difference)?;
             check_deletions_are_planned(replica, stack, &plan.instances, &difference)?;
             actions = planned_actions(replica, stack, plan, &difference)?;
@@ -310,6 +316,9 @@ fn stack_options(
 }
 
 fn deletes_stack(header: &v1::SubmitHeader, plan: &ConfigurationPlan) -> bool {
+    if plan.edit.is_some() {
+        return false;
+    }
     let settings = header.configuration.as_ref();
     let destroys_all = settings.is_some_and(v1::Configuration::destroys_stack);
     plan.compiled.as_ref().is_none_or(|compiled| {

@@ -94,7 +94,7 @@ pub(super) fn withdraw_pending_work(
 
 /// Returns the definition that was last applied to an instance, and the resources that its object
 /// uses without a reference. Returns `None` while the outcome of an action is open.
-fn applied(state: &StateMachine, id: InstanceId) -> Option<(Digest, Box<[Text]>)> {
+pub(super) fn applied(state: &StateMachine, id: InstanceId) -> Option<(Digest, Box<[Text]>)> {
     let row = state.instance(id)?.row;
     if row.assignment.is_some() || row.observed == ObservedState::Unknown {
         return None;
@@ -111,7 +111,7 @@ fn applied(state: &StateMachine, id: InstanceId) -> Option<(Digest, Box<[Text]>)
 /// Drops the references to resources that leave the stack, such as a dependency whose replacement
 /// could not be created. The definition can then no longer be evaluated, which is harmless because
 /// the plan skips its instance.
-fn retain_references(definition: &mut Definition, survives: impl Fn(&Text) -> bool) {
+pub(super) fn retain_references(definition: &mut Definition, survives: impl Fn(&Text) -> bool) {
     let references = &mut definition.references;
     if references.iter().all(|it| survives(&it.resource)) {
         return;

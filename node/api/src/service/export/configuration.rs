@@ -10,7 +10,7 @@ use anneal_statemachine::{
     command::DeletionPolicy,
     digest::Digest,
     id::{InstanceId, ResourceId, Text},
-    row::{ObservedState, Role},
+    row::{ObservedState, ReportedDrift, Role},
     view::InstanceView,
 };
 use anneal_submission::{Language, Operation, StackReader as _, SubmitError, read_fragment};
@@ -28,6 +28,8 @@ struct ExportedInstance {
     fragment: Option<Digest>,
     is_deposed: bool,
     is_tainted: bool,
+    /// Whether an operator has cleared a taint that the provider's private data may still record.
+    is_untainted: bool,
     /// Whether the resource has `destroy = false`.
     is_retained: bool,
     /// The names of the resources whose instances this instance depends on.
@@ -101,6 +103,7 @@ impl ExportWriter {
                 "instance": instance.id.0,
                 "is_deposed": instance.is_deposed,
                 "is_tainted": instance.is_tainted,
+                "is_untainted": instance.is_untainted,
                 "is_retained": instance.is_retained,
                 "fragment": fragment.map(|fragment| fragment.text),
                 "provider": properties.unwrap_or_default()["$terraform"]["provider"],
@@ -152,7 +155,8 @@ fn instances(state: &StateMachine, id: ResourceId) -> Vec<ExportedInstance> {
             is_deposed: row.role != Role::Current,
             is_retained: (resource.policy)
                 .is_some_and(|policy| policy.deletion == DeletionPolicy::Retain),
-            is_tainted: row.tainted,
+            is_tainted: row.tainted || row.drift == Some(ReportedDrift::Marked),
+            is_untainted: row.marked_healthy,
             requires: row.requires.iter().copied().filter_map(name_of).collect(),
         })
     };

@@ -1,0 +1,372 @@
+//! Plans the edits of a state that need only the stored stack: `state mv`, `state rm`, `taint` and
+//! `untaint`. They load no file, need no variable, and start no provider.
+
+mod addresses;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::{Display, Write as _};
+use std::str::FromStr;
+
+use anneal_definition::{KnownValue, Lookup};
+use anneal_hcl_compile::{constant_output, output_references};
+use anneal_hcl_config::address::{InstanceAddress, ResourceMode, Target};
+use anneal_hcl_syntax::Diagnostic;
+use anneal_plan::{RecordedChange, id_of};
+use anneal_planner::configuration::{
+    BlockGraph, ConfigurationPlan, ConfigurationRequest, InstanceAction, PlannedEdit,
+    PlannedInstance, Purpose, StoredInstance, StoredStack,
+};
+use anneal_proto::v1::{self, state_edit::Kind};
+use anneal_submission::SubmitError;
+use prost::Message as _;
+
+use self::addresses::Objects;
+use crate::problems::{Failure, to_problems};
+use crate::record::{self, Record};
+use crate::stored::{Stored, is_tainted};
+
+/// The edit that a request asks for.
+pub(crate) enum Edit {
+    Import(InstanceAddress, String),
+    Stored(StoredEdit),
+}
+
+pub(crate) enum StoredEdit {
+    Move(Target, Target),
+    Forget(Vec<Target>),
+    /// Taints (`true`) or untaints an instance.
+    Taint(InstanceAddress, bool),
+}
+
+impl Edit {
+    /// Returns `None` for an ordinary plan.
+    pub(crate) fn of(
+        request: &ConfigurationRequest<'_>,
+        configuration: &v1::Configuration,
+    ) -> Result<Option<Self>, Diagnostic> {
+        let edits = &configuration.state_edits[..];
+        let Some(first) = edits.first() else {
+            return Ok(None);
+        };
+        if configuration.destroy
+            || configuration.refresh_only
+            || !(configuration.targets.is_empty() && configuration.excludes.is_empty())
+            || !request.header.replace.is_empty()
+            || request.terraform_state.is_some()
+        {
+            return Err(Diagnostic::error(
+                "an edit of the state cannot be combined with -destroy, -refresh-only, -target, \
+                 -exclude, -replace or --import-state",
+            ));
+        }
+        if edits.iter().all(|edit| edit.kind() == Kind::Forget) {
+            let targets = edits.iter().map(|edit| parse(&edit.address));
+            let edit = StoredEdit::Forget(targets.collect::<Result<_, _>>()?);
+            return Ok(Some(Self::Stored(edit)));
+        }
+        let (address, argument) = (&first.address, &first.argument);
+        let edit = match (first.kind(), edits.len()) {
+            (Kind::Import, 1) if argument.is_empty() => {
+                return Err(Diagnostic::error("the id of the object to import is empty"));
+            }
+            (Kind::Import, 1) => Self::Import(managed(address)?, argument.clone()),
+            (Kind::Move, 1) => Self::Stored(StoredEdit::Move(parse(address)?, parse(argument)?)),
+            (Kind::Taint, 1) => Self::Stored(StoredEdit::Taint(managed(address)?, true)),
+            (Kind::Untaint, 1) => Self::Stored(StoredEdit::Taint(managed(address)?, false)),
+            _ => {
+                let summary = "`state_edits` must hold one known edit, or only removals";
+                return Err(Diagnostic::error(summary));
+            }
+        };
+        Ok(Some(edit))
+    }
+}
+
+fn parse<T: FromStr<Err: Display>>(address: &str) -> Result<T, Diagnostic> {
+    let invalid = |error| Diagnostic::error(format!("Invalid address {address:?}: {error}"));
+    address.parse().map_err(invalid)
+}
+
+fn managed(text: &str) -> Result<InstanceAddress, Diagnostic> {
+    let address: InstanceAddress = parse(text)?;
+    if address.resource.mode == ResourceMode::Managed {
+        return Ok(address);
+    }
+    let detail = format!("{address} is not the address of a managed resource.");
+    Err(Diagnostic::error("Invalid resource address").with_detail(detail))
+}
+
+/// What the edit does to one resource.
+struct Step<'a> {
+    instance: &'a StoredInstance,
+    /// The resource's name after the edit.
+    name: String,
+    action: &'static str,
+    /// The sentence that the plan shows.
+    text: String,
+}
+
+/// Plans `edit`. If no object matches an address to forget, taint or untaint, the result has a
+/// warning, and cannot be applied.
+pub(crate) fn plan(
+    request: &ConfigurationRequest<'_>,
+    configuration: &v1::Configuration,
+    edit: &StoredEdit,
+) -> Result<ConfigurationPlan, Failure> {
+    let reviewed = Record::reviewed(request)?;
+    let mut record = Record::begin(request, reviewed.as_ref(), false);
+    record.plan.inputs = digest_inputs(request, configuration);
+    if let Some(reviewed) = &reviewed {
+        let checked = record.plan.check_inputs(&reviewed.plan);
+        checked.map_err(SubmitError::from)?;
+    }
+    if configuration.terraform_json {
+        let summary = "a plan that only edits the state has no form in Terraform's JSON";
+        return Err(Diagnostic::error(summary).into());
+    }
+    let no_stack = StoredStack::default();
+    let stored = Stored::new(request.stack.unwrap_or(&no_stack));
+    let (steps, mut planned) = steps(&stored, edit)?;
+    let leaving = steps.iter().filter(|_| planned.taint.is_none());
+    let leaving: BTreeSet<&str> = leaving.map(|step| &*step.instance.name).collect();
+    planned.constant_outputs = constant_outputs(&stored, &leaving);
+    for step in &steps {
+        let change = RecordedChange {
+            action: step.action.to_owned(),
+            instance: Some(step.instance.id),
+            ..RecordedChange::default()
+        };
+        record.plan.changes.insert(step.name.clone(), change);
+    }
+    if let Some(reviewed) = &reviewed {
+        record.check(reviewed)?;
+    }
+    let record = if steps.is_empty() {
+        Vec::new()
+    } else {
+        check_imports_are_finished(&stored)?;
+        record.encode()
+    };
+    let mut summary = summary(&steps);
+    summary.plan_id = match request.purpose {
+        Purpose::Preview if steps.is_empty() => String::new(),
+        Purpose::Preview => id_of(&record),
+        Purpose::Apply { record } => id_of(record),
+    };
+    Ok(ConfigurationPlan {
+        compiled: None,
+        retained: retained(&stored, &leaving),
+        instances: steps.iter().map(Step::instance).collect(),
+        postponed: postponed(&stored),
+        refreshed: Vec::new(),
+        extra_documents: Vec::new(),
+        blocks: BlockGraph::default(),
+        unchanged_modules: Vec::new(),
+        new_host: None,
+        summary,
+        resources: steps.iter().map(Step::resource).collect(),
+        document: document(&steps, stored.stack).into(),
+        record,
+        edit: Some(planned),
+    })
+}
+
+fn steps<'a>(
+    stored: &Stored<'a>,
+    edit: &StoredEdit,
+) -> Result<(Vec<Step<'a>>, PlannedEdit), Diagnostic> {
+    let objects = Objects::new(stored);
+    let (mut steps, mut planned) = (Vec::new(), PlannedEdit::default());
+    let mut add = |instance, address: &InstanceAddress, action, text| {
+        steps.push(Step {
+            instance,
+            name: address.to_resource_name(),
+            action,
+            text,
+        });
+    };
+    match edit {
+        StoredEdit::Forget(targets) => {
+            for (address, instance) in objects.selected(targets) {
+                if instance.is_deletion_unknown {
+                    return Err(unknown_deletion(address));
+                }
+                let text = format!("{address} will be removed from the state, but not destroyed");
+                add(instance, address, "forget", text);
+            }
+        }
+        StoredEdit::Move(from, to) => {
+            for (old, new, instance) in objects.moves(from, to)? {
+                check_kept(old, instance)?;
+                (planned.moves).insert(instance.name.clone(), new.to_resource_name());
+                add(instance, &new, "move", format!("{old} will move to {new}"));
+            }
+        }
+        StoredEdit::Taint(address, taints) => {
+            if let Some(instance) = objects.get(address) {
+                check_kept(address, instance)?;
+                if !taints && !is_tainted(instance) {
+                    let error = Diagnostic::error("Resource instance is not tainted");
+                    return Err(error.with_detail(format!("{address} has no taint to clear.")));
+                }
+                planned.taint = Some((instance.name.clone(), instance.id, *taints));
+                let action = if *taints { "taint" } else { "untaint" };
+                let text = format!("{address} will be {action}ed");
+                add(instance, address, action, text);
+            }
+        }
+    }
+    Ok((steps, planned))
+}
+
+impl Step<'_> {
+    fn instance(&self) -> PlannedInstance {
+        PlannedInstance {
+            name: self.name.clone(),
+            type_name: self.instance.type_name.clone(),
+            instance: Some(self.instance.id),
+            action: match self.action {
+                "forget" => InstanceAction::Forget,
+                _ => InstanceAction::Unchanged,
+            },
+            drift: None,
+            import: None,
+        }
+    }
+
+    fn resource(&self) -> v1::PreviewResource {
+        v1::PreviewResource {
+            name: self.name.clone(),
+            r#type: self.instance.type_name.clone(),
+            action: self.action.to_owned(),
+            stateful: !self.instance.type_name.starts_with("data."),
+            ..Default::default()
+        }
+    }
+}
+
+fn check_kept(address: &InstanceAddress, instance: &StoredInstance) -> Result<(), Diagnostic> {
+    if !instance.awaits_deletion {
+        return Ok(());
+    }
+    let summary = format!("an earlier apply has yet to delete or replace {address}");
+    Err(Diagnostic::error(summary).with_detail(
+        "Apply again, either to finish or, with the earlier configuration, to keep the object. To \
+         stop managing the object, use `state rm`.",
+    ))
+}
+
+fn unknown_deletion(address: &InstanceAddress) -> Diagnostic {
+    let summary = format!("the outcome of deleting {address} is not known yet");
+    Diagnostic::error(summary).with_detail("Apply again, or see `anneal stack explain`.")
+}
+
+/// Refuses an edit while an object of an earlier import is not in the state yet.
+fn check_imports_are_finished(stored: &Stored<'_>) -> Result<(), Diagnostic> {
+    let mut names = stored.stack.importing.keys();
+    let Some(name) = names.find(|name| stored.unfinished_import(name).is_some()) else {
+        return Ok(());
+    };
+    let error = Diagnostic::error(format!("the import of {name} is unfinished"));
+    Err(error.with_detail(
+        "Repeat the import, or cancel it with `anneal resource resolve STACK ADDRESS --absent`.",
+    ))
+}
+
+/// Returns the resources that stay declared under their names. As with `-target`, a resource without
+/// an object does not, because the engine would go on to create the object.
+pub(crate) fn retained(stored: &Stored<'_>, leaving: &BTreeSet<&str>) -> BTreeSet<String> {
+    let mut names = stored.stack.declared.clone();
+    names.retain(|name| stored.current.contains_key(&**name) && !leaving.contains(&**name));
+    names
+}
+
+/// Returns the instances that an earlier apply has yet to delete.
+pub(crate) fn postponed(stored: &Stored<'_>) -> BTreeSet<u64> {
+    let StoredStack {
+        instances,
+        declared,
+        ..
+    } = stored.stack;
+    let is_obsolete =
+        |instance: &&StoredInstance| instance.is_deposed || !declared.contains(&instance.name);
+    let obsolete = instances.iter().filter(is_obsolete);
+    obsolete.map(|instance| instance.id).collect()
+}
+
+/// Evaluates the outputs that read a resource in `leaving`, so that they keep their values.
+fn constant_outputs(stored: &Stored<'_>, leaving: &BTreeSet<&str>) -> BTreeMap<String, Vec<u8>> {
+    let outputs = stored.stack.outputs.iter().filter_map(|(name, body)| {
+        let mut references = output_references(body)?.into_iter();
+        references.find(|reference| leaving.contains(&*reference.resource))?;
+        Some((name.clone(), constant_output(body, &Masking(stored))?))
+    });
+    outputs.collect()
+}
+
+/// Reads stored attributes, and reports those that must be masked.
+struct Masking<'a>(&'a Stored<'a>);
+
+impl Lookup for Masking<'_> {
+    fn stack_id(&self) -> Option<String> {
+        None
+    }
+
+    fn reference_id(&self, _resource: &str) -> Option<KnownValue> {
+        None
+    }
+
+    fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
+        let secrets = &self.0.current.get(resource)?.secret_attributes;
+        Some(KnownValue {
+            sensitive: secrets.iter().any(|name| name == attribute),
+            ..self.0.attribute(resource, attribute)?
+        })
+    }
+}
+
+fn summary(steps: &[Step<'_>]) -> v1::PreviewSummary {
+    let Some(first) = steps.first() else {
+        let warning = Diagnostic::warning("no object in the state has this address");
+        return v1::PreviewSummary {
+            warnings: to_problems(&[warning]),
+            ..Default::default()
+        };
+    };
+    let count = steps.len() as u64;
+    v1::PreviewSummary {
+        forget: if first.action == "forget" { count } else { 0 },
+        changes: format!("{count} to {}", first.action),
+        has_changes: true,
+        ..Default::default()
+    }
+}
+
+fn document(steps: &[Step<'_>], stack: &StoredStack) -> String {
+    let mut text = "This plan edits the state, and changes no object:\n\n".to_owned();
+    for step in steps {
+        let _ = writeln!(text, "  # {}", step.text);
+    }
+    if !stack.is_converged {
+        text.push_str("\nNote: the work of an unfinished apply is left to a later plan.\n");
+    }
+    text
+}
+
+fn digest_inputs(request: &ConfigurationRequest<'_>, configuration: &v1::Configuration) -> Vec<u8> {
+    let header = request.header;
+    let relevant = v1::SubmitHeader {
+        name: header.name.clone(),
+        options: header.options,
+        tags: header.tags.clone(),
+        configuration: Some(v1::Configuration {
+            state_edits: configuration.state_edits.clone(),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let mut hasher = blake3::Hasher::new();
+    record::add(&mut hasher, &relevant.encode_to_vec());
+    record::add(&mut hasher, request.cluster_id.as_bytes());
+    hasher.finalize().as_bytes().to_vec()
+}
