@@ -130,6 +130,6 @@ pub(crate) fn lay_out(source: &str) -> String {
     align(&mut rows, |row| row.comment.take());
 
     let text: String = rows.into_iter().map(|row| row.start.text).collect();
-    // OpenTofu keeps white space that no line break follows, as spaces.
+    // OpenTofu turns each byte after the last token into a space, even a lone byte order mark.
     text + &" ".repeat(source.len() - tokens.last().map_or(0, Token::end))
 }

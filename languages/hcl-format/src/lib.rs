@@ -27,7 +27,5 @@ pub fn format(source: &Source) -> Result<String, Diagnostics> {
     } else {
         source.text()
     };
-    Ok(layout::lay_out(
-        text.strip_prefix('\u{feff}').unwrap_or(text),
-    ))
+    Ok(layout::lay_out(text))
 }

@@ -66,6 +66,7 @@ fn line_endings_are_kept_and_a_byte_order_mark_is_dropped() {
             "a = 1\r\nb = <<E\r\nE\r\n",
         ),
         ("a=1\n\t", "a = 1\n "),
+        ("\u{feff}", "   "),
         ("", ""),
     ]);
 }

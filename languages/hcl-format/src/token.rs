@@ -76,7 +76,7 @@ struct Scanner<'a> {
 pub(crate) fn scan(source: &str) -> Vec<Token<'_>> {
     let mut scanner = Scanner {
         source,
-        at: 0,
+        at: source.len() - source.trim_start_matches('\u{feff}').len(),
         contexts: Vec::new(),
         tokens: Vec::new(),
     };
