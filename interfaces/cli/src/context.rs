@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anneal_client::{Client, ClientBuilder, EndpointError, Error, StackName};
 use anneal_oidc::Cluster;
+use anneal_tfconfig::identity::state_directory;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -129,7 +130,11 @@ impl CliContext {
     pub(crate) async fn has_cluster(&self) -> bool {
         self.has_endpoints()
             || Embedded::exists()
-            || TcpStream::connect(DEFAULT_ENDPOINT).await.is_ok()
+            || (self.may_use_default_member() && TcpStream::connect(DEFAULT_ENDPOINT).await.is_ok())
+    }
+
+    fn may_use_default_member(&self) -> bool {
+        self.compatible.is_none() && state_directory().is_none()
     }
 
     /// Connects to the configured endpoints. Without endpoints, falls back to the embedded cluster
@@ -142,7 +147,11 @@ impl CliContext {
         }
         match Embedded::open_existing(purpose, self.template_limits).await? {
             Some(embedded) => self.connect_to_embedded(embedded, purpose).await,
-            None => self.connect_to_default_member().await,
+            None if self.may_use_default_member() => self.connect_to_default_member().await,
+            None => Err(Failure::with_hint(
+                format!("{} holds no state", Embedded::directory().display()),
+                "check ANNEAL_STATE_DIR, or select a cluster with ANNEAL_ENDPOINTS",
+            )),
         }
     }
 
@@ -192,7 +201,7 @@ impl CliContext {
         if self.has_endpoints() {
             return self.open(purpose).await;
         }
-        if self.default_member_is_running().await {
+        if self.may_use_default_member() && self.default_member_is_running().await {
             output::note(&format!(
                 "note: a member is running on this machine, but this command uses local \
                  state; to use the member, pass --endpoints {DEFAULT_ENDPOINT}"
@@ -202,9 +211,14 @@ impl CliContext {
         let embedded = Embedded::open_or_create(purpose, self.template_limits).await?;
         if is_new && self.format() == OutputFormat::Table {
             // A user who also runs `anneal serve` might assume that that member manages the stack.
-            let state = std::env::current_dir().unwrap_or_default().join(".anneal");
+            let state = std::env::current_dir()
+                .unwrap_or_default()
+                .join(Embedded::directory());
+            let advice = self
+                .compatible
+                .map_or("pass --endpoints", |_| "set ANNEAL_ENDPOINTS");
             let notice = format!(
-                "Using local state in {}. To use a cluster, pass --endpoints.",
+                "Using local state in {}. To use a cluster, {advice}.",
                 state.display()
             );
             let mut out = Out::new();
@@ -363,9 +377,14 @@ fn usage_error(error: EndpointError) -> Failure {
 }
 
 impl Session {
-    /// Returns `true` if the session uses the local state in `./.anneal`.
+    /// Returns `true` if the session uses local state.
     pub(crate) fn is_embedded(&self) -> bool {
         self.embedded.is_some()
+    }
+
+    /// Returns `true` if every stack of the session belongs to the working directory.
+    pub(crate) fn belongs_to_directory(&self) -> bool {
+        self.is_embedded() && state_directory().is_none()
     }
 
     /// Returns `true` if work on stacks continues after this command exits. This holds for a remote

@@ -12,6 +12,7 @@ use anneal_node::dispatch::StackGate;
 use anneal_node::member::{Config, Member, MemberError};
 use anneal_node::replica::{Replica, ReplicaConfig};
 use anneal_node::storage::directory::DirectoryError;
+use anneal_tfconfig::identity::{state_directory, state_directory_problem};
 
 use crate::cli::WaitMode;
 use crate::duration::FOREVER;
@@ -22,6 +23,13 @@ use crate::{encryption_key, member_error, output, providers};
 
 /// State directory, relative to the working directory.
 const DIRECTORY: &str = ".anneal";
+/// State directory within `ANNEAL_STATE_DIR`. A member needs a directory of its own, whose
+/// permissions it restricts.
+const SHARED_DIRECTORY: &str = "anneal-state";
+/// Pause between attempts to open `ANNEAL_STATE_DIR` while another command uses that directory.
+const BUSY_PAUSE: Duration = Duration::from_millis(100);
+/// Number of such attempts after which the command says why it waits.
+const ATTEMPTS_BEFORE_NOTE: u64 = 30;
 /// File in the state directory that holds the running member's address.
 const ADDRESS_FILE: &str = "address";
 /// Marker file in the state directory, created by a long-running command such as `anneal ui`. The
@@ -95,9 +103,14 @@ pub(crate) struct Embedded {
 }
 
 impl Embedded {
-    /// Returns `true` if the working directory has local state.
+    /// Returns the state directory.
+    pub(crate) fn directory() -> PathBuf {
+        state_directory().map_or_else(|| DIRECTORY.into(), |path| path.join(SHARED_DIRECTORY))
+    }
+
+    /// Returns `true` if `ANNEAL_STATE_DIR`, or else the working directory, has local state.
     pub(crate) fn exists() -> bool {
-        Self::exists_in(Path::new("."))
+        Self::directory().join(VERSION_FILE).exists()
     }
 
     /// Returns `true` if `directory` has local state.
@@ -123,13 +136,31 @@ impl Embedded {
     /// exit at any moment, which would interrupt running actions. If `purpose` involves running
     /// actions, this function therefore fails unless the other command is long-running and has
     /// [shared](Self::share) its member.
+    ///
+    /// With `ANNEAL_STATE_DIR`, waits for the other command instead, because tools run the commands
+    /// of many configurations at once.
     pub(crate) async fn open_or_create(
         purpose: Purpose,
         templates: TemplateLimits,
     ) -> Outcome<Self> {
-        let error = match start(purpose, templates).await {
-            Ok(embedded) => return Ok(embedded),
-            Err(error) => error,
+        if let Some(problem) = state_directory_problem() {
+            return Err(Failure::new(problem));
+        }
+        let mut attempts = 0;
+        let error = loop {
+            match start(purpose, templates).await {
+                Ok(embedded) => return Ok(embedded),
+                Err(error @ MemberError::Directory(DirectoryError::InUse { .. }))
+                    if state_directory().is_some() && !shared_file().exists() =>
+                {
+                    attempts += 1;
+                    if attempts == ATTEMPTS_BEFORE_NOTE {
+                        output::note(&format!("note: waiting for another command: {error}"));
+                    }
+                    tokio::time::sleep(BUSY_PAUSE).await;
+                }
+                Err(error) => break error,
+            }
         };
         let is_shared = shared_file().exists();
         match (&error, read_address_file()) {
@@ -220,7 +251,7 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
         crate::memory::enable_background_purging();
         crate::memory::install_thread_meter();
     }
-    let mut config = Config::new(DIRECTORY);
+    let mut config = Config::new(Embedded::directory());
     config.listen = Some("127.0.0.1:0".into());
     config.allows_local_directory = true;
     config.limits = templates.limits();
@@ -248,7 +279,12 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
     let member = Member::start(config, providers::registry()).await;
     // Write `.gitignore` only after starting the member, because a member refuses to initialize a
     // non-empty directory.
-    write_gitignore();
+    if !matches!(
+        member,
+        Err(MemberError::Directory(DirectoryError::InUse { .. }))
+    ) {
+        write_gitignore();
+    }
     let member = member?;
     // The `shared` file tells other commands that they may run their changes on this member. A
     // killed process may have left the file behind, so remove it.
@@ -278,13 +314,13 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
 /// Adds a `.gitignore` to the state directory, unless it already has one.
 fn write_gitignore() {
     let (name, content) = GITIGNORE;
-    let path = Path::new(DIRECTORY).join(name);
+    let path = Embedded::directory().join(name);
     if Embedded::exists()
         && !path.exists()
         && let Err(error) = std::fs::write(&path, content)
     {
         output::note(&format!(
-            "warning: cannot write {}: {error}. Keep ./{DIRECTORY} out of version control: it contains secrets",
+            "warning: cannot write {}: {error}. Keep its directory out of version control: it contains secrets",
             path.display()
         ));
     }
@@ -322,11 +358,11 @@ fn exit_immediately(code: u8) -> ! {
 }
 
 fn address_file() -> PathBuf {
-    Path::new(DIRECTORY).join(ADDRESS_FILE)
+    Embedded::directory().join(ADDRESS_FILE)
 }
 
 fn shared_file() -> PathBuf {
-    Path::new(DIRECTORY).join(SHARED_FILE)
+    Embedded::directory().join(SHARED_FILE)
 }
 
 fn read_address_file() -> Option<String> {

@@ -10,6 +10,8 @@ mod repository;
 mod select;
 mod settings;
 mod stack;
+mod storage;
+mod terragrunt;
 #[cfg(test)]
 mod tests;
 
@@ -21,9 +23,11 @@ pub(crate) use self::complete::all_settings;
 pub use self::init::BackendOptions;
 pub(crate) use self::init::{RECORD_FILE, remember};
 use self::repository::Remote;
+pub(crate) use self::select::workspace_of;
 pub use self::select::{Choice, Refusal, Related, Selection, conflicting_workspace, is_link_tag};
 pub(crate) use self::stack::Request;
 pub use self::stack::StackIdentity;
+pub use self::storage::{Storage, state_directory, state_directory_problem};
 use crate::install;
 
 /// The advice for a backend that names no state.
@@ -42,7 +46,8 @@ const BACKEND_TAG: &str = "tf-backend=";
 /// Number of hexadecimal digits in a digest. 128 bits rule out collisions, and fit in a tag.
 const DIGEST_CHARS: usize = 32;
 
-pub(crate) const DEFAULT_WORKSPACE: &str = "default";
+/// The workspace that always exists.
+pub const DEFAULT_WORKSPACE: &str = "default";
 
 /// A root module and the selected workspace.
 #[derive(Clone, Debug)]
@@ -71,8 +76,14 @@ impl Identity {
         })
     }
 
+    /// Returns the directory that stands for the root module: the unit for a module in Terragrunt's
+    /// cache, and otherwise the module's own directory.
+    fn home(&self) -> &Path {
+        terragrunt::unit(&self.directory).unwrap_or(&self.directory)
+    }
+
     fn directory_name(&self) -> String {
-        let name = self.directory.file_name().unwrap_or("root".as_ref());
+        let name = self.home().file_name().unwrap_or("root".as_ref());
         name.to_string_lossy().into_owned()
     }
 
@@ -95,17 +106,17 @@ impl Identity {
     pub(crate) fn location(&self) -> String {
         let location = match self.remote() {
             Ok(Some((remote, path))) if remote.is_origin => Path::new(remote.name()).join(path),
-            _ => self.directory.clone(),
+            _ => self.home().to_owned(),
         };
         location.to_string_lossy().trim_end_matches('/').to_owned()
     }
 
     /// Returns the remote of the root module's repository, and the path within the repository.
     fn remote(&self) -> io::Result<Option<(Remote, &Path)>> {
-        let Some(top) = repository_root(&self.directory) else {
+        let Some(top) = repository_root(self.home()) else {
             return Ok(None);
         };
-        Ok(Remote::of(top)?.zip(self.directory.strip_prefix(top).ok()))
+        Ok(Remote::of(top)?.zip(self.home().strip_prefix(top).ok()))
     }
 
     fn with_workspace(&self, name: &str, separator: char) -> String {
@@ -121,7 +132,7 @@ pub(crate) fn setting(name: &str) -> Option<OsString> {
 }
 
 /// Returns Terraform's data directory, relative to the root module unless absolute.
-pub(crate) fn data_dir() -> PathBuf {
+pub fn data_dir() -> PathBuf {
     setting("TF_DATA_DIR").map_or_else(|| install::Options::default().data_dir, PathBuf::from)
 }
 

@@ -3,6 +3,20 @@
 use anneal_hcl_eval::format_value;
 use anneal_hcl_value::{Data, Value, convert, json};
 use anneal_proto::v1::Output;
+use anneal_terraform::state_file::StateFile;
+
+/// Reads the outputs of one of Terraform's state files.
+pub fn of_state_file(bytes: &[u8]) -> Result<Vec<Output>, String> {
+    let file = StateFile::read(bytes).map_err(|error| error.message)?;
+    let outputs = file.outputs.into_iter().map(|(name, output)| Output {
+        name,
+        json: output.value.to_string(),
+        type_json: output.kind.to_string(),
+        sensitive: output.sensitive,
+        ..Output::default()
+    });
+    Ok(outputs.collect())
+}
 
 /// Returns whether a listing masks the output.
 pub fn is_sensitive(output: &Output) -> bool {

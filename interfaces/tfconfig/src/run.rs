@@ -3,6 +3,7 @@
 pub mod providers;
 mod report;
 mod request;
+mod root;
 mod session;
 pub mod state;
 mod tasks;
@@ -23,6 +24,9 @@ use tokio::runtime::Handle;
 
 pub use self::report::report_as_json;
 pub use self::request::{Prepared, RequestOptions, StorableVariables, add_ephemeral_variables};
+pub use self::root::{
+    MissingVariable, backend_digest, missing_variables, state_location, workspaces,
+};
 use self::session::{ROOT, Session};
 use crate::identity::{BackendOptions, StackIdentity};
 pub use crate::load::VariableOption;
@@ -46,6 +50,8 @@ pub struct Invocation {
     pub limits: Limits,
     /// The runtime on which modules are downloaded.
     pub runtime: Handle,
+    /// Whether the command came from the OpenTofu-compatible command line.
+    pub is_compatible: bool,
 }
 
 /// A command and its options.

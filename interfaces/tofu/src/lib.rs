@@ -5,9 +5,13 @@
 pub mod command;
 pub mod fmt;
 mod help;
+pub mod migration;
 mod mode;
 mod parse;
+pub mod prompt;
+pub mod text;
 pub mod version;
+pub mod workspace;
 
 pub use self::command::{Command, Invocation};
 pub use self::help::help;

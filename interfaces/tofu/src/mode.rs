@@ -26,6 +26,14 @@ impl Program {
             _ => (rest.first()? == "tofu").then(|| (Self::Subcommand, &rest[1..])),
         }
     }
+
+    /// Returns the name of the product that the user's tools expect.
+    pub fn product(self) -> &'static str {
+        match self {
+            Self::Terraform => "Terraform",
+            Self::Tofu | Self::Subcommand => "OpenTofu",
+        }
+    }
 }
 
 /// Displays the words that the user types before a command.
@@ -51,4 +59,6 @@ pub struct Mode {
     pub color: bool,
     /// `TF_IN_AUTOMATION`, which omits advice about the next command.
     pub in_automation: bool,
+    /// `-suppress-forget-errors`, with which a destroy may leave forgotten objects behind.
+    pub suppress_forget_errors: bool,
 }

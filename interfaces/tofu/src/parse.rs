@@ -2,6 +2,8 @@
 
 mod change;
 mod flags;
+#[cfg(test)]
+mod tests;
 
 use std::ffi::OsString;
 
@@ -57,6 +59,7 @@ pub fn parse(
             json: false,
             color: true,
             in_automation: setting("TF_IN_AUTOMATION").is_some(),
+            suppress_forget_errors: false,
         },
         variables: Vec::new(),
         command: Command::Help(None),
@@ -148,6 +151,9 @@ fn common_flags(flags: &mut Flags, invocation: &mut Invocation) -> Outcome {
     mode.color = !flags.is_set("no-color")?;
     mode.json = JSON_COMMANDS.contains(&flags.command.as_str()) && flags.is_set("json")?;
     mode.input &= flags.switch("input")? != Some(false) && !mode.json;
+    if matches!(flags.command.as_str(), "apply" | "destroy") {
+        mode.suppress_forget_errors = flags.is_set("suppress-forget-errors")?;
+    }
     for (name, value) in flags.take(&["var", "var-file"]) {
         let value = value.unwrap_or_default();
         invocation.variables.push(if name == "var" {

@@ -2,21 +2,20 @@
 
 use std::env::consts::{ARCH, OS};
 
+use anneal_hcl_config::LANGUAGE_VERSION;
 use serde_json::json;
 
 use crate::{Mode, Program};
-
-/// The release of OpenTofu whose language and command line Anneal implements.
-const OPENTOFU_VERSION: &str = "1.12.6";
 
 /// The newest release of Terraform whose language Anneal implements.
 const TERRAFORM_VERSION: &str = "1.11.5";
 
 /// Formats the version. Tools parse only the first line of the text.
 pub fn text(mode: Mode) -> String {
-    let (product, version) = match mode.program {
-        Program::Terraform => ("Terraform", TERRAFORM_VERSION),
-        Program::Tofu | Program::Subcommand => ("OpenTofu", OPENTOFU_VERSION),
+    let product = mode.program.product();
+    let version = match mode.program {
+        Program::Terraform => TERRAFORM_VERSION.to_owned(),
+        Program::Tofu | Program::Subcommand => LANGUAGE_VERSION.to_string(),
     };
     let (platform, anneal) = (platform(), env!("CARGO_PKG_VERSION"));
     if !mode.json {

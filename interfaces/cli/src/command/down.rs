@@ -107,7 +107,7 @@ impl Down {
             }
             (None, None) => {
                 let name = only_stack_name(ctx, client).await?;
-                if !session.is_embedded() {
+                if !session.belongs_to_directory() {
                     confirm_only_stack(session, self.confirmation, &ctx.stack(&name)).await?;
                 }
                 Ok(name)

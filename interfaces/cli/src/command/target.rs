@@ -91,7 +91,7 @@ impl Target {
         let session = ctx.open(purpose).await?;
         let name = match (self, identity) {
             (_, Some(identity)) => {
-                let may_guess = session.is_embedded();
+                let may_guess = session.belongs_to_directory();
                 configuration::existing_stack(ctx, &session.client, &identity, may_guess).await
             }
             (Self::Template { file, stack: None }, _) => default_stack_name(file),
@@ -104,7 +104,7 @@ impl Target {
             ) => Ok(name.clone()),
             // The local state belongs to this directory, so its only stack is a safe default. The
             // only stack of a cluster may be unrelated to this directory.
-            _ if session.is_embedded() => only_stack_name(ctx, &session.client).await,
+            _ if session.belongs_to_directory() => only_stack_name(ctx, &session.client).await,
             _ => Err(Failure::Usage(format!(
                 "no stack specified, and no .tf files or {DEFAULT_TEMPLATE} in this directory; \
                  pass a template, a directory or --stack NAME"

@@ -236,7 +236,8 @@ pub(crate) async fn report_reached(
         OutputFormat::Table => {
             out.line(&headline.line(change.stack, &stack))?;
             print_summary(&mut out, summary)?;
-            if !stack.outputs.is_empty() {
+            // A compatible command prints the outputs after its totals.
+            if !stack.outputs.is_empty() && ctx.compatible.is_none() {
                 out.line("\nOutputs:")?;
                 out.text(&if stack.language.is_empty() {
                     table::outputs(&stack.outputs, false)

@@ -3,6 +3,7 @@
 mod adoption;
 mod authorship;
 mod canned;
+mod compatible;
 mod configuration;
 mod embedded;
 mod encrypted;

@@ -347,9 +347,14 @@ fn value<'a>(stack: &'a Stack, prefix: &str) -> Option<&'a str> {
 /// Returns the value of `TF_WORKSPACE`, if `stack` was created from another workspace.
 pub fn conflicting_workspace(stack: &Stack) -> Option<String> {
     let selected = super::setting("TF_WORKSPACE")?.display().to_string();
+    (workspace_of(stack)? != selected.trim()).then_some(selected)
+}
+
+/// Returns the workspace from which `stack` was created.
+pub(crate) fn workspace_of(stack: &Stack) -> Option<&str> {
     let name = value(stack, SOURCE_TAG)?.rsplit('/').next()?;
     let workspace = name.rsplit_once('@').map(|(_, workspace)| workspace);
-    (workspace.unwrap_or(super::DEFAULT_WORKSPACE) != selected.trim()).then_some(selected)
+    Some(workspace.unwrap_or(super::DEFAULT_WORKSPACE))
 }
 
 fn describe(stack: &Stack) -> String {

@@ -10,7 +10,10 @@ use anneal_hcl_functions::Host;
 use anneal_hcl_syntax::Diagnostic;
 
 use super::settings::{self, Settings};
-use super::{BACKEND_TAG, DEFAULT_WORKSPACE, IDENTITY_TAG, Identity, SOURCE_TAG, digest, init};
+use super::{
+    BACKEND_TAG, DEFAULT_WORKSPACE, IDENTITY_TAG, Identity, SOURCE_TAG, Storage, digest, init,
+    terragrunt,
+};
 
 /// Maximum number of characters in a stack's tag.
 const MAX_TAG_CHARS: usize = 80;
@@ -20,6 +23,10 @@ const MAX_LABEL_CHARS: usize = 40;
 
 /// Number of digest characters that make a stack's name unique.
 const NAME_DIGEST_CHARS: usize = 8;
+
+/// Number of directories in the name of a Terragrunt unit's stack. Units are commonly nested as
+/// `ACCOUNT/REGION/ENVIRONMENT/UNIT`.
+const UNIT_NAME_DIRECTORIES: usize = 4;
 
 /// Marks an identity that includes the stack's name.
 pub(super) const NAMED: &str = "named:";
@@ -59,6 +66,7 @@ pub struct StackIdentity {
     /// The default name of a stack that was created before stacks had identities.
     pub(super) legacy_name: String,
     pub(super) is_local: bool,
+    pub storage: Storage,
 }
 
 /// The place within which [`StackIdentity::state`] is unique.
@@ -91,9 +99,12 @@ impl StackIdentity {
         let location = module.location();
         let reference = backend.identity(Path::new(&location)).unwrap_or_default();
         let state = state(&backend, &settings, &reference);
-        let (place, base) = place(request)?;
+        let (place, mut base) = place(request)?;
         let is_global = !reference.is_empty() && is_unique(kind, &settings);
+        let local_file = backend.local_path().ok().filter(|_| kind == "local");
+        let storage = storage(module, local_file.as_ref().map(Path::new), is_global)?;
         let mut identity = Self {
+            storage,
             backend: block.map(|_| state[0].clone()),
             state,
             scope: if is_global { Scope::Global } else { place },
@@ -104,6 +115,10 @@ impl StackIdentity {
             legacy_name: module.stack_name(&module.directory_name()),
             is_local: request.is_local,
         };
+        if storage == Storage::Cache && terragrunt::unit(&module.directory).is_none() {
+            // Only the backend tells which unit uses this copy.
+            (base, parameters) = ("unit".to_owned(), settings.clone());
+        }
         let name = module.stack_name(&base);
         let labelled =
             |settings| label(kind, settings, &name).map(|label| format!("{name}-{label}"));
@@ -125,6 +140,11 @@ impl StackIdentity {
     /// Returns whether the backend lacks a setting that selects the state, as it does before `init`.
     pub fn is_incomplete(&self) -> bool {
         self.reference.is_empty()
+    }
+
+    /// Returns a digest of the backend's settings and the workspace.
+    pub(crate) fn state_digest(&self) -> String {
+        self.digest(&Scope::Global, "")
     }
 
     /// Returns the tag of the stack that commands select without `--stack`.
@@ -275,6 +295,33 @@ fn is_unique(kind: &str, settings: &Settings) -> bool {
     }
 }
 
+/// Classifies the place of the state. Fails for a copy in Terragrunt's cache if the identity would
+/// change with the cache, or could be that of another unit.
+fn storage(
+    module: &Identity,
+    local_file: Option<&Path>,
+    is_global: bool,
+) -> Result<Storage, Diagnostic> {
+    let directory = &module.directory;
+    let is_outside = |file: &Path| file.is_absolute() && !file.starts_with(directory);
+    let is_elsewhere = local_file.is_none_or(is_outside);
+    if !terragrunt::is_cached(directory) {
+        return Ok(if is_elsewhere {
+            Storage::Backend
+        } else {
+            Storage::Directory
+        });
+    }
+    let is_stable = is_elsewhere && terragrunt::unit(directory).is_some();
+    let is_in_cache = local_file.is_some_and(|file| file.is_absolute() && !is_elsewhere);
+    if is_global || is_stable || (terragrunt::belongs_to_unit(directory) && !is_in_cache) {
+        return Ok(Storage::Cache);
+    }
+    let summary = "cannot tell to which unit this copy in Terragrunt's cache belongs";
+    let detail = "Give each unit a remote backend with its own key, or leave `download_dir` unset.";
+    Err(Diagnostic::error(summary).with_detail(detail))
+}
+
 /// Returns the scope of the root module, and the module's name, which is the same in every clone.
 fn place(request: &Request<'_>) -> Result<(Scope, String), Diagnostic> {
     let module = request.module;
@@ -284,12 +331,21 @@ fn place(request: &Request<'_>) -> Result<(Scope, String), Diagnostic> {
     let remote = module
         .remote()
         .map_err(|error| Diagnostic::error(error.to_string()))?;
+    // All environments have units with the same names, so a unit's name includes its parents.
+    let is_unit = module.home() != module.directory;
+    let name = |path: &Path, directories| {
+        let names = Vec::from_iter(path.iter().map(|name| name.to_string_lossy()));
+        let count = if is_unit { directories } else { 1 };
+        names[names.len().saturating_sub(count)..].join("-")
+    };
     let Some((remote, path)) = remote else {
-        let path = module.directory.display().to_string();
-        return Ok((Scope::Directory(path), module.directory_name()));
+        let home = module.home();
+        let name = home.file_name().map(|_| name(home, 2));
+        let scope = Scope::Directory(home.display().to_string());
+        return Ok((scope, name.unwrap_or_else(|| module.directory_name())));
     };
     let scope = Scope::Repository(format!("{}//{}", remote.address(), path.display()));
-    let name = path.file_name().map(|_| module.directory_name());
+    let name = path.file_name().map(|_| name(path, UNIT_NAME_DIRECTORIES));
     Ok((scope, name.unwrap_or_else(|| remote.name().to_owned())))
 }
 

@@ -102,6 +102,22 @@ impl<'a> Session<'a> {
     /// Identifies the stack without loading the whole configuration. Ignores errors outside the
     /// backend block, so that a stack's outputs can be read while its files are being edited.
     pub(super) fn identify(&self, is_local: bool) -> Result<StackIdentity, Diagnostics> {
+        let (root, inputs) = self.root()?;
+        Ok(self.stack_identity(&root, &inputs, is_local)?)
+    }
+
+    /// Reads the root module and its variables. Returns `None` if they have errors.
+    pub(super) fn valid_root(&self) -> Option<(Module, InputValues)> {
+        let (mut reader, mut diagnostics) = (Reader::new(Path::new(ROOT)), Diagnostics::new());
+        let root = decode_module(reader.module(ROOT).ok()?, &mut diagnostics);
+        let environment: Vec<_> = env::vars_os().collect();
+        let sources = load::variable_sources(&mut reader, &self.variables, &environment).ok()?;
+        let inputs = resolve_inputs(&root, &sources, &mut diagnostics);
+        (!has_errors(&diagnostics)).then_some((root, inputs))
+    }
+
+    /// Reads the root module, and its variables if a backend may use them. Ignores their errors.
+    pub(super) fn root(&self) -> Result<(Arc<Module>, InputValues), Diagnostics> {
         let (mut reader, mut ignored) = (Reader::new(Path::new(ROOT)), Diagnostics::new());
         let root = Arc::new(decode_module(reader.module(ROOT)?, &mut ignored));
         let mut inputs = InputValues::new();
@@ -110,7 +126,7 @@ impl<'a> Session<'a> {
             let sources = load::variable_sources(&mut reader, &self.variables, &environment)?;
             inputs = resolve_inputs(&root, &sources, &mut ignored);
         }
-        Ok(self.stack_identity(&root, &inputs, is_local)?)
+        Ok((root, inputs))
     }
 
     pub(super) fn stack_identity(
@@ -142,7 +158,8 @@ impl<'a> Session<'a> {
             host,
             data_dir: &self.data_dir,
             environment: &setting,
-            is_local,
+            // A state directory holds many configurations, as a cluster does.
+            is_local: is_local && identity::state_directory().is_none(),
         }
     }
 

@@ -53,6 +53,9 @@ pub(super) fn init(
         if is_incomplete {
             return writeln!(out, "{INCOMPLETE_BACKEND}");
         }
+        if session.invocation.is_compatible {
+            return Ok(());
+        }
         writeln!(out, "The configuration is ready for `anneal plan`.")
     })?;
     Ok(Status::Succeeded)
@@ -73,7 +76,12 @@ pub(super) fn validate(
         check(diagnostics)?;
     } else {
         conclude(diagnostics)?;
-        report::output(|out| writeln!(out, "The configuration is valid."))?;
+        let start = if session.invocation.is_compatible {
+            "Success! "
+        } else {
+            ""
+        };
+        report::output(|out| writeln!(out, "{start}The configuration is valid."))?;
     }
     Ok(Status::Succeeded)
 }

@@ -96,7 +96,7 @@ pub(super) fn plan(flags: &mut Flags) -> Outcome<Plan> {
 
 pub(super) fn apply(flags: &mut Flags, mode: Mode) -> Outcome<Apply> {
     let mut native = planning_flags(flags)?;
-    let mut is_approved = flags.is_set("auto-approve")?;
+    let mut is_approved = flags.is_set("auto-approve")? | flags.is_set("yes")?;
     let request_review = flags.is_set("request-review")?;
     let (mut saved_plan, mut implied) = (None, None);
     match flags.command.as_str() {
@@ -107,6 +107,7 @@ pub(super) fn apply(flags: &mut Flags, mode: Mode) -> Outcome<Apply> {
     native.retain(|flag| Some(flag.as_str()) != implied);
     native.extend(implied.map(str::to_owned));
     if saved_plan.is_some() {
+        is_approved = true;
         if request_review {
             let message = "-request-review does not take a saved plan";
             return Err(Failure::with_hint(

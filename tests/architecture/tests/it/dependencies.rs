@@ -50,6 +50,7 @@ const RULES: &[Rule] = &[
         "anneal-tofu",
         &[
             "anneal-atomic-file",
+            "anneal-hcl-config",
             "anneal-hcl-format",
             "anneal-hcl-syntax",
             "anneal-output",

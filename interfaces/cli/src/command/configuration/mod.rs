@@ -16,9 +16,10 @@ use clap::Args;
 
 pub(crate) use self::environment::warn_about_unused_variables;
 pub(crate) use self::flags::{PipelineFlags, PlanFlags, StateFlags, Variables};
-pub(crate) use self::output::Output;
+pub(crate) use self::output::{Output, fetch_outputs, format_outputs, print_outputs};
 pub(crate) use self::stack::{
-    check_deletion_by_name, enter, existing_stack, find_stack, related_hint, select_stack,
+    check_deletion_by_name, enter, existing_stack, find_stack, related_hint, require_lasting_state,
+    select_stack,
 };
 use super::target::no_configuration;
 use crate::cli::OutputFormat;
@@ -216,5 +217,6 @@ pub(super) fn invocation(
         variables: variables.0.clone(),
         limits,
         runtime: tokio::runtime::Handle::current(),
+        is_compatible: ctx.compatible.is_some(),
     }
 }

@@ -63,9 +63,14 @@ impl Output {
         let (session, stack) = target
             .open(ctx, &self.variables, Purpose::RequestOnly)
             .await?;
-        let found = self.fetch(ctx, &session, stack).await;
+        let (name, json) = (self.name.as_ref(), ctx.format() == OutputFormat::Json);
+        let found = fetch_outputs(&session, &stack, name, name.is_some() || json).await;
         session.close().await;
-        self.print(ctx.format(), &found?)
+        let text = format_outputs(&found?, name, self.raw, json)?;
+        if text.is_empty() && !self.raw {
+            output::note("note: the stack has no outputs");
+        }
+        print_outputs(&text)
     }
 
     /// Determines the stack. Moves a single argument to `name` if the argument names an output.
@@ -91,52 +96,59 @@ impl Output {
         self.name = Some(argument);
         Ok(default)
     }
+}
 
-    async fn fetch(
-        &self,
-        ctx: &CliContext,
-        session: &Session,
-        stack: StackName,
-    ) -> Outcome<Vec<v1::Output>> {
-        let names = self.name.as_slice();
-        let mut read = Read::default();
-        let found = session.client.outputs(&stack, names, read).await;
-        let found = found.map_err(failure)?;
-        // Reading secret outputs requires a more privileged role. Repeat the request with
-        // `show_secrets` only if a secret value will actually be printed.
-        let prints_secrets = self.name.is_some() || ctx.format() == OutputFormat::Json;
-        read.show_secrets = prints_secrets && found.iter().any(|output| output.hidden);
-        if read.show_secrets {
-            (session.client.outputs(&stack, names, read).await).map_err(failure)
-        } else {
-            Ok(found)
-        }
+/// Fetches the output `name`, or else all outputs.
+pub(crate) async fn fetch_outputs(
+    session: &Session,
+    stack: &StackName,
+    name: Option<&String>,
+    prints_secrets: bool,
+) -> Outcome<Vec<v1::Output>> {
+    let names = name.map_or(&[][..], std::slice::from_ref);
+    let mut read = Read::default();
+    let found = session.client.outputs(stack, names, read).await;
+    let found = found.map_err(failure)?;
+    // Reading secret outputs requires a more privileged role. Repeat the request with
+    // `show_secrets` only if a secret value will actually be printed.
+    read.show_secrets = prints_secrets && found.iter().any(|output| output.hidden);
+    if read.show_secrets {
+        (session.client.outputs(stack, names, read).await).map_err(failure)
+    } else {
+        Ok(found)
     }
+}
 
-    fn print(&self, format: OutputFormat, found: &[v1::Output]) -> Outcome {
-        let named = self.name.as_ref().map(|name| {
-            let output = found
-                .iter()
-                .find(|it| it.name == *name && !outputs::is_null(it));
-            output.ok_or_else(|| Failure::new(format!("output {name} does not exist or is null")))
-        });
-        let text = match (named.transpose()?, format) {
-            (Some(output), _) if self.raw => outputs::raw(output),
-            (Some(output), OutputFormat::Json) => outputs::json_value(output).map(|it| it + "\n"),
-            (Some(output), OutputFormat::Table) => outputs::expression(output).map(|it| it + "\n"),
-            (None, OutputFormat::Json) => outputs::json_listing(found).map(|it| it + "\n"),
-            (None, OutputFormat::Table) => Ok(outputs::listing(found)),
-        };
-        let text = text.map_err(Failure::new)?;
-        if text.is_empty() && !self.raw {
-            output::note("note: the stack has no outputs");
-        }
-        let mut out = Out::new();
-        if output::is_interactive() {
-            out.text(&text)?
-        } else {
-            out.bytes(text.as_bytes())?
-        }
-        out.finish()
+/// Formats the output `name`, or else all outputs.
+pub(crate) fn format_outputs(
+    found: &[v1::Output],
+    name: Option<&String>,
+    raw: bool,
+    json: bool,
+) -> Outcome<String> {
+    let named = name.map(|name| {
+        let output = found
+            .iter()
+            .find(|it| it.name == *name && !outputs::is_null(it));
+        output.ok_or_else(|| Failure::new(format!("output {name} does not exist or is null")))
+    });
+    let text = match named.transpose()? {
+        Some(output) if raw => outputs::raw(output),
+        Some(output) if json => outputs::json_value(output).map(|it| it + "\n"),
+        Some(output) => outputs::expression(output).map(|it| it + "\n"),
+        None if json => outputs::json_listing(found).map(|it| it + "\n"),
+        None => Ok(outputs::listing(found)),
+    };
+    text.map_err(Failure::new)
+}
+
+/// Prints formatted outputs. A script receives the exact bytes, and a terminal only safe text.
+pub(crate) fn print_outputs(text: &str) -> Outcome {
+    let mut out = Out::new();
+    if output::is_interactive() {
+        out.text(text)?
+    } else {
+        out.bytes(text.as_bytes())?
     }
+    out.finish()
 }

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anneal_client::{Client, Error, Read, StackName, v1};
-use anneal_tfconfig::identity::{Choice, Related, Selection, StackIdentity, conflicting_workspace};
+use anneal_tfconfig::identity::{
+    Choice, Related, Selection, StackIdentity, Storage, conflicting_workspace, state_directory,
+    state_directory_problem,
+};
 
 use super::environment::variable_with_targets;
 use crate::client_error::failure;
@@ -20,6 +23,27 @@ pub(crate) fn enter(ctx: &CliContext, directory: &Path) -> Outcome {
         let directory = directory.display();
         Failure::new(format!("cannot use the directory {directory}: {error}"))
     })
+}
+
+/// Fails if a new stack would be stored in a directory that the user may consider disposable.
+pub(crate) fn require_lasting_state(ctx: &CliContext, identity: &StackIdentity) -> Outcome {
+    let reason = match identity.storage {
+        _ if ctx.has_endpoints() => return Ok(()),
+        _ if state_directory().is_some() => {
+            return state_directory_problem().map_or(Ok(()), |problem| Err(Failure::new(problem)));
+        }
+        Storage::Cache => "the directory is in Terragrunt's cache",
+        Storage::Backend if ctx.compatible.is_some() => {
+            "the configuration names a backend elsewhere"
+        }
+        Storage::Backend | Storage::Directory => return Ok(()),
+    };
+    Err(Failure::with_hint(
+        format!(
+            "refusing to keep the only state in ./.anneal, because {reason}; nothing was changed"
+        ),
+        "set ANNEAL_ENDPOINTS to a cluster, or ANNEAL_STATE_DIR to a directory that you keep",
+    ))
 }
 
 /// Returns the stack `name`, or `None` if no such stack exists.

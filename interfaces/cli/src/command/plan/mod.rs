@@ -138,7 +138,9 @@ async fn save_and_print(
         file::write(path, &SavedPlan::of_template(cluster_id, plan_id, request))?;
     }
     let printed = request.print(ctx, plan).and_then(|()| match out {
-        Some(path) if ctx.format() == OutputFormat::Table => print_saved(request.stack(), path),
+        Some(path) if ctx.format() == OutputFormat::Table => {
+            print_saved(ctx, request.stack(), path)
+        }
         _ => Ok(()),
     });
     warn_about_template(ctx, session, request, deleted).await;
@@ -150,13 +152,17 @@ async fn save_and_print(
     }
 }
 
-fn print_saved(stack: &StackName, path: &Path) -> Outcome {
+fn print_saved(ctx: &CliContext, stack: &StackName, path: &Path) -> Outcome {
+    let mut out = Out::new();
+    if let Some(mode) = ctx.compatible {
+        out.text(&anneal_tofu::text::saved_plan(mode, path))?;
+        return out.finish();
+    }
     let namespace = match stack.namespace.as_str() {
         "default" => String::new(),
         namespace => format!(" --namespace {namespace}"),
     };
     let path = path.display();
-    let mut out = Out::new();
     out.line(&format!(
         "\nSaved the plan. To apply exactly this plan, run:\n  anneal apply {path}{namespace}"
     ))?;

@@ -173,6 +173,7 @@ impl TfstateImport<'_> {
                 variables: Vec::new(),
                 limits: self.inputs.limits.limits(),
                 runtime: tokio::runtime::Handle::current(),
+                is_compatible: false,
             },
             has_provider_environment: self.inputs.environments.iter().any(configures_providers),
             warn: crate::providers::warn,

@@ -1,6 +1,7 @@
 //! The OpenTofu-compatible command line. `anneal_tofu` parses the arguments, and this module
 //! translates each command to Anneal's own commands.
 
+mod basic;
 mod edit;
 mod fmt;
 mod inspect;
@@ -9,7 +10,8 @@ use std::path::Path;
 
 use anneal_client::StackName;
 use anneal_tfconfig::identity::Choice;
-use anneal_tofu::command::VariableOption;
+use anneal_tfconfig::run::{is_configuration, state_location};
+use anneal_tofu::command::{EditAction, VariableOption};
 use anneal_tofu::{Command, Invocation, Mode};
 use clap::{CommandFactory as _, FromArgMatches as _};
 
@@ -17,8 +19,8 @@ use super::Cli;
 use super::configuration::{self, Variables};
 use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
-use crate::exit::{Failure, Outcome};
-use crate::output::Out;
+use crate::exit::{FAILURE, Failure, Outcome};
+use crate::output::{self, Out};
 
 /// A compatible command that runs in the directory of the root module.
 pub(super) struct Tofu<'a> {
@@ -29,33 +31,31 @@ pub(super) struct Tofu<'a> {
 
 pub(crate) async fn run(ctx: &CliContext, invocation: Invocation) -> Outcome {
     let (mode, variables) = (invocation.mode, Variables(invocation.variables));
-    let tofu = Tofu {
+    let mut tofu = Tofu {
         ctx,
         mode,
         variables,
     };
+    let needs_variables = match &invocation.command {
+        Command::Plan(_) => true,
+        Command::Apply(apply) => apply.saved_plan.is_none(),
+        Command::Edit(edit) => matches!(edit.action, EditAction::Import { .. }),
+        _ => false,
+    };
+    if needs_variables && mode.input {
+        tofu.ask_for_variables().await?;
+    }
     match invocation.command {
         Command::Help(name) => print(&anneal_tofu::help(mode.program, name.as_deref())),
         Command::Version => print(&anneal_tofu::version::text(mode)),
-        Command::Init(init) => tofu.run_native("init", ".", &init.native).await,
+        Command::Init(init) => tofu.init(&init).await,
         Command::Validate => tofu.run_native("validate", ".", &[]).await,
         Command::Console => tofu.run_native("console", ".", &[]).await,
         Command::Plan(plan) => tofu.run_native("plan", ".", &plan.native).await,
-        Command::Apply(apply) => {
-            let command = if apply.request_review {
-                "plan"
-            } else {
-                "apply"
-            };
-            let path = apply.saved_plan.unwrap_or(".".into());
-            tofu.run_native(command, &path.to_string_lossy(), &apply.native)
-                .await
-        }
-        Command::Output(_) | Command::Workspace(_) | Command::ForceUnlock => {
-            tofu.with_stack(Purpose::RequestOnly, async |_, _| Ok(()))
-                .await?;
-            Err(Failure::new("this command is not supported"))
-        }
+        Command::Apply(apply) => tofu.apply(&apply).await,
+        Command::Output(output) => tofu.output(&output).await,
+        Command::Workspace(command) => tofu.workspace(&command).await,
+        Command::ForceUnlock => print(anneal_tofu::text::NO_LOCK),
         Command::Inspect(command) => inspect::run(&tofu, command).await,
         Command::Edit(edit) => edit::run(&tofu, edit).await,
         Command::Fmt(arguments) => fmt::run(&arguments),
@@ -88,6 +88,11 @@ impl Tofu<'_> {
         path: &str,
         flags: &[String],
     ) -> Outcome<super::Command> {
+        if path == "." && command != "console" && !is_configuration(Path::new(path)) {
+            return Err(Failure::new(
+                "No configuration files: this directory has no .tf files",
+            ));
+        }
         let mut words = vec![command.to_owned()];
         words.extend_from_slice(flags);
         words.extend(self.variables.0.iter().map(|option| match option {
@@ -103,27 +108,64 @@ impl Tofu<'_> {
         Box::pin(self.native(command, path, flags)?.run(self.ctx)).await
     }
 
-    /// Runs `operation` on the stack of the configuration. Returns `None` if the stack does not
-    /// exist, which corresponds to an empty state.
+    /// Runs `operation` on the stack of the configuration. Returns `None` if the state is empty,
+    /// because neither a stack nor a state of Terraform exists.
     pub(super) async fn with_stack<T>(
+        &self,
+        purpose: Purpose,
+        operation: impl AsyncFnOnce(&Session, &StackName) -> Outcome<T>,
+    ) -> Outcome<Option<T>> {
+        let result = self.with_own_stack(purpose, operation).await?;
+        if result.is_none() && self.terraform_state().await?.is_some() {
+            let message = "this configuration has no stack yet, but Terraform's state has objects";
+            let hint = format!(
+                "to import them, run: {} apply -import-state",
+                self.mode.program
+            );
+            return Err(Failure::with_hint(message, hint));
+        }
+        Ok(result)
+    }
+
+    /// Reads the state that Terraform keeps for the configuration, if that state has objects.
+    async fn terraform_state(&self) -> Outcome<Option<Vec<u8>>> {
+        let location = tokio::task::block_in_place(|| state_location(&self.invocation()));
+        let location = location.ok_or(Failure::Silent(FAILURE))?;
+        if !location.is_supported() {
+            output::note("warning: this configuration has no stack, and its backend is not read");
+            return Ok(None);
+        }
+        location.read_objects().await.map_err(|reason| {
+            let problem = "this configuration has no stack, and Terraform's state cannot be read";
+            Failure::new(format!("{problem}: {reason}"))
+        })
+    }
+
+    /// Like [`Self::with_stack`], but ignores Terraform's state.
+    async fn with_own_stack<T>(
         &self,
         purpose: Purpose,
         operation: impl AsyncFnOnce(&Session, &StackName) -> Outcome<T>,
     ) -> Outcome<Option<T>> {
         let ctx = self.ctx;
         let identity = configuration::identify(ctx, Path::new("."), &self.variables)?;
+        let absent = || configuration::require_lasting_state(ctx, &identity).map(|()| None);
         if !ctx.has_endpoints() && !Embedded::exists() {
-            return Ok(None);
+            return absent();
         }
         let session = ctx.open(purpose).await?;
         let outcome = async {
             let (client, choice) = (&session.client, Choice::ByIdentity);
             let found = configuration::select_stack(client, ctx.namespace(), &identity, &choice);
             let found = found.await?;
-            if !found.exists {
-                return Ok(None);
+            if found.exists {
+                return operation(&session, &ctx.stack(&found.name)).await.map(Some);
             }
-            operation(&session, &ctx.stack(&found.name)).await.map(Some)
+            if let Some(stack) = found.related.iter().find(|stack| !stack.is_distinct) {
+                let hint = configuration::related_hint(stack);
+                return Err(Failure::with_hint("this configuration has no stack", hint));
+            }
+            absent()
         }
         .await;
         session.close().await;

@@ -3,12 +3,14 @@
 //! A block is deferred if its `count`, `for_each` or provider configuration depends on values that
 //! are known only after an apply.
 
+use std::cell::Cell;
 use std::path::Path;
 
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, Error, Goal, RequestId, StackName};
+use anneal_tofu::text::Applied;
 
 use super::change::{Change, has_setting};
-use super::{print, running};
+use super::{compatible, print, running};
 use crate::cli::OutputFormat;
 use crate::command::configuration::{self, PlanFlags};
 use crate::command::plan::apply::{
@@ -35,6 +37,8 @@ struct Applier<'a> {
     session: &'a Session,
     execution: &'a Execution,
     has_color: bool,
+    /// The changes of the plans that have been applied so far.
+    total: Cell<Applied>,
 }
 
 /// Plans the configuration in `directory`, and applies the plan if the operator confirms.
@@ -47,6 +51,9 @@ pub(in crate::command::plan) async fn apply(
 ) -> Outcome {
     let mut change = Change::load(ctx, directory, args, flags)?;
     if !ctx.has_endpoints() && !Embedded::exists() {
+        if compatible::has_nothing_to_destroy(ctx, &mut change).await {
+            return compatible::report_nothing_to_destroy();
+        }
         if args.destroy {
             return Err(no_stack(&change));
         }
@@ -56,8 +63,12 @@ pub(in crate::command::plan) async fn apply(
     let session = ctx.open_or_create(Purpose::ChangeThenExecute).await?;
     let applier = Applier::new(ctx, &session, flags, execution);
     let outcome = async {
-        let plan = applier.plan_and_apply(&mut change).await?;
-        applier.apply_deferred(change.request, plan).await
+        let plan = match applier.plan_and_apply(&mut change).await? {
+            Some(plan) => plan,
+            None => return compatible::report_nothing_to_destroy(),
+        };
+        applier.apply_deferred(&mut change.request, plan).await?;
+        compatible::conclude(ctx, &session, &change.request, applier.total.get()).await
     }
     .await;
     session.close().await;
@@ -99,9 +110,10 @@ pub(in crate::command::plan) async fn apply_saved(
         check_cluster(&session, &saved.cluster_id, path).await?;
         applier.review(&request, &plan).await?;
         match applier.submit(&request, &plan).await? {
-            Submitted::Applied => applier.apply_deferred(request, plan).await,
-            Submitted::Stale(failure) => Err(failure),
+            Submitted::Applied => applier.apply_deferred(&mut request, plan).await?,
+            Submitted::Stale(failure) => return Err(failure),
         }
+        compatible::conclude(ctx, &session, &request, applier.total.get()).await
     }
     .await;
     session.close().await;
@@ -193,16 +205,21 @@ impl<'a> Applier<'a> {
             session,
             execution,
             has_color: flags.color(),
+            total: Cell::default(),
         }
     }
 
     /// Plans `change`, asks for confirmation, and applies the plan. With `--yes`, plans again if
-    /// the plan has become stale. Returns the plan that was applied.
-    async fn plan_and_apply(&self, change: &mut Change) -> Outcome<ConfigurationPlan> {
+    /// the plan has become stale. Returns the plan that was applied, or `None` if a compatible
+    /// command has nothing to destroy.
+    async fn plan_and_apply(&self, change: &mut Change) -> Outcome<Option<ConfigurationPlan>> {
         let attempts = self.execution.max_attempts();
         let mut attempt = 1;
         loop {
             change.select_stack(self.session, true).await?;
+            if compatible::has_nothing_to_destroy(self.ctx, change).await {
+                return Ok(None);
+            }
             if !change.stack_exists && has_setting(&change.request, |it| it.destroy) {
                 return Err(no_stack(change));
             }
@@ -218,7 +235,7 @@ impl<'a> Applier<'a> {
             };
             self.review(&change.request, &plan).await?;
             match self.submit(&change.request, &plan).await? {
-                Submitted::Applied => return Ok(plan),
+                Submitted::Applied => return Ok(Some(plan)),
                 Submitted::Stale(failure) if attempt >= attempts => return Err(failure),
                 Submitted::Stale(_) => attempt += 1,
             }
@@ -233,10 +250,10 @@ impl<'a> Applier<'a> {
     /// already been applied.
     async fn apply_deferred(
         &self,
-        mut request: ConfigurationRequest,
+        request: &mut ConfigurationRequest,
         mut applied: ConfigurationPlan,
     ) -> Outcome {
-        if destroys_stack(&request) {
+        if destroys_stack(request) {
             return Ok(());
         }
         // `request` is reused for the follow-up plans, which must not import the state or replace
@@ -261,9 +278,9 @@ impl<'a> Applier<'a> {
                 ));
             }
             output::note("\nPlanning the deferred blocks.\n");
-            let plan = running::plan(self.session, &request).await?;
-            self.review_deferred(&request, &plan).await?;
-            if let Submitted::Stale(_) = self.submit(&request, &plan).await? {
+            let plan = running::plan(self.session, request).await?;
+            self.review_deferred(request, &plan).await?;
+            if let Submitted::Stale(_) = self.submit(request, &plan).await? {
                 return Err(incomplete(
                     "the remaining (deferred) changes were not applied, because the stack was \
                      modified after they were planned",
@@ -310,7 +327,14 @@ impl<'a> Applier<'a> {
             return Ok(());
         };
         let confirmation = self.execution.confirmation;
-        confirmation.require(self.session, &question).await
+        let Some(mode) = self.ctx.compatible.filter(|_| !confirmation.yes) else {
+            return confirmation.require(self.session, &question).await;
+        };
+        let ask = move || anneal_tofu::prompt::approve(mode, &question);
+        let answer = self
+            .session
+            .unless_interrupted(tokio::task::spawn_blocking(ask));
+        (answer.await?).unwrap_or_else(|_| Err(Failure::new("cancelled; nothing was changed")))
     }
 
     fn show(&self, plan: &ConfigurationPlan) -> Outcome {
@@ -379,6 +403,8 @@ impl<'a> Applier<'a> {
             session.start_executing();
             wait_quietly(ctx, session, change, goal, wait_mode).await?;
         }
+        self.total
+            .set(compatible::count(self.total.get(), &plan.summary));
         Ok(Submitted::Applied)
     }
 }

@@ -8,6 +8,7 @@ use std::path::Path;
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, StackName, Text, v1};
 use anneal_tfconfig::identity::{
     Choice, INCOMPLETE_BACKEND, Related, StackIdentity, conflicting_workspace, is_link_tag,
+    state_directory,
 };
 use anneal_tfconfig::publishing;
 use anneal_tfconfig::run::{RequestOptions, StorableVariables};
@@ -43,6 +44,8 @@ pub(super) struct Change {
     /// Whether a state is imported, or the user passed `--start-empty`.
     is_start_decided: bool,
     start: Start,
+    /// Set if the existing local state must not receive a new stack.
+    creation_refusal: Option<Failure>,
     pub(super) stack_exists: bool,
     /// If the stack does not exist, another stack that may already manage the same objects.
     pub(super) related: Option<Related>,
@@ -95,6 +98,11 @@ impl Change {
         }
         configuration::warn_about_unused_variables(ctx);
         let identity = prepared.stack;
+        let lasting_state = configuration::require_lasting_state(ctx, &identity);
+        let creation_refusal = match lasting_state {
+            Err(refusal) if !Embedded::exists() => return Err(refusal),
+            result => result.err(),
+        };
         let choice = match args.selection.stack.clone() {
             None => Choice::ByIdentity,
             Some(name) if flags.move_identity => Choice::Move(name),
@@ -119,7 +127,11 @@ impl Change {
         // checks for drift between commands. In that case, read every object before planning by
         // default.
         request.header.refresh = args.refresh.unwrap_or(!ctx.has_endpoints());
-        let has_local_state = ctx.has_endpoints() && Embedded::exists_in(directory);
+        let has_local_state = if ctx.has_endpoints() {
+            Embedded::exists_in(directory)
+        } else {
+            state_directory().is_some() && Embedded::exists_in(Path::new("."))
+        };
         let local_state = has_local_state.then(|| "the local state in .anneal".to_owned());
         let is_start_decided = state_file.is_some() || args.state.start_empty;
         let is_checked = ctx.compatible.is_some() && prepared.state_location.is_supported();
@@ -143,6 +155,7 @@ impl Change {
                 local_state,
                 has_objects: None,
             },
+            creation_refusal,
             stack_exists: false,
             related: None,
         })
@@ -157,6 +170,9 @@ impl Change {
         let found =
             configuration::select_stack(client, &header.namespace, &self.identity, &self.choice);
         let found = found.await?;
+        if let Some(refusal) = self.creation_refusal.take_if(|_| !found.exists) {
+            return Err(refusal);
+        }
         if let Some(name) = &self.ambiguous_name
             && found.exists
             && found.name != *name

@@ -2,6 +2,7 @@
 
 mod apply;
 mod change;
+mod compatible;
 mod print;
 mod running;
 
@@ -60,14 +61,14 @@ impl Plan {
         } else {
             change.consult_backend().await?;
             let plan = plan_without_stack(ctx, &change)?;
-            if change.request.terraform_state.is_none() {
+            if change.request.terraform_state.is_none() && ctx.compatible.is_none() {
                 crate::output::note(NO_STATE_NOTE);
             }
             plan
         };
         let printed = print::plan(ctx, &change, &plan).and_then(|()| match out {
             Some(path) if ctx.output_choice() == OutputChoice::Table => {
-                super::print_saved(&change.request.stack(), path)
+                super::print_saved(ctx, &change.request.stack(), path)
             }
             _ => Ok(()),
         });

@@ -51,6 +51,16 @@ impl Change {
         Ok(())
     }
 
+    /// Returns `false` only if no other state can have objects of the configuration.
+    pub(in crate::command::plan::directory) async fn may_have_other_objects(&mut self) -> bool {
+        let start = &mut self.start;
+        if start.purpose != BackendUse::None && start.location.read_objects().await == Ok(None) {
+            self.other_state = start.local_state.clone().or(start.location.leftover());
+            self.related.take_if(|stack| stack.is_distinct);
+        }
+        self.unused_state().is_some()
+    }
+
     /// Returns whether the backend has objects.
     async fn read_backend(&mut self) -> Outcome<bool> {
         let imports = self.start.purpose == BackendUse::Import;

@@ -1,0 +1,70 @@
+//! Ends an apply of the OpenTofu-compatible command line with the lines that wrappers parse.
+
+use anneal_client::{ConfigurationRequest, v1};
+use anneal_tfconfig::outputs;
+use anneal_tofu::text::{Applied, NOTHING_TO_DESTROY};
+
+use super::change::{Change, has_setting};
+use crate::command::configuration::fetch_outputs;
+use crate::context::{CliContext, Session};
+use crate::exit::{Failure, Outcome};
+use crate::output::Out;
+
+/// Adds the changes of an applied plan to `total`.
+pub(super) fn count(total: Applied, plan: &v1::PreviewSummary) -> Applied {
+    Applied {
+        imported: total.imported + plan.import,
+        added: total.added + plan.create + plan.replace,
+        changed: total.changed + plan.update,
+        destroyed: total.destroyed + plan.delete + plan.replace,
+        forgotten: total.forgotten + plan.forget,
+    }
+}
+
+/// Returns whether `change` destroys a stack that does not exist, and no other state has objects
+/// that the user may mean. OpenTofu counts that as a success.
+pub(super) async fn has_nothing_to_destroy(ctx: &CliContext, change: &mut Change) -> bool {
+    ctx.compatible.is_some()
+        && has_setting(&change.request, |settings| settings.destroy)
+        && !change.stack_exists
+        && !change.may_have_other_objects().await
+}
+
+pub(super) fn report_nothing_to_destroy() -> Outcome {
+    print(&format!(
+        "{NOTHING_TO_DESTROY}{}",
+        Applied::default().destroy_line()
+    ))
+}
+
+/// Prints the totals and the outputs, if the command is a compatible one.
+pub(super) async fn conclude(
+    ctx: &CliContext,
+    session: &Session,
+    request: &ConfigurationRequest,
+    total: Applied,
+) -> Outcome {
+    let Some(mode) = ctx.compatible else {
+        return Ok(());
+    };
+    if !has_setting(request, |settings| settings.destroy) {
+        let found = fetch_outputs(session, &request.stack(), None, false).await?;
+        return print(&total.apply_lines(&outputs::listing(&found)));
+    }
+    print(&total.destroy_line())?;
+    if total.forgotten > 0 && !mode.suppress_forget_errors {
+        return Err(Failure::with_hint(
+            format!(
+                "the destroy succeeded, but kept {} forgotten objects",
+                total.forgotten
+            ),
+            "to exit with code 0 in this case, pass -suppress-forget-errors",
+        ));
+    }
+    Ok(())
+}
+
+fn print(text: &str) -> Outcome {
+    let mut out = Out::new();
+    out.text(text).and_then(|()| out.finish())
+}

@@ -1,0 +1,132 @@
+//! The compatible commands that need more than a translation of their flags.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use anneal_tfconfig::{outputs, run};
+use anneal_tofu::command::{Apply, Init, Output, Workspace};
+use anneal_tofu::{migration, prompt, text, workspace};
+use tokio::task::block_in_place;
+
+use super::{Tofu, print};
+use crate::client_error::failure;
+use crate::command::{configuration, is_configuration_plan};
+use crate::embedded::{Embedded, Purpose};
+use crate::exit::{FAILURE, Failure, Outcome};
+use crate::output;
+
+impl Tofu<'_> {
+    pub(super) fn invocation(&self) -> run::Invocation {
+        let limits = self.ctx.template_limits();
+        configuration::invocation(self.ctx, Path::new("."), &self.variables, limits)
+    }
+
+    pub(super) async fn init(&self, init: &Init) -> Outcome {
+        if !run::is_configuration(Path::new(".")) {
+            return print("The directory has no configuration files, so nothing was installed.\n");
+        }
+        self.run_native("init", ".", &init.native).await?;
+        if init.backend {
+            let backend = block_in_place(|| run::backend_digest(&self.invocation()));
+            migration::record(self.mode.program, &backend, init.migrate_state)?;
+        }
+        print(&text::initialized(self.mode))
+    }
+
+    pub(super) async fn apply(&self, apply: &Apply) -> Outcome {
+        let Some(path) = &apply.saved_plan else {
+            let command = if apply.request_review {
+                "plan"
+            } else {
+                "apply"
+            };
+            return self.run_native(command, ".", &apply.native).await;
+        };
+        // `anneal apply` would also take a template, a directory or the name of a stack.
+        if !is_configuration_plan(path) {
+            return Err(Failure::with_hint(
+                format!(
+                    "{} is not an intact plan that Anneal has saved",
+                    path.display()
+                ),
+                format!(
+                    "nothing was changed; run: {} plan -out=FILE",
+                    self.mode.program
+                ),
+            ));
+        }
+        self.run_native("apply", &path.to_string_lossy(), &apply.native)
+            .await
+    }
+
+    /// Prompts for the required variables that have no value.
+    pub(super) async fn ask_for_variables(&mut self) -> Outcome {
+        let ctx = self.ctx;
+        let mut missing = block_in_place(|| run::missing_variables(&self.invocation()));
+        if !missing.is_empty() && ctx.has_endpoints() {
+            // A secret of the namespace can also set a variable. Leave any error to the plan.
+            ctx.with_session(Purpose::RequestOnly, async |client| {
+                for secret in client
+                    .list_secrets(ctx.namespace())
+                    .await
+                    .unwrap_or_default()
+                {
+                    missing.retain(|variable| secret.name != format!("TF_VAR_{}", variable.name));
+                }
+                Ok(())
+            })
+            .await?;
+        }
+        self.variables
+            .0
+            .extend(block_in_place(|| prompt::variables(&missing)));
+        Ok(())
+    }
+
+    pub(super) async fn output(&self, output: &Output) -> Outcome {
+        let (name, json) = (output.name.as_ref(), self.mode.json);
+        let prints_secrets = name.is_some() || json || output.show_sensitive;
+        let found = self.with_own_stack(Purpose::RequestOnly, async |session, stack| {
+            configuration::fetch_outputs(session, stack, name, prints_secrets).await
+        });
+        let mut found = match found.await? {
+            Some(found) => found,
+            // Terragrunt would replace missing outputs with mock values in the dependent units.
+            None => match self.terraform_state().await? {
+                Some(state) => outputs::of_state_file(&state).map_err(Failure::new)?,
+                None => Vec::new(),
+            },
+        };
+        for item in &mut found {
+            if !item.error.is_empty() {
+                output::note(&format!(
+                    "warning: output {} has no value: {}",
+                    item.name, item.error
+                ));
+            }
+            if output.show_sensitive && !json {
+                (item.sensitive, item.hidden) = (false, false);
+            }
+        }
+        if name.is_none() && !json && found.iter().all(outputs::is_null) {
+            return print(text::NO_OUTPUTS);
+        }
+        let text = configuration::format_outputs(&found, name, output.raw, json)?;
+        configuration::print_outputs(&text)
+    }
+
+    pub(super) async fn workspace(&self, command: &Workspace) -> Outcome {
+        let (ctx, mut stacks) = (self.ctx, BTreeMap::new());
+        if !matches!(command, Workspace::Show) && (ctx.has_endpoints() || Embedded::exists()) {
+            ctx.with_session(Purpose::RequestOnly, async |client| {
+                let all = client.list_stacks(Some(ctx.namespace()), false).all().await;
+                let (all, is_local) = (all.map_err(failure)?, !ctx.has_endpoints());
+                let found = block_in_place(|| run::workspaces(&self.invocation(), is_local, &all));
+                stacks = found.ok_or(Failure::Silent(FAILURE))?;
+                Ok(())
+            })
+            .await?;
+        }
+        print(&workspace::run(self.mode.program, command, &stacks)?)
+    }
+}

@@ -1,0 +1,207 @@
+//! Tests of the OpenTofu-compatible command line: prompts, exit codes, workspaces and the place of
+//! the state.
+
+use std::fs;
+use std::io::Write as _;
+use std::os::unix::process::CommandExt as _;
+use std::process::{Child, Command, Stdio};
+
+use tempfile::TempDir;
+
+use crate::program::{CliOutput, command};
+
+const MAIN: &str = r#"
+variable "name" { description = "The name." }
+resource "terraform_data" "a" { input = "${var.name}-${terraform.workspace}" }
+output "name" { value = terraform_data.a.output }
+"#;
+
+struct Estate(TempDir);
+
+impl Estate {
+    fn new(files: &[(&str, &str)]) -> Self {
+        let estate = Self(tempfile::tempdir().unwrap());
+        for (name, text) in files {
+            estate.write(name, text);
+        }
+        estate
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        let path = self.0.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+
+    fn tofu(&self, arguments: &str) -> Command {
+        let mut tofu = command();
+        for (name, _) in std::env::vars_os() {
+            if name.as_encoded_bytes().starts_with(b"TF_") {
+                tofu.env_remove(name);
+            }
+        }
+        tofu.arg0("/usr/local/bin/tofu").args(arguments.split(' '));
+        tofu.current_dir(self.0.path()).stdin(Stdio::piped());
+        tofu.stdout(Stdio::piped()).stderr(Stdio::piped());
+        tofu
+    }
+
+    fn run(&self, arguments: &str, input: &str) -> CliOutput {
+        let mut child = self.tofu(arguments).spawn().unwrap();
+        // The command may exit without reading its input.
+        let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
+        finish(child)
+    }
+
+    fn spawn_with_state_directory(&self, arguments: &str) -> Child {
+        let (mut tofu, directory) = (self.tofu(arguments), self.0.path().join("state"));
+        tofu.env("ANNEAL_STATE_DIR", directory).spawn().unwrap()
+    }
+}
+
+fn finish(child: Child) -> CliOutput {
+    child.wait_with_output().unwrap().into()
+}
+
+#[track_caller]
+fn expect(output: CliOutput, code: i32, text: &str) {
+    let stream = if code == 1 {
+        &output.stderr
+    } else {
+        &output.stdout
+    };
+    assert!(output.code == code && stream.contains(text), "{output:#?}");
+}
+
+#[test]
+fn prompts_exit_codes_and_closing_lines_follow_opentofu() {
+    let estate = Estate::new(&[("main.tf", MAIN)]);
+    let run = |arguments| estate.run(arguments, "");
+    assert_eq!(run("output -json").stdout, "{}\n");
+    expect(
+        run("destroy -var name=a"),
+        0,
+        "Destroy complete! Resources: 0 destroyed.",
+    );
+    expect(run("plan -bogus"), 1, "-bogus");
+    expect(estate.run("plan -input=false", "a\n"), 1, "name");
+    expect(
+        estate.run("apply -input=false -var name=a", "yes\n"),
+        1,
+        "-auto-approve",
+    );
+    expect(estate.run("apply", "a\nno\n"), 1, "cancelled");
+    let closing = "\nApply complete! Resources: 1 added, 0 changed, 0 destroyed.\n\nOutputs:\n\n\
+                   name = \"a-default\"\n";
+    expect(estate.run("apply", "a\nyes\n"), 0, closing);
+    expect(
+        run("plan -detailed-exitcode -var name=b -out saved"),
+        2,
+        "tofu apply saved",
+    );
+    expect(run("apply main.tf"), 1, "not an intact plan");
+    expect(
+        run("apply -input=false -parallelism=2 saved"),
+        0,
+        "0 added, 1 changed",
+    );
+    assert_eq!(run("output -raw name").stdout, "b-default");
+    expect(
+        estate.run("destroy", "b\nyes\n"),
+        0,
+        "Destroy complete! Resources: 1 destroyed.",
+    );
+}
+
+#[test]
+fn a_workspace_exists_as_long_as_its_stack() {
+    let estate = Estate::new(&[("main.tf", MAIN), ("terraform.tfvars", "name = \"a\"")]);
+    let run = |arguments| estate.run(arguments, "");
+    expect(run("workspace select prod"), 1, "doesn't exist");
+    expect(run("workspace new .."), 1, "invalid");
+    expect(run("workspace select -or-create prod"), 0, "Created");
+    expect(run("apply -auto-approve"), 0, "a-prod");
+    fs::remove_dir_all(estate.0.path().join(".terraform")).unwrap();
+    assert_eq!(run("workspace list").stdout, "* default\n  prod\n\n");
+    expect(run("workspace delete -force prod"), 1, "may manage objects");
+    expect(run("workspace select prod"), 0, "Switched");
+    expect(run("destroy -auto-approve"), 0, "1 destroyed");
+    expect(run("workspace select default"), 0, "Switched");
+    expect(run("workspace delete prod"), 0, "Deleted");
+}
+
+#[test]
+fn terragrunt_units_share_a_state_directory_and_survive_their_cache() {
+    let estate = Estate::new(&[]);
+    let copy = |unit: &str, hash: &str| {
+        let cache = format!("{unit}/vpc/.terragrunt-cache/{hash}/module");
+        estate.write(&format!("{unit}/vpc/terragrunt.hcl"), "inputs = {}");
+        estate.write(&format!("{cache}/terragrunt.hcl"), "inputs = {}");
+        estate.write(&format!("{cache}/main.tf"), MAIN);
+        estate.write(
+            &format!("{cache}/terraform.tfvars"),
+            &format!("name = {unit:?}"),
+        );
+        format!("-chdir={cache}")
+    };
+    let apply = |unit| format!("{} apply -auto-approve", copy(unit, "first"));
+    expect(estate.run(&apply("dev"), ""), 1, "ANNEAL_STATE_DIR");
+    let applies = ["dev", "prod"].map(|unit| estate.spawn_with_state_directory(&apply(unit)));
+    for child in applies {
+        expect(finish(child), 0, "1 added");
+    }
+    for unit in ["dev", "prod"] {
+        fs::remove_dir_all(estate.0.path().join(unit).join("vpc/.terragrunt-cache")).unwrap();
+        let plan = format!("{} plan -detailed-exitcode", copy(unit, "second"));
+        expect(
+            finish(estate.spawn_with_state_directory(&plan)),
+            0,
+            "No changes.",
+        );
+    }
+    // Another unit's `download_dir` is this unit's cache.
+    let plan = format!("{} plan", copy("dev", "other"));
+    estate.write("dev/vpc/.terragrunt-cache/other/module/terragrunt.hcl", "");
+    expect(
+        finish(estate.spawn_with_state_directory(&plan)),
+        1,
+        "which unit",
+    );
+}
+
+#[test]
+fn a_remote_backend_needs_a_lasting_state() {
+    let backend = "terraform {\n  backend \"pg\" { conn_str = \"postgres://db.invalid/a\" }\n}";
+    let estate = Estate::new(&[("main.tf", backend)]);
+    for arguments in [
+        "apply -auto-approve -start-empty",
+        "plan -out=saved",
+        "output -json",
+    ] {
+        expect(estate.run(arguments, ""), 1, "ANNEAL_STATE_DIR");
+    }
+    assert!(!estate.0.path().join(".anneal").exists());
+    expect(
+        estate.run("init -force-copy", ""),
+        0,
+        "successfully initialized",
+    );
+    let moved = "init -migrate-state -backend-config=schema_name=other";
+    expect(estate.run(moved, ""), 1, "cannot migrate");
+}
+
+#[test]
+fn a_state_that_was_not_imported_does_not_count_as_empty() {
+    let state = r#"{"version": 4, "serial": 1, "lineage": "l", "terraform_version": "1.11.0",
+        "outputs": {"name": {"value": "old", "type": "string"}},
+        "resources": [{"mode": "managed", "type": "terraform_data", "name": "a",
+            "provider": "provider[\"terraform.io/builtin/terraform\"]",
+            "instances": [{"schema_version": 0, "attributes": {"id": "1"}}]}]}"#;
+    let estate = Estate::new(&[("main.tf", MAIN), ("terraform.tfstate", state)]);
+    assert_eq!(estate.run("output -raw name", "").stdout, "old");
+    expect(
+        estate.run("destroy -auto-approve -var name=a", ""),
+        1,
+        "terraform.tfstate",
+    );
+}

@@ -1,0 +1,34 @@
+//! The location of the local state, and whether a configuration may keep its stack there.
+
+use std::path::{Path, PathBuf};
+
+use super::{setting, terragrunt};
+
+/// Where the user expects the state of a configuration to be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Storage {
+    /// In or near the directory of the root module.
+    Directory,
+    /// In a remote backend or at an absolute path, so the directory may be a disposable checkout.
+    Backend,
+    /// Anywhere but in the directory, which is in Terragrunt's cache.
+    Cache,
+}
+
+/// Returns `ANNEAL_STATE_DIR`, which holds the local state of all configurations.
+pub fn state_directory() -> Option<PathBuf> {
+    setting("ANNEAL_STATE_DIR").map(PathBuf::from)
+}
+
+/// Returns why `ANNEAL_STATE_DIR` cannot be used, if the variable is set.
+pub fn state_directory_problem() -> Option<&'static str> {
+    problem(&state_directory()?)
+}
+
+fn problem(directory: &Path) -> Option<&'static str> {
+    if directory.is_relative() {
+        // Terragrunt and `-chdir` change the working directory.
+        return Some("ANNEAL_STATE_DIR must be an absolute path");
+    }
+    terragrunt::is_cached(directory).then_some("ANNEAL_STATE_DIR must not be in Terragrunt's cache")
+}

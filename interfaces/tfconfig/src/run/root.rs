@@ -1,0 +1,103 @@
+//! Answers questions that need only the root module, without installing anything.
+
+use std::collections::BTreeMap;
+
+use anneal_proto::v1::Stack;
+
+use super::{Invocation, VariableOption, enter, evaluate, report};
+use crate::backend::StateLocation;
+use crate::identity::{Choice, DEFAULT_WORKSPACE, workspace_of};
+
+/// A variable of the root module that has neither a default nor a value.
+#[derive(Debug)]
+pub struct MissingVariable {
+    pub name: String,
+    pub description: Option<String>,
+    /// Whether the variable is sensitive or ephemeral.
+    pub is_secret: bool,
+}
+
+/// Lists the variables that a plan would miss. Returns none if the configuration or a variable has
+/// an error, which the plan reports.
+///
+/// Blocks, and changes the working directory of the process to the root module.
+pub fn missing_variables(invocation: &Invocation) -> Vec<MissingVariable> {
+    // A pipe, such as the shell's `<(...)`, can be read only once.
+    let is_pipe = |option: &_| matches!(option, VariableOption::File(path) if !path.is_file());
+    if invocation.variables.iter().any(is_pipe) {
+        return Vec::new();
+    }
+    let list = || {
+        let (root, inputs) = enter(invocation).ok()?.valid_root()?;
+        let variables = root.variables.values();
+        let missing = variables
+            .filter(|variable| variable.default.is_none() && !inputs.contains_key(&variable.name))
+            .map(|variable| MissingVariable {
+                name: variable.name.to_string(),
+                description: variable.description.clone(),
+                is_secret: variable.sensitive || variable.ephemeral,
+            });
+        Some(missing.collect())
+    };
+    evaluate(invocation, list).unwrap_or_default()
+}
+
+/// Finds the configuration's stacks among `stacks`, and returns their names by workspace. Returns
+/// `None` after printing errors.
+///
+/// Blocks, and changes the working directory of the process to the root module.
+pub fn workspaces(
+    invocation: &Invocation,
+    is_local: bool,
+    stacks: &[Stack],
+) -> Option<BTreeMap<String, String>> {
+    let list = || {
+        let mut session = enter(invocation)?;
+        let (root, inputs) = session.root()?;
+        // The identity is a digest, so test the workspace that each stack's readable tag names.
+        let mut found: BTreeMap<_, _> = (stacks.iter().filter_map(workspace_of))
+            .map(|workspace| (workspace.to_owned(), String::new()))
+            .collect();
+        found.retain(|workspace, name| {
+            session.identity.workspace.clone_from(workspace);
+            let identity = session.stack_identity(&root, &inputs, is_local).ok();
+            match identity.map(|identity| identity.select(stacks, &Choice::ByIdentity)) {
+                Some(Ok(selection)) => {
+                    *name = selection.name;
+                    selection.exists
+                }
+                _ => false,
+            }
+        });
+        Ok(found)
+    };
+    evaluate(invocation, || {
+        list().map_err(|errors: Vec<_>| report::print(&errors)).ok()
+    })
+}
+
+/// Returns where Terraform keeps the configuration's state. Returns `None` after printing errors.
+///
+/// Blocks, and changes the working directory of the process to the root module.
+pub fn state_location(invocation: &Invocation) -> Option<StateLocation> {
+    evaluate(invocation, || {
+        let location = enter(invocation).and_then(|session| {
+            let (root, inputs) = session.root()?;
+            Ok(session.state_location(&root, &inputs))
+        });
+        location.map_err(|errors| report::print(&errors)).ok()
+    })
+}
+
+/// Returns a digest that changes when the backend's settings select other states. The digest is
+/// empty if the settings are not known yet.
+///
+/// Blocks, and changes the working directory of the process to the root module.
+pub fn backend_digest(invocation: &Invocation) -> String {
+    let digest = || {
+        let mut session = enter(invocation).ok()?;
+        session.identity.workspace = DEFAULT_WORKSPACE.into();
+        Some(session.identify(false).ok()?.state_digest())
+    };
+    evaluate(invocation, digest).unwrap_or_default()
+}

@@ -1,0 +1,76 @@
+//! The lines that scripts and wrappers look for in the output of a command.
+
+use std::fmt::Write as _;
+use std::path::Path;
+
+use crate::Mode;
+
+pub const NOTHING_TO_DESTROY: &str = "No changes. No objects need to be destroyed.\n";
+
+pub const NO_OUTPUTS: &str = "Warning: No outputs found\n\nThe state has no outputs. An `output` \
+    block gets its value from the next apply.\n";
+
+pub const NO_LOCK: &str = "There is no lock to release. Anneal rejects a stale plan instead of \
+    locking the state,\nso an interrupted command never blocks the next one.\n";
+
+/// Returns the last line of `init`.
+pub fn initialized(mode: Mode) -> String {
+    format!(
+        "\n{} has been successfully initialized!\n",
+        mode.program.product()
+    )
+}
+
+/// Returns the last lines of `plan -out`.
+pub fn saved_plan(mode: Mode, path: &Path) -> String {
+    if mode.in_automation {
+        return String::new();
+    }
+    let (program, path) = (mode.program, path.to_string_lossy());
+    let word = shell_words::quote(&path);
+    format!(
+        "\nSaved the plan to: {path}\n\nTo apply exactly this plan, run:\n  {program} apply {word}\n"
+    )
+}
+
+/// The numbers of objects that an apply has changed. A replacement is added and destroyed.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Applied {
+    pub imported: u64,
+    pub added: u64,
+    pub changed: u64,
+    pub destroyed: u64,
+    pub forgotten: u64,
+}
+
+impl Applied {
+    /// Returns the last line of `destroy`.
+    pub fn destroy_line(self) -> String {
+        format!(
+            "\nDestroy complete! Resources: {} destroyed.\n",
+            self.destroyed
+        )
+    }
+
+    /// Returns the last lines of `apply`. `outputs` has a line for each output.
+    pub fn apply_lines(self, outputs: &str) -> String {
+        let mut text = "\nApply complete! Resources: ".to_owned();
+        if self.imported > 0 {
+            let _ = write!(text, "{} imported, ", self.imported);
+        }
+        let (added, changed, destroyed) = (self.added, self.changed, self.destroyed);
+        let _ = write!(
+            text,
+            "{added} added, {changed} changed, {destroyed} destroyed"
+        );
+        if self.forgotten > 0 {
+            let _ = write!(text, ", {} forgotten", self.forgotten);
+        }
+        let heading = if outputs.is_empty() {
+            ""
+        } else {
+            "\nOutputs:\n\n"
+        };
+        format!("{text}.\n{heading}{outputs}")
+    }
+}

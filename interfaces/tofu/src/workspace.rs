@@ -1,0 +1,145 @@
+//! Lists, creates, selects and deletes the workspaces of the working directory.
+//!
+//! A workspace gets its stack from the first apply. Until then, only an empty file in the data
+//! directory records that the workspace exists.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::{env, fs, io};
+
+use anneal_output::exit::{Failure, Outcome};
+use anneal_tfconfig::identity::{DEFAULT_WORKSPACE, Identity, data_dir};
+
+use crate::Program;
+use crate::command::Workspace;
+
+/// The directory in which Terraform's `local` backend keeps the states of workspaces.
+const TERRAFORM_STATES: &str = "terraform.tfstate.d";
+
+/// Returns the name of the selected workspace.
+pub fn selected() -> Outcome<String> {
+    let identity = Identity::of(Path::new("."));
+    let failed = |error| Failure::new(format!("cannot find the selected workspace: {error}"));
+    Ok(identity.map_err(failed)?.workspace)
+}
+
+/// Runs `command`, and returns its output. `stacks` holds the name of each workspace's stack.
+pub fn run(
+    program: Program,
+    command: &Workspace,
+    stacks: &BTreeMap<String, String>,
+) -> Outcome<String> {
+    let selected = selected()?;
+    let overridden = env::var("TF_WORKSPACE").is_ok_and(|name| !name.is_empty());
+    let mut names = BTreeSet::from_iter(stacks.keys().cloned());
+    names.extend(entries(&records())?);
+    names.extend(entries(Path::new(TERRAFORM_STATES))?);
+    names.extend((!overridden).then(|| selected.clone()));
+    names.remove(DEFAULT_WORKSPACE);
+    let names = Vec::from_iter([DEFAULT_WORKSPACE.to_owned()].into_iter().chain(names));
+    let missing = |name| {
+        let hint = format!("to create the workspace, run: {program} workspace new {name}");
+        Failure::with_hint(format!("Workspace \"{name}\" doesn't exist."), hint)
+    };
+    match command {
+        Workspace::Show => Ok(format!("{selected}\n")),
+        Workspace::List => {
+            let mark = |name| if name == &selected { '*' } else { ' ' };
+            let lines = names.iter().map(|name| format!("{} {name}\n", mark(name)));
+            Ok(String::from_iter(lines) + "\n")
+        }
+        Workspace::New(name) | Workspace::Select { name, .. }
+            if overridden && *name != selected =>
+        {
+            let message =
+                format!("TF_WORKSPACE selects the workspace {selected} instead of {name}");
+            Err(Failure::with_hint(message, "change or unset TF_WORKSPACE"))
+        }
+        Workspace::New(name) if names.contains(name) => {
+            Err(Failure::new(format!("Workspace \"{name}\" already exists")))
+        }
+        Workspace::Select { name, .. } if names.contains(name) => {
+            select(name).map(|()| format!("Switched to workspace \"{name}\".\n"))
+        }
+        Workspace::Select {
+            name,
+            or_create: false,
+        } => Err(missing(name)),
+        Workspace::New(name) | Workspace::Select { name, .. } => {
+            select(name).map(|()| format!("Created and switched to workspace \"{name}\"!\n"))
+        }
+        Workspace::Delete(name) if !names.contains(name) => Err(missing(name)),
+        Workspace::Delete(name) => delete(program, name, &selected, stacks.get(name)),
+    }
+}
+
+fn delete(program: Program, name: &str, selected: &str, stack: Option<&String>) -> Outcome<String> {
+    let refuse = |reason: &str, hint: String| {
+        Err(Failure::with_hint(
+            format!("cannot delete the workspace {name}: {reason}"),
+            hint,
+        ))
+    };
+    if name == DEFAULT_WORKSPACE {
+        return Err(Failure::new("cannot delete the default workspace"));
+    }
+    if name == selected {
+        return refuse(
+            "the workspace is selected",
+            format!("run: {program} workspace select default"),
+        );
+    }
+    if let Some(stack) = stack {
+        let hint = format!(
+            "to delete the objects, run `{program} destroy` in the workspace\n  to keep the \
+             objects, run: anneal stack abandon {stack} --wait"
+        );
+        return refuse(&format!("its stack {stack} may manage objects"), hint);
+    }
+    if Path::new(TERRAFORM_STATES).join(name).exists() {
+        let hint = format!("if that state is obsolete, remove {TERRAFORM_STATES}/{name}");
+        return refuse("Terraform has a state for the workspace", hint);
+    }
+    let path = records().join(name);
+    fs::remove_file(&path).map_err(|error| failed("remove", &path, &error))?;
+    Ok(format!("Deleted workspace \"{name}\"!\n"))
+}
+
+fn select(name: &str) -> Outcome {
+    let is_allowed =
+        |character: char| character.is_ascii_alphanumeric() || "-_.~$&+=:".contains(character);
+    if name.trim_matches('.').is_empty() || !name.chars().all(is_allowed) {
+        let message = format!("invalid workspace name {name:?}");
+        return Err(Failure::with_hint(
+            message,
+            "use letters, digits, `-`, `_` and `.`",
+        ));
+    }
+    // The record also keeps the workspace after its stack has been destroyed.
+    write(&records().join(name), "")?;
+    write(&data_dir().join("environment"), name)
+}
+
+fn records() -> PathBuf {
+    data_dir().join("anneal-workspaces")
+}
+
+fn entries(directory: &Path) -> Outcome<Vec<String>> {
+    let name = |entry: io::Result<fs::DirEntry>| Ok(entry?.file_name().display().to_string());
+    match fs::read_dir(directory).and_then(|entries| entries.map(name).collect()) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        result => result.map_err(|error| failed("read", directory, &error)),
+    }
+}
+
+/// Writes atomically, because an empty `environment` file would select the default workspace.
+pub(crate) fn write(path: &Path, text: &str) -> Outcome {
+    let durability = anneal_atomic_file::Durability::Content;
+    (path.parent().map_or(Ok(()), fs::create_dir_all))
+        .and_then(|()| anneal_atomic_file::write(path, text.as_bytes(), durability))
+        .map_err(|error| failed("write", path, &error))
+}
+
+fn failed(verb: &str, path: &Path, error: &io::Error) -> Failure {
+    Failure::new(format!("cannot {verb} {}: {error}", path.display()))
+}
