@@ -3,6 +3,7 @@
 //! The crate sends no request to a cluster. The CLI translates each [`Command`] to its own commands.
 
 pub mod command;
+mod edit;
 pub mod fmt;
 mod help;
 pub mod migration;

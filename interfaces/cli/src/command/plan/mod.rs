@@ -14,6 +14,7 @@ use anneal_client::StackName;
 use clap::Args;
 
 use self::args::ChangeArgs;
+pub(crate) use self::directory::Edited;
 use self::file::SavedPlan;
 pub(crate) use self::file::is_configuration_plan;
 use self::request::PlanRequest;

@@ -124,7 +124,11 @@ fn requirement(approval: Approval, namespace: &str, stack: &str, alternative: &s
 fn submission_alternative(header: &v1::SubmitHeader) -> String {
     let (namespace, stack) = (&header.namespace, &header.name);
     let destroys = header.configuration.as_ref().is_some_and(|it| it.destroy);
+    let edits = (header.configuration.as_ref()).is_some_and(|it| !it.state_edits.is_empty());
     match header.verb() {
+        _ if edits => "repeat the command with -request-review. Once the review is approved, run \
+                       `anneal review apply ID`"
+            .to_owned(),
         v1::Verb::Delete => Unplanned::Delete.alternative(namespace, stack),
         v1::Verb::Rollback => Unplanned::Rollback(header.to_revision).alternative(namespace, stack),
         _ => format!(

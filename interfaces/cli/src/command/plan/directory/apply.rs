@@ -177,7 +177,7 @@ fn is_outdated(error: &Error) -> bool {
 
 /// Checks whether the cluster rejected a plan as out of date, for example because the stack changed
 /// after planning. If so, returns the error to show to the user.
-fn staleness(error: &Error, stack: &StackName) -> Option<Failure> {
+pub(super) fn staleness(error: &Error, stack: &StackName) -> Option<Failure> {
     if matches!(error, Error::BaseMoved(_) | Error::AlreadyExists(_)) {
         return Some(stale_plan(stack));
     }

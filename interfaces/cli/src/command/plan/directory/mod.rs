@@ -3,6 +3,7 @@
 mod apply;
 mod change;
 mod compatible;
+mod edit;
 mod print;
 mod running;
 
@@ -13,6 +14,7 @@ use anneal_node::submit::SubmitError;
 
 pub(super) use self::apply::{apply, apply_saved, refuse_duplicates};
 use self::change::Change;
+pub(crate) use self::edit::Edited;
 pub(super) use self::print::rejection;
 use super::{Plan, cluster_id, file};
 use crate::cli::OutputChoice;
@@ -26,12 +28,16 @@ const NO_STATE_NOTE: &str = "note: this directory has no local state, so the pla
 impl Plan {
     /// Requests a review of the plan for the directory `path`. Returns whether the plan has changes.
     pub(super) async fn review_directory(self, ctx: &CliContext, path: &Path) -> Outcome<bool> {
+        let change = Change::load(ctx, path, &self.change, &self.configuration)?;
+        self.review_change(ctx, change).await
+    }
+
+    async fn review_change(self, ctx: &CliContext, mut change: Change) -> Outcome<bool> {
         if !ctx.has_endpoints() || ctx.output_choice() == OutputChoice::TerraformJson {
             let problem = "--request-review needs --endpoints, and cannot be combined with -o \
                            terraform-json";
             return Err(Failure::Usage(problem.into()));
         }
-        let mut change = Change::load(ctx, path, &self.change, &self.configuration)?;
         let session = ctx.open(Purpose::RequestOnly).await?;
         let outcome = async {
             change.select_stack(&session, true).await?;

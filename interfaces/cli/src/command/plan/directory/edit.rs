@@ -1,0 +1,105 @@
+//! Applies a plan that only edits the state of a Terraform configuration.
+
+use std::path::Path;
+
+use anneal_client::{ConfigurationRequest, Goal, RequestId, v1};
+
+use super::apply::staleness;
+use super::change::Change;
+use super::{Plan, print, running};
+use crate::cli::WaitMode;
+use crate::command::plan::apply::MAX_ATTEMPTS;
+use crate::context::{CliContext, Session};
+use crate::embedded::{Embedded, Purpose};
+use crate::exit::Outcome;
+use crate::follow::{CommittedChange, wait_quietly};
+
+/// The result of an edit.
+pub(crate) enum Edited {
+    NoStack,
+    ReviewRequested,
+    /// The resources that the edit has changed, or would change in a dry run.
+    Resources(Vec<v1::PreviewResource>),
+}
+
+impl Plan {
+    /// Plans `edits` for the working directory, and applies the plan without a prompt.
+    pub(crate) async fn edit_state(
+        self,
+        ctx: &CliContext,
+        edits: Vec<v1::StateEdit>,
+        is_dry_run: bool,
+    ) -> Outcome<Edited> {
+        let imports = (edits.iter()).any(|edit| edit.kind() == v1::state_edit::Kind::Import);
+        let mut change = Change::load(ctx, Path::new("."), &self.change, &self.configuration)?;
+        let settings = change.request.header.configuration.get_or_insert_default();
+        settings.state_edits = edits;
+        if !imports {
+            change.request.files.clear();
+        }
+        if self.request_review && !is_dry_run {
+            self.review_change(ctx, change).await?;
+            return Ok(Edited::ReviewRequested);
+        }
+        if !ctx.has_endpoints() && !Embedded::exists() {
+            if !imports {
+                return Ok(Edited::NoStack);
+            }
+            change.refuse_duplicates()?;
+        }
+        let session = ctx.open_or_create(Purpose::ChangeThenExecute).await?;
+        let outcome = async {
+            let mut attempt = 0;
+            loop {
+                attempt += 1;
+                change.select_stack(&session, true).await?;
+                if !change.stack_exists && !imports {
+                    return Ok(Edited::NoStack);
+                }
+                change.refuse_duplicates()?;
+                let is_last = attempt == MAX_ATTEMPTS;
+                let edited = try_edit(ctx, &session, &change.request, is_dry_run, is_last);
+                if let Some(resources) = edited.await? {
+                    return Ok(Edited::Resources(resources));
+                }
+            }
+        }
+        .await;
+        session.close().await;
+        outcome
+    }
+}
+
+/// Returns `None` if the plan has become stale, unless this is the last attempt.
+async fn try_edit(
+    ctx: &CliContext,
+    session: &Session,
+    request: &ConfigurationRequest,
+    is_dry_run: bool,
+    is_last: bool,
+) -> Outcome<Option<Vec<v1::PreviewResource>>> {
+    let plan = running::plan(session, request).await?;
+    if is_dry_run || plan.resources.is_empty() {
+        return Ok(Some(plan.resources));
+    }
+    print::require_applicable(&plan)?;
+    print::warnings(&plan);
+    let (stack, request_id) = (&request.stack(), RequestId::fresh());
+    let reply = (session.client).apply_configuration(&request_id, request, &plan);
+    let reply = match session.unless_interrupted(reply).await? {
+        Ok(reply) => reply,
+        Err(error) => {
+            return match staleness(&error, stack) {
+                Some(_) if !is_last => Ok(None),
+                failure => Err(failure.unwrap_or_else(|| print::rejection(error))),
+            };
+        }
+    };
+    let mut change = CommittedChange::submitted(stack, &reply);
+    change.refresh_external = false;
+    let revision = reply.revision;
+    let goal = Goal::Converged { revision };
+    session.start_executing();
+    wait_quietly(ctx, session, change, goal, WaitMode::Unlimited).await?;
+    Ok(Some(plan.resources))
+}

@@ -1,0 +1,96 @@
+//! The output of the commands that edit the state. Scripts match these lines, so they are OpenTofu's.
+
+use std::collections::BTreeSet;
+
+use anneal_hcl_config::address::{InstanceAddress, ModuleInstance, Target};
+use anneal_output::exit::{Failure, Outcome};
+
+use crate::command::EditAction;
+
+const LIST_HINT: &str = "nothing was changed; to see the addresses, run `state list`";
+
+impl EditAction {
+    /// Returns what to print after the edit. `changed` holds the addresses of the edited objects,
+    /// after any move, and is `None` if the stack does not exist.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the command needed an object, and found none.
+    pub fn report(&self, changed: Option<&[InstanceAddress]>) -> Outcome<String> {
+        match (self, changed) {
+            (Self::Import { address, id }, _) => Ok(format!(
+                "{address}: Importing from ID {id:?}...\n{address}: Import prepared!\n\n\
+                 Import successful!\n"
+            )),
+            (Self::Taint { .. }, Some([address])) => Ok(format!(
+                "Resource instance {address} has been marked as tainted.\n"
+            )),
+            (Self::Untaint { .. }, Some([address])) => Ok(format!(
+                "Resource instance {address} has been successfully untainted.\n"
+            )),
+            (
+                Self::Taint {
+                    address,
+                    allow_missing,
+                }
+                | Self::Untaint {
+                    address,
+                    allow_missing,
+                },
+                _,
+            ) => missing(address, *allow_missing),
+            (_, None) => Err(Failure::with_hint(
+                "No state file was found!",
+                "this configuration has no stack: check the workspace and ANNEAL_ENDPOINTS",
+            )),
+            (Self::Move { from, to, dry_run }, Some(moved)) => {
+                let verb = if *dry_run { "Would move" } else { "Move" };
+                let moves = moves(from, to, moved).into_iter();
+                let lines =
+                    Vec::from_iter(moves.map(|(old, new)| format!("{verb} {old:?} to {new:?}\n")));
+                let total = format!("Successfully moved {} object(s).\n", lines.len());
+                Ok(lines.concat() + if *dry_run { "" } else { &total })
+            }
+            (Self::Remove { dry_run: true, .. }, Some([])) => {
+                Ok("Would have removed nothing.\n".to_owned())
+            }
+            (Self::Remove { .. }, Some([])) => Err(Failure::with_hint(
+                "Invalid target address: No matching objects found",
+                LIST_HINT,
+            )),
+            (Self::Remove { dry_run, .. }, Some(removed)) => {
+                let verb = if *dry_run { "Would remove" } else { "Removed" };
+                let lines =
+                    Vec::from_iter(removed.iter().map(|address| format!("{verb} {address}\n")));
+                let total = format!(
+                    "Successfully removed {} resource instance(s).\n",
+                    lines.len()
+                );
+                Ok(lines.concat() + if *dry_run { "" } else { &total })
+            }
+        }
+    }
+}
+
+fn missing(address: &str, is_allowed: bool) -> Outcome<String> {
+    let problem = format!("No such resource instance: the state has no object at {address}");
+    if is_allowed {
+        Ok(format!("Warning: {problem}\n"))
+    } else {
+        Err(Failure::with_hint(problem, LIST_HINT))
+    }
+}
+
+/// Returns the old and the new address of each module that has moved, or else of the resource.
+fn moves(from: &str, to: &str, moved: &[InstanceAddress]) -> Vec<(String, String)> {
+    let (Ok(Target::Module(old)), Ok(Target::Module(new))) = (from.parse(), to.parse()) else {
+        return vec![(from.to_owned(), to.to_owned())];
+    };
+    let modules = BTreeSet::from_iter(moved.iter().map(|address| &address.module));
+    let pairs = modules.into_iter().map(|module| {
+        let inner = module.steps().iter().skip(new.steps().len()).cloned();
+        let source = old.join(&ModuleInstance::from_iter(inner));
+        (source.to_string(), module.to_string())
+    });
+    pairs.collect()
+}
