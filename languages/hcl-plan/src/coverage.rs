@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use anneal_hcl_config::address::{ConfigResource, InstanceAddress, Target};
+use anneal_hcl_config::address::{AbsResource, ConfigResource, InstanceAddress, Target};
 
 use crate::state::StateObject;
 
@@ -60,12 +60,20 @@ pub struct Coverage {
     pub(crate) excludes: Vec<Target>,
     /// The blocks that `-exclude` leaves out with all their instances, directly or indirectly.
     pub(crate) excluded: BTreeSet<ConfigResource>,
+    /// In a destroy plan, the dependencies that stay only in the module instance of an excluded
+    /// object.
+    pub(crate) spared: BTreeSet<AbsResource>,
     /// The current addresses of objects whose move is postponed because the destination block is
     /// deferred or excluded. These objects are left out of this plan.
     pub(crate) unmoved: BTreeSet<InstanceAddress>,
 }
 
 impl Coverage {
+    /// Returns whether `-target` or `-exclude` limits the plan.
+    pub fn is_limited(&self) -> bool {
+        !(self.targets.is_empty() && self.excludes.is_empty())
+    }
+
     pub(crate) fn includes(&self, block: &ConfigResource) -> bool {
         !self.excluded.contains(block)
             && (self.includes_whole(block) || self.targets.iter().any(|it| it.may_contain(block)))
@@ -81,6 +89,7 @@ impl Coverage {
     pub(crate) fn excludes_instance(&self, address: &InstanceAddress) -> bool {
         !self.excludes.is_empty()
             && (self.excluded.contains(&address.config_resource())
+                || self.spared.contains(&address.abs_resource())
                 || self
                     .excludes
                     .iter()

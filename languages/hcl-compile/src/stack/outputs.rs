@@ -66,6 +66,7 @@ impl Compiler<'_> {
                     }),
             );
         }
+        outputs.extend(self.undeclared_outputs(exists));
         Ok((outputs, deferred))
     }
 
@@ -79,10 +80,10 @@ impl Compiler<'_> {
         retained: &BTreeSet<String>,
     ) -> Result<Vec<CompiledOutput>, Diagnostic> {
         let mut outputs = Vec::new();
+        let exists = |reference: &Reference| retained.contains(&reference.resource);
         for (name, output) in &self.context.config.root().module.outputs {
-            let stored = self.stored_output(name).filter(|(_, references)| {
-                (references.iter()).all(|reference| retained.contains(&reference.resource))
-            });
+            let stored = self.stored_output(name);
+            let stored = stored.filter(|(_, references)| references.iter().all(exists));
             let is_same = |action| action == Action::NoOp && self.plan.drift.is_empty();
             let encoded = match self.plan.outputs.get(name) {
                 Some(change) if !(is_same(change.action) && stored.is_some()) => {
@@ -99,7 +100,27 @@ impl Compiler<'_> {
                 references: references.into_iter().collect(),
             }));
         }
+        outputs.extend(self.undeclared_outputs(exists));
         Ok(outputs)
+    }
+
+    /// Returns the stored outputs that the configuration no longer declares, if the plan is limited.
+    /// Such a plan does not show their removal.
+    fn undeclared_outputs(&self, exists: impl Fn(&Reference) -> bool) -> Vec<CompiledOutput> {
+        let declared = &self.context.config.root().module.outputs;
+        let kept = self.options.outputs.iter().filter_map(|(name, body)| {
+            if !self.plan.coverage.is_limited() || declared.contains_key(name.as_str()) {
+                return None;
+            }
+            let references = output_references(body).filter(|all| all.iter().all(&exists))?;
+            Some(CompiledOutput {
+                name: name.clone(),
+                description: None,
+                body: body.clone(),
+                references: references.into_iter().collect(),
+            })
+        });
+        kept.collect()
     }
 
     /// Compiles an output to its stored form. The next plan needs the output's HCL type, which

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_hcl_config::address::{ConfigResource, InstanceAddress, Target};
+use anneal_hcl_config::address::{AbsResource, ConfigResource, InstanceAddress, Target};
 use anneal_hcl_syntax::Diagnostic;
 
 use super::{Mode, Walk};
@@ -16,13 +16,13 @@ impl Walk<'_> {
             return;
         }
         self.plan.coverage.excludes = self.options.excludes.clone();
-        self.plan.coverage.excluded = if self.mode == Mode::Destroy {
-            self.dependencies_of_excluded()
+        if self.mode == Mode::Destroy {
+            self.spare_dependencies();
         } else {
             let excluded = self.graph.excluded(&self.options.excludes);
             self.selected = self.graph.select_except(&excluded, providers);
-            self.excluded_blocks(&excluded)
-        };
+            self.plan.coverage.excluded = self.excluded_blocks(&excluded);
+        }
         self.postpone_excluded_moves();
     }
 
@@ -50,26 +50,36 @@ impl Walk<'_> {
         blocks
     }
 
-    /// Returns the blocks that the excluded objects depend on, transitively, according to either
-    /// the configuration or the state.
-    fn dependencies_of_excluded(&self) -> BTreeSet<ConfigResource> {
+    /// Excludes what the excluded objects depend on, transitively, according to either the
+    /// configuration or the state. A dependency within a module counts only in the same instance
+    /// of that module.
+    fn spare_dependencies(&mut self) {
         let mut edges = BTreeMap::<_, BTreeSet<_>>::new();
         for (block, dependencies) in &self.plan.dependencies {
             edges.insert(block.clone(), dependencies.iter().collect());
         }
-        let mut pending = Vec::new();
+        let mut pending = BTreeSet::new();
         for (address, moved) in &self.unclaimed {
             let known = edges.entry(address.config_resource()).or_default();
             known.extend(moved.object.dependencies.iter());
-            pending.extend(self.is_named(address).then(|| address.config_resource()));
+            if self.is_named(address) {
+                pending.insert((address.config_resource(), Some(&address.module)));
+            }
         }
-        let mut found = BTreeSet::new();
-        while let Some(block) = pending.pop() {
-            let direct = edges.remove(&block).unwrap_or_default();
-            pending.extend(direct.iter().copied().cloned());
-            found.extend(direct.into_iter().cloned());
+        let coverage = &mut self.plan.coverage;
+        while let Some((block, module)) = pending.pop_first() {
+            for &dependency in edges.get(&block).into_iter().flatten() {
+                let module = module.filter(|_| dependency.module == block.module);
+                let is_new = match module {
+                    Some(module) => coverage.spared.insert(AbsResource {
+                        module: module.clone(),
+                        resource: dependency.resource.clone(),
+                    }),
+                    None => coverage.excluded.insert(dependency.clone()),
+                };
+                pending.extend(is_new.then(|| (dependency.clone(), module)));
+            }
         }
-        found
     }
 
     /// Leaves an indirectly excluded object at its old address. Rejects an exclusion that names

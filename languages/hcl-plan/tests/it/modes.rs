@@ -70,6 +70,21 @@ fn exclude_leaves_out_dependents_and_a_destroy_leaves_out_dependencies() {
 }
 
 #[test]
+fn destroy_spares_a_dependency_only_in_the_excluded_module_instance() {
+    let app = r#"
+        resource "fake_server" "base" {}
+        resource "fake_server" "user" { zone = fake_server.base.id }
+    "#;
+    let main = "module \"app\" {\n source = \"./app\"\n count = 2\n}\n";
+    let mut setup = Setup::load(&[("main.tf", main), ("app/main.tf", app)], &[]);
+    let state = setup.apply();
+    setup.options.excludes = vec!["module.app[0].fake_server.user".parse().unwrap()];
+    setup.options.destroy = true;
+    let destroyed = addresses(&setup.plan(&state));
+    assert_eq!(destroyed, "module.app[1].base module.app[1].user");
+}
+
+#[test]
 fn exclude_plans_only_the_outputs_whose_objects_are_planned_or_exist() {
     let setup = excluding(MAIN, "fake_server.base[0]");
     assert_eq!(outputs(&setup.plan(&State::default())), r#"other="one""#);

@@ -194,3 +194,23 @@ fn request_id_must_be_uuid_v7() {
     assert!(request_id(&Uuid::new_v4().to_string()).is_err());
     assert!(request_id("").is_err());
 }
+
+#[test]
+fn version_guard_is_rejected_if_an_older_member_has_dropped_its_option() {
+    let submit = |refresh_only| {
+        let header = v1::SubmitHeader {
+            name: "web".to_owned(),
+            verb: v1::Verb::Up.into(),
+            configuration: Some(v1::Configuration {
+                refresh_only,
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let chunk = Some(Chunk::Header(header));
+        let guard = part(Kind::VersionGuard, "-refresh-only", 0, "");
+        receive(vec![v1::SubmitChunk { chunk }, guard])
+    };
+    assert!(submit(true).unwrap().files.is_empty());
+    assert!(matches!(submit(false), Err(SubmitError::Argument(_))));
+}

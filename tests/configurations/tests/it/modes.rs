@@ -30,6 +30,7 @@ fn excluded_objects_stay_as_they_are_until_a_later_plan() {
         thing("a", "value = 1"),
         thing("old", ""),
         thing("spared", ""),
+        output("removed", "1"),
         user("refs = [rehearsal_thing.old.id]"),
     ]);
     project.write(
@@ -50,6 +51,7 @@ fn excluded_objects_stay_as_they_are_until_a_later_plan() {
         ["delete old", "update a", "update n1"]
     );
     assert_eq!(project.output("values"), json!([1, 2]));
+    assert_eq!(project.output("removed"), 1);
     project.anneal().run(&["stack", "check", ROOT]);
     assert_eq!(
         apply(&project, &[]),
