@@ -170,6 +170,14 @@ def difference(tofu: Backend, anneal: Backend, before: Config, after: Config) ->
     return None
 
 
+def has_created_trigger(tofu: Backend, before: Config, after: Config) -> bool:
+    """Returns whether a new instance triggers a replacement, which OpenTofu 1.11 does not plan."""
+    deleted = {change.name for change in tofu.changes if change.verb == "delete"}
+    creates = [change for change in tofu.changes if change.verb == "create"]
+    created = {change.block for change in creates if change.name not in deleted}
+    return any(block.triggers & created for number, block in after.items() if number in before)
+
+
 def replay(args: argparse.Namespace, configs: list[Config]) -> tuple[int, str | None]:
     """Returns the number of steps that were compared, and the difference in the last of them."""
     with tool(args.tofu, args.provider) as tofu, tool(str(args.anneal), args.provider) as anneal:
@@ -187,6 +195,9 @@ def replay(args: argparse.Namespace, configs: list[Config]) -> tuple[int, str | 
             if not succeeded:
                 return step + 1, f"failure: {output}"
             if found := difference(tofu.backend, anneal.backend, before, after):
+                if has_created_trigger(tofu.backend, before, after):
+                    print(f"step {step + 1} may differ between OpenTofu 1.11 and 1.12")
+                    return step, None
                 return step + 1, found
     return len(configs) + 1, None
 

@@ -80,12 +80,11 @@ struct Loader<'a> {
 
 impl ModuleLoader for Loader<'_> {
     fn read(&mut self, directory: &str) -> Result<Vec<Source>, Diagnostic> {
-        let mut sources = self.reader.module(directory)?;
-        if !self.checks_required_version && !sources.is_empty() {
-            let text = "terraform { required_version = \">= 0\" }\n";
-            sources.push(Source::new("any_version_override.tf", text));
-        }
-        Ok(sources)
+        self.reader.module(directory)
+    }
+
+    fn checks_versions(&self) -> bool {
+        self.checks_required_version
     }
 
     fn install(&mut self, request: &ModuleRequest<'_>) -> Result<ModuleLocation, Diagnostic> {

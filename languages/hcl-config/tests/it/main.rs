@@ -3,6 +3,7 @@
 mod addresses;
 mod inputs;
 mod modules;
+mod newer;
 mod providers;
 mod static_errors;
 

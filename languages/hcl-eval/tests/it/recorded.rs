@@ -37,6 +37,16 @@ fn collection_and_number_functions_agree_with_tofu() {
     replay(include_str!("../data/collections.jsonl"), 1_000);
 }
 
+/// Since OpenTofu 1.12. `probe.txt` avoids the difference by also comparing with an empty tuple.
+#[test]
+fn comparison_with_null_ignores_nested_marks() {
+    let compare = |operands| console(operands).unwrap();
+    assert_eq!(compare("{a = sensitive(1)} == null"), "false");
+    assert_eq!(compare("null != [sensitive(1)]"), "true");
+    assert_eq!(compare("sensitive({a = 1}) == null"), "(sensitive value)");
+    assert_eq!(compare("[sensitive(1)] == [2]"), "(sensitive value)");
+}
+
 #[test]
 fn console_layout_agrees_with_tofu() {
     let recorded = include_str!("../data/console.txt");

@@ -40,6 +40,7 @@ fn encodings_cases_match_opentofu() {
     check_recorded(&NoHost, "encodings");
 }
 
+/// The cases that merge a sequence or use `!!merge` follow OpenTofu 1.12, and were written by hand.
 #[test]
 fn yaml_cases_match_opentofu() {
     check_recorded(&NoHost, "yaml");

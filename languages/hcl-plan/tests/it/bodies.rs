@@ -127,3 +127,23 @@ fn invalid_blocks_are_reported() {
         assert_contains(&server(&body).errors(), &[expected]);
     }
 }
+
+#[test]
+fn reference_to_a_deprecated_attribute_warns() {
+    let setup = Setup::new(
+        r#"resource "fake_server" "a" {
+          count = 1
+          disk { size = "1" }
+        }
+        output "old" { value = fake_server.a[0].disk[0].size }
+        output "current" { value = fake_server.a[0].name }"#,
+    );
+    let state = anneal_hcl_plan::State::default();
+    let (plan, warnings) = anneal_hcl_plan::plan(setup.context(), &setup.options, &state);
+    assert!(plan.is_some());
+    let summaries = Vec::from_iter(warnings.iter().map(|warning| &*warning.summary));
+    assert_eq!(
+        summaries,
+        ["attribute `size` of `fake_server.a` is deprecated"]
+    );
+}

@@ -34,7 +34,7 @@ fn attribute(kind: AttributeKind, flags: &str) -> Attribute {
         computed: flags == "computed",
         sensitive: flags == "sensitive",
         write_only: flags == "write-only",
-        deprecated: false,
+        deprecated: flags == "deprecated",
     }
 }
 
@@ -70,7 +70,7 @@ fn server() -> Block {
         attributes: strings(&[("cidr", "required"), ("name", "")]).attributes,
     };
     let disk = with_blocks(
-        strings(&[("size", "")]),
+        strings(&[("size", "deprecated")]),
         "tag",
         Nesting::Map,
         strings(&[("value", "")]),

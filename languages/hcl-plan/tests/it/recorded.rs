@@ -1,4 +1,5 @@
-//! Compares plans with those that `record.py` recorded from OpenTofu.
+//! Compares plans with those that `record.py` recorded from OpenTofu. A case marked `(1.12)` differs
+//! from OpenTofu 1.11, and was written by hand.
 
 use std::collections::BTreeMap;
 
@@ -21,6 +22,12 @@ fn values_and_errors_match_tofu() {
 #[test]
 fn changes_match_tofu() {
     run(include_str!("../cases/changes.txt"));
+}
+
+/// The expectations were written from the source of OpenTofu 1.12, except where a name says "Anneal".
+#[test]
+fn lifecycle_follows_opentofu_1_12() {
+    run(include_str!("../cases/lifecycle.txt"));
 }
 
 fn run(file: &str) {

@@ -20,6 +20,7 @@ mod plugins;
 mod providers;
 mod provisioners;
 mod remote_state;
+mod retention;
 mod templates;
 mod transient;
 mod unfinished;

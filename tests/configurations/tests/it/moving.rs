@@ -265,3 +265,29 @@ fn import_rejects_deposed_objects_and_encrypted_states() {
     }
     assert_eq!(project.cloud.take_changes(), [""; 0]);
 }
+
+#[test]
+fn import_block_finds_an_object_by_its_identity() {
+    let import = "import {\n to = rehearsal_thing.a\n identity = { stack = \"s\" }\n}\n";
+    let project =
+        Project::new(&(crate::lifecycle::thing("a", "value = 1") + import)).with_provider();
+    let id = project.cloud.insert("a", 1);
+    assert!(
+        project
+            .fails(&["plan"])
+            .contains("the attribute `name` is required")
+    );
+    project.edit("stack = \"s\"", "nmae = \"a\"");
+    assert!(
+        project
+            .fails(&["plan"])
+            .contains("`nmae` is not one of its attributes")
+    );
+    project.edit("nmae", "name");
+    let change = &project.plan_json(&[])["resource_changes"][0]["change"];
+    assert_eq!(change["importing"], json!({"identity": {"name": "a"}}));
+    assert_eq!(change["before"]["id"], id);
+    project.apply();
+    assert_eq!(project.cloud.names(), ["a"]);
+    project.assert_no_changes();
+}
