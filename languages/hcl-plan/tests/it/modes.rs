@@ -154,7 +154,10 @@ fn refresh_only_reads_every_object_and_plans_none() {
         Vec::from_iter(drift),
         ["base Delete", "other Update", "user Update"]
     );
-    assert_eq!(outputs(&plan), r#"bases=[null] new=? other="drifted""#);
+    assert_eq!(
+        outputs(&plan),
+        r#"bases=[null] new=? other="drifted" user=null"#
+    );
     let log = setup.fake.log.take().join("\n");
     assert!(!log.contains("plan ") && !log.contains("import "), "{log}");
     assert_contains(&log, &["module.app[1].fake_server.inner"]);

@@ -2,7 +2,7 @@
 
 use anneal_statemachine::command::{
     Approval, Change, ChangeStack, CommandKind, CommitStaged, Consent, Directive, Plan, PlanItem,
-    StagePart,
+    Refresh, StagePart,
 };
 use anneal_statemachine::id::{InstanceId, Revision, StackId};
 use anneal_statemachine::row::ActionSet;
@@ -16,7 +16,8 @@ fn instances(list: &str) -> Vec<InstanceId> {
         .collect()
 }
 
-/// Parses `NAME:ACTION+ACTION`. The action `recreateN` is a directive for instance `N`.
+/// Parses `NAME:ACTION+ACTION`. The action `recreateN` is a directive for instance `N`, and
+/// `refreshN@INDEX` is a read of instance `N` whose last change was at `INDEX`.
 fn plan_item(text: &str) -> PlanItem {
     let (name, actions) = text.split_once(':').expect("an item should list actions");
     let mut item = PlanItem::new(name, ActionSet::NONE);
@@ -27,6 +28,17 @@ fn plan_item(text: &str) -> PlanItem {
                 "update" => ActionSet::UPDATE,
                 "replace" => ActionSet::REPLACE,
                 "delete" => ActionSet::DELETE,
+                other if other.starts_with("refresh") => {
+                    let (id, index) = (other["refresh".len()..].split_once('@'))
+                        .expect("the read should have a log index");
+                    item.refresh = Some(Box::new(Refresh {
+                        instance: instances(id)[0],
+                        last_change: index.parse().expect("the index should be a number"),
+                        values: Vec::new(),
+                        private: Some("state".into()),
+                    }));
+                    ActionSet::NONE
+                }
                 other => {
                     let id = other
                         .strip_prefix("recreate")
