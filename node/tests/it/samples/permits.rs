@@ -4,7 +4,8 @@ use anneal_statemachine::{
     command::{
         ActionResult, Change, CommandKind, ConfigurationSteps, Consent, ConsentScope, Difference,
         Directive, DriftObservation, ErrorClass, Failure, ObserveItem, Plan, PlanItem, PlannedStep,
-        RegisterEngine, ReportItem, RetryPolicy, ScanResult, StagePart, StepActions,
+        Refresh, RegisterEngine, ReportItem, RetryPolicy, ScanResult, StagePart, StepActions,
+        Value,
     },
     id::{InstanceId, ResourceId, Revision, StackId, Token},
     row::{
@@ -30,6 +31,35 @@ fn items() -> Vec<PlanItem> {
         refresh: None,
     };
     [None].into_iter().chain(directives).map(item).collect()
+}
+
+fn refresh_part() -> CommandKind {
+    let value = Value {
+        name: Some("size".into()),
+        digest: anneal_statemachine::digest::value_digest(b"2"),
+        bytes: "2".into(),
+        sensitive: true,
+    };
+    let item = |values, private| PlanItem {
+        refresh: Some(Box::new(Refresh {
+            instance: InstanceId(5),
+            last_change: 41,
+            values,
+            private,
+        })),
+        ..PlanItem::new("web", ActionSet::NONE)
+    };
+    CommandKind::StagePart(StagePart {
+        stage: request(),
+        part: 0,
+        stack: Some(StackId(9)),
+        set: Vec::new(),
+        remove: Vec::new(),
+        plan: vec![
+            item(vec![value], Some("state".into())),
+            item(Vec::new(), None),
+        ],
+    })
 }
 
 fn report(result: ActionResult) -> CommandKind {
@@ -112,6 +142,7 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
         ),
         ("change_with_permits", update),
         ("stage_part_with_plan", part),
+        ("stage_part_with_refresh", refresh_part()),
         (
             "observe_new_attributes",
             CommandKind::Observe {
