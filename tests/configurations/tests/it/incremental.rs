@@ -238,6 +238,29 @@ fn changes_outside_the_configuration_reach_omitted_modules() {
 }
 
 #[test]
+fn state_edits_reach_omitted_modules() {
+    let project = verified();
+    let first = "module.reference.terraform_data.first";
+    let moved = "module.ordered.terraform_data.third";
+    for (edit, expected) in [
+        (&["taint", first][..], "first is tainted"),
+        (&["untaint", first], "No changes"),
+        (&["state", "mv", first, moved], "third will be destroyed"),
+        (&["state", "mv", moved, first], "No changes"),
+        (&["state", "rm", first], "first will be created"),
+        (&["import", first, "id"], "first will be updated"),
+    ] {
+        project.ok(&[&["tofu"], edit].concat());
+        // The second plan uses what the first plan has cached.
+        for _ in 0..2 {
+            let plan = project.ok(&["plan"]).out;
+            assert!(plan.contains(expected), "{edit:?}: {plan}");
+        }
+        assert_ne!(counts(&project, "omitted").pop().unwrap(), 0);
+    }
+}
+
+#[test]
 fn changing_an_input_reads_only_the_instances_of_its_module() {
     let project = served("on");
     let module = "variable \"value\" {}\n\

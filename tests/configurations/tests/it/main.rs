@@ -6,6 +6,7 @@ mod commands;
 mod converter;
 mod deferral;
 mod directories;
+mod edits;
 mod expressions;
 mod failures;
 mod identity;

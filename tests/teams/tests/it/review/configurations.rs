@@ -110,3 +110,23 @@ async fn planner_needs_an_isolated_namespace_and_receives_no_stored_secret() {
     let plan = client.plan_configuration(&request).await.unwrap();
     assert!(plan.summary.create == 1 && plan.record.is_empty());
 }
+
+#[test]
+fn state_edits_need_a_review_like_any_other_plan() {
+    let team = Team::start(1);
+    team.write("main.tf", "resource \"terraform_data\" \"a\" {}\n");
+    team.ann.ok("apply --yes");
+    team.require("destructive");
+    team.ann
+        .ok("tofu state mv terraform_data.a terraform_data.b");
+    let remove = "tofu state rm terraform_data.b";
+    team.ann
+        .fails(remove, "repeat the command with -request-review");
+
+    let requested = team.ci.ok("tofu state rm -request-review terraform_data.b");
+    assert!(requested.contains("b will be removed"), "{requested}");
+    let reviews = team.ann.json("review list").to_string();
+    let id = reviews.split("\"id\":\"").nth(1).unwrap();
+    team.approve_and_apply(id.split('"').next().unwrap());
+    team.ann.fails(remove, "No matching objects");
+}
