@@ -139,6 +139,7 @@ fn run_compatible(program: Program, arguments: &[OsString]) -> u8 {
         if invocation.mode.json && matches!(invocation.command, anneal_tofu::Command::Validate) {
             cli.common.output = OutputChoice::Json;
         }
+        tofu::start_stream(&invocation)?;
         execute(cli, Some(invocation))
     });
     match outcome {
@@ -297,7 +298,7 @@ fn change_directory(directory: &Path, command: &Command) -> Outcome<PathBuf> {
 /// Runs the command of `cli`, or else `compatible` with the options of `cli`.
 fn execute(mut cli: Cli, compatible: Option<Invocation>) -> Outcome {
     if cli.common.output == OutputChoice::TerraformJson {
-        if !matches!(cli.command, Command::Plan(_)) {
+        if !cli.command.has_terraform_json() {
             return Err(exit::unsupported_terraform_json());
         }
     } else if cli.command.has_json_flag() {

@@ -119,7 +119,8 @@ impl fmt::Display for Failure {
 /// Returns the usage error for a command that does not support `-o terraform-json`.
 pub fn unsupported_terraform_json() -> Failure {
     Failure::Usage(
-        "-o terraform-json applies only to `anneal plan` on a directory of .tf files; use -o json"
+        "-o terraform-json applies only to `anneal plan` on a directory of .tf files, and to \
+         `anneal review show`; use -o json"
             .into(),
     )
 }

@@ -11,7 +11,7 @@ use std::time::SystemTime;
 
 use anneal_client::v1;
 use anneal_hcl_config::address::InstanceAddress;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::address::with_addresses;
@@ -22,22 +22,10 @@ use crate::{Out, classify};
 const UI_VERSION: &str = "1.2";
 
 static IS_ENABLED: AtomicBool = AtomicBool::new(false);
-static APPLY: Mutex<Apply> = Mutex::new(Apply {
-    steps: BTreeMap::new(),
-    planned: Counts::NONE,
-    applied: Counts::NONE,
-    outputs: Vec::new(),
-});
+static STEPS: Mutex<Steps> = Mutex::new(Steps::new());
 
-struct Apply {
-    /// The unfinished steps of the last plan, by resource name.
-    steps: BTreeMap<(String, Action), Step>,
-    planned: Counts,
-    /// The sum over the plans that were applied. Deferred blocks need further plans.
-    applied: Counts,
-    /// The stack's outputs after the last plan that was applied.
-    outputs: Vec<v1::Output>,
-}
+/// The unfinished steps of the last plan, by resource name.
+type Steps = BTreeMap<(String, Action), Step>;
 
 struct Step {
     resource: Value,
@@ -76,50 +64,13 @@ impl Action {
     }
 }
 
-#[derive(Clone, Copy, Serialize, Deserialize)]
-struct Counts {
-    add: u64,
-    change: u64,
-    import: u64,
-    remove: u64,
-    forget: u64,
+fn steps() -> MutexGuard<'static, Steps> {
+    STEPS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Counts {
-    const NONE: Self = Self {
-        add: 0,
-        change: 0,
-        import: 0,
-        remove: 0,
-        forget: 0,
-    };
-
-    fn summary(self, is_destroy: bool) -> String {
-        let Self {
-            add,
-            change,
-            remove,
-            ..
-        } = self;
-        if is_destroy {
-            return format!("Destroy complete! Resources: {remove} destroyed.");
-        }
-        let imported = (self.import > 0).then(|| format!("{} imported, ", self.import));
-        let forgotten = (self.forget > 0).then(|| format!(", {} forgotten", self.forget));
-        let [imported, forgotten] = [imported, forgotten].map(Option::unwrap_or_default);
-        format!(
-            "Apply complete! Resources: {imported}{add} added, {change} changed, {remove} \
-             destroyed{forgotten}."
-        )
-    }
-}
-
-fn apply() -> MutexGuard<'static, Apply> {
-    APPLY.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Starts the stream with the message that names the `version` of OpenTofu.
-pub fn enable(version: &str) -> Outcome {
+/// Starts the stream with the message that names the version of OpenTofu.
+pub fn enable() -> Outcome {
+    let version = anneal_hcl_config::LANGUAGE_VERSION.to_string();
     IS_ENABLED.store(true, Ordering::Relaxed);
     let text = format!("OpenTofu {version}");
     emit(json!({"@message": text, "tofu": version, "type": "version", "ui": UI_VERSION}))
@@ -212,12 +163,9 @@ pub fn plan(messages: &[u8]) -> Outcome {
             "nothing was changed; omit -json, or upgrade the members and plan again",
         )
     })?;
-    let mut apply = apply();
-    apply.steps.clear();
+    let mut steps = steps();
+    steps.clear();
     for message in messages {
-        if let Ok(counts) = Counts::deserialize(&message["changes"]) {
-            apply.planned = counts;
-        }
         let (change, resource) = (&message["change"], &message["change"]["resource"]);
         let address = resource["addr"]
             .as_str()
@@ -228,9 +176,7 @@ pub fn plan(messages: &[u8]) -> Outcome {
                     resource: resource.clone(),
                     is_started: false,
                 };
-                apply
-                    .steps
-                    .insert((address.to_resource_name(), *action), step);
+                steps.insert((address.to_resource_name(), *action), step);
             }
         }
         emit(message)?;
@@ -266,7 +212,7 @@ impl Step {
 
 /// Reports the start of the planned steps that are running.
 pub(crate) fn running(resources: &[v1::Resource]) -> Outcome {
-    let steps = &mut apply().steps;
+    let mut steps = steps();
     for resource in resources {
         for action in Action::steps(&resource.action) {
             let step = steps.get_mut(&(resource.name.clone(), *action));
@@ -285,7 +231,7 @@ pub(crate) fn event(event: &v1::Event) -> Outcome {
         "failed" => Action::steps(&event.action),
         _ => return Ok(()),
     };
-    let steps = &mut apply().steps;
+    let mut steps = steps();
     let mut keys = actions
         .iter()
         .map(|action| (event.resource.clone(), *action));
@@ -314,27 +260,17 @@ pub(crate) fn event(event: &v1::Event) -> Outcome {
     Ok(())
 }
 
-/// Records that the last plan was applied, and reports the steps whose events were missed.
-pub fn applied(outputs: Vec<v1::Output>) -> Outcome {
-    let apply = &mut *apply();
-    apply.outputs = outputs;
-    let (sum, plan) = (&mut apply.applied, apply.planned);
-    (sum.add, sum.change) = (sum.add + plan.add, sum.change + plan.change);
-    (sum.import, sum.remove) = (sum.import + plan.import, sum.remove + plan.remove);
-    sum.forget += plan.forget;
-    let mut steps = std::mem::take(&mut apply.steps).into_iter();
-    steps.try_for_each(|((_, action), mut step)| step.end(action, "complete", 0))
+/// Reports the steps of the applied plan whose events were missed. Write errors are ignored.
+pub fn applied() {
+    for ((_, action), mut step) in std::mem::take(&mut *steps()) {
+        let _ = step.end(action, "complete", 0);
+    }
 }
 
-/// Ends the stream of a successful apply with its counts and the stack's outputs.
-pub fn finish(is_destroy: bool) -> Outcome {
-    let apply = apply();
-    let mut changes = json!(apply.applied);
-    changes["operation"] = if is_destroy { "destroy" } else { "apply" }.into();
-    let summary = apply.applied.summary(is_destroy);
+/// Ends the stream of an apply with its `summary`, the counts of its `changes`, and the `outputs`.
+pub fn finish(summary: &str, changes: &Value, outputs: &[v1::Output]) -> Outcome {
     emit(json!({"@message": summary, "changes": changes, "type": "change_summary"}))?;
-    let outputs = apply
-        .outputs
+    let outputs = outputs
         .iter()
         .filter(|output| output.error.is_empty() && output.json != "null");
     let entries = Vec::from_iter(outputs.map(output_entry));

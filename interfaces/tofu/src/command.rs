@@ -88,9 +88,8 @@ pub enum Workspace {
 /// The commands that describe a plan, the state or the providers.
 #[derive(Debug)]
 pub enum Inspect {
-    /// `show`. Without `plan`, shows the state.
     Show {
-        plan: Option<String>,
+        shown: Shown,
         show_sensitive: bool,
     },
     StateList {
@@ -109,6 +108,18 @@ pub enum Inspect {
         fs_mirror: Option<PathBuf>,
         net_mirror: Option<String>,
     },
+}
+
+/// The subject of `show`.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Shown {
+    State,
+    /// A saved plan or a state file.
+    File(PathBuf),
+    /// `-plan=FILE`.
+    Plan(PathBuf),
+    /// `-review=ID`: the plan of a review.
+    Review(String),
 }
 
 /// A command that changes the state instead of objects.

@@ -32,7 +32,7 @@ const COMMANDS: &[(&str, &str, &str)] = &[
     ("destroy", "[-auto-approve] [FLAGS]", "Delete all objects"),
     ("refresh", "[FLAGS]", "Record drift, like `apply -refresh-only -auto-approve`"),
     ("output", "[-json|-raw] [-show-sensitive] [NAME]", "Print outputs"),
-    ("show", "[-json] [PLAN]", "Print a saved plan or the state"),
+    ("show", "[-json] [PLAN | -review=ID]", "Print a saved plan, the plan of a review, or the state"),
     ("console", "[-var NAME=VALUE] [-var-file FILE]", "Evaluate expressions"),
     ("fmt", "[-check] [-diff] [-recursive] [-list=false] [-write=false] [PATH...]", "Format configuration files"),
     ("import", "ADDRESS ID", "Start managing an existing object"),

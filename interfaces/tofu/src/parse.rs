@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use anneal_output::exit::{Failure, Outcome};
 
 use self::flags::{Flags, boolean, split};
-use crate::command::{Edit, EditAction, Fmt, Inspect, Output, VariableOption, Workspace};
+use crate::command::{Edit, EditAction, Fmt, Inspect, Output, Shown, VariableOption, Workspace};
 use crate::help::is_command;
 use crate::{Command, Invocation, Mode, Program};
 
@@ -278,13 +278,27 @@ fn edit(flags: &mut Flags) -> Outcome<EditAction> {
 fn inspect(flags: &mut Flags, mode: Mode) -> Outcome<Inspect> {
     Ok(match flags.command.as_str() {
         "show" => {
-            let plan = flags.value("plan").or_else(|| flags.optional_operand());
-            if flags.is_set("state")? && plan.is_some() {
-                return Err(Failure::Usage("pass either -state or a plan".into()));
+            let subjects = [
+                flags.is_set("state")?.then_some(Shown::State),
+                flags.value("plan").map(|path| Shown::Plan(path.into())),
+                flags.value("review").map(Shown::Review),
+                flags
+                    .optional_operand()
+                    .map(|path| Shown::File(path.into())),
+            ];
+            let mut subjects = subjects.into_iter().flatten();
+            let shown = subjects.next().unwrap_or(Shown::State);
+            if subjects.next().is_some() {
+                let problem = "pass only one of -state, -plan, -review and a file";
+                return Err(Failure::Usage(problem.into()));
             }
             let show_sensitive = flags.is_set("show-sensitive")?;
+            if show_sensitive && matches!(shown, Shown::Review(_)) {
+                let problem = "the text of a review holds no sensitive values; use -json instead";
+                return Err(Failure::Usage(problem.into()));
+            }
             Inspect::Show {
-                plan,
+                shown,
                 show_sensitive,
             }
         }

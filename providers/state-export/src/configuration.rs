@@ -44,8 +44,27 @@ impl ExportedConfiguration {
     /// Returns an error if an object may have been created, but its state has not been recorded
     /// yet.
     pub fn read(exported: &[u8]) -> Result<Self, Error> {
-        let document: Document = serde_json::from_slice(exported)
-            .map_err(|error| Error::new(format!("cannot parse the member's response: {error}")))?;
+        Self::of(&Document::parse(exported)?)
+    }
+
+    /// Like [`Self::read`], but leaves out the objects whose creation has no known result. Also
+    /// returns their addresses.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the export is invalid.
+    pub fn read_recorded(exported: &[u8]) -> Result<(Self, Vec<InstanceAddress>), Error> {
+        let mut document = Document::parse(exported)?;
+        let pending = (document.objects).extract_if(.., |object| object.state.is_none());
+        let pending = pending
+            .filter(|object| !is_auxiliary(&object.name))
+            .filter_map(|object| InstanceAddress::from_resource_name(&object.name))
+            .filter(|address| address.resource.mode == ResourceMode::Managed)
+            .collect();
+        Ok((Self::of(&document)?, pending))
+    }
+
+    fn of(document: &Document) -> Result<Self, Error> {
         let mut exported = Self {
             lineage: lineage(&document.id),
             resources: resources(&document.objects)?,
@@ -134,6 +153,13 @@ struct Document {
     outputs: Vec<StoredOutput>,
 }
 
+impl Document {
+    fn parse(exported: &[u8]) -> Result<Self, Error> {
+        serde_json::from_slice(exported)
+            .map_err(|error| Error::new(format!("cannot parse the member's response: {error}")))
+    }
+}
+
 #[derive(Deserialize)]
 struct StoredObject {
     /// The name of the object's resource in the stack.
@@ -155,6 +181,9 @@ struct StoredObject {
     /// The object's state as returned by its provider. `None` while the object's creation has no
     /// known result.
     state: Option<PortableState>,
+    /// The names of the sensitive attributes of an object that awaits deletion.
+    #[serde(default)]
+    secret_attributes: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -259,9 +288,15 @@ fn instance(
             "wait until the apply has finished, and export again",
         ));
     };
-    let sensitive = record
+    let mut sensitive = record
         .map(InstanceRecord::sensitive_paths)
         .unwrap_or_default();
+    for name in &object.secret_attributes {
+        let path = Path(vec![Step::Attribute(name.as_str().into())]);
+        if !sensitive.contains(&path) {
+            sensitive.push(path);
+        }
+    }
     let required = || {
         let names = object.requires.iter();
         let addresses = names.filter_map(|name| InstanceAddress::from_resource_name(name));

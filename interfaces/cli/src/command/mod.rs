@@ -181,6 +181,14 @@ impl Command {
         }
     }
 
+    /// Returns whether the command accepts `-o terraform-json`.
+    pub(crate) fn has_terraform_json(&self) -> bool {
+        matches!(
+            self,
+            Self::Plan(_) | Self::Review(plan::review::Review::Show { .. })
+        )
+    }
+
     /// Returns `true` if `--json` was given.
     pub(crate) fn has_json_flag(&self) -> bool {
         match self {

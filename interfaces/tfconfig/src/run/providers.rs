@@ -1,13 +1,15 @@
 //! `providers schema -json` and `providers lock`. Each function blocks, and returns the command's
 //! output, or `None` after printing errors.
 
+use std::path::PathBuf;
+
 use anneal_hcl_config::address::{ProviderAddress, ResourceMode};
 use anneal_hcl_host::providers::{LOCK_FILE, Plugins, Requirements, lock_hashes};
 use anneal_hcl_plan::resource_schema;
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::json::encode_type;
 use anneal_hcl_value::schema::{Attribute, AttributeKind};
-pub use anneal_terraform::install::Origin;
+use anneal_terraform::install::Origin;
 use serde_json::{Map, Value, json};
 
 use super::{Invocation, report, with_requirements};
@@ -74,6 +76,20 @@ fn builtin_attribute(attribute: &Attribute) -> Value {
         }
     }
     json
+}
+
+/// Returns the mirror that the options of `providers lock` select, if any.
+///
+/// # Errors
+///
+/// Returns an error if both mirrors are given, or if the URL is invalid or insecure.
+pub fn origin(folder: Option<PathBuf>, url: Option<&str>) -> Result<Option<Origin>, String> {
+    match (folder, url.map(Origin::parse)) {
+        (folder, None) => Ok(folder.map(Origin::Folder)),
+        (Some(_), Some(_)) => Err("pass either -fs-mirror or -net-mirror".to_owned()),
+        (None, Some(Ok(Origin::Folder(_)))) => Err("-net-mirror needs an https:// URL".to_owned()),
+        (None, Some(parsed)) => parsed.map(Some).map_err(|error| error.to_string()),
+    }
 }
 
 /// Records the package hashes for `platforms` in the lock file. Covers the `selected` providers, or

@@ -27,6 +27,7 @@ const VALUE_FLAGS: &[&str] = &[
     "platform",
     "plugin-dir",
     "replace",
+    "review",
     "stack",
     "state",
     "state-out",

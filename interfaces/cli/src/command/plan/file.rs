@@ -56,6 +56,12 @@ pub(super) struct SavedPlan {
     /// must be supplied again to apply the plan.
     #[prost(string, repeated, tag = "11")]
     pub(super) ephemeral_variables: Vec<String>,
+    /// The plan as `tofu show -json` prints it. Like `messages`, empty if an older release computed
+    /// the plan.
+    #[prost(bytes = "bytes", tag = "12")]
+    pub(super) show_json: Bytes,
+    #[prost(bytes = "bytes", tag = "13")]
+    messages: Bytes,
 }
 
 #[derive(Message)]
@@ -222,9 +228,14 @@ impl SavedPlan {
         request: &ConfigurationRequest,
         plan: &ConfigurationPlan,
     ) -> Self {
+        let mut header = request.header.clone();
+        // Applying renders nothing, and a request for the JSON form would force a full plan.
+        (header.configuration.iter_mut()).for_each(|settings| settings.extra_documents.clear());
         Self {
             cluster_id,
-            header: request.header.clone(),
+            header,
+            show_json: plan.show_json.clone(),
+            messages: plan.messages.clone(),
             files: request.files.iter().map(Into::into).collect(),
             terraform_state: request.terraform_state.as_ref().map(Into::into),
             summary: Some(plan.summary.clone()),
@@ -252,6 +263,7 @@ impl SavedPlan {
         let mut plan = ConfigurationPlan::default();
         plan.summary = self.summary.clone().unwrap_or_default();
         (plan.document, plan.record) = (self.text.clone(), self.record.clone());
+        plan.messages = self.messages.clone();
         (request, plan)
     }
 }

@@ -7,6 +7,7 @@ mod file;
 mod protection;
 pub(crate) mod request;
 pub(crate) mod review;
+pub(crate) mod show;
 
 use std::path::{Path, PathBuf};
 

@@ -11,7 +11,7 @@ use prost::Message as _;
 use super::apply::check_cluster;
 use super::directory::{refuse_duplicates, rejection};
 use super::file;
-use crate::cli::{OutputFormat, RequestTimeout, WaitLimitArgs};
+use crate::cli::{OutputChoice, OutputFormat, RequestTimeout, WaitLimitArgs};
 use crate::client_error::failure;
 use crate::command::configuration::Variables;
 use crate::command::stack::StackArgs;
@@ -62,6 +62,10 @@ pub(crate) enum Review {
         limit: RequestTimeout,
     },
     /// Show a review and its plan
+    #[command(
+        after_help = "For .tf files, -o terraform-json prints only the plan, in the format that policy \
+                      tools read. That format contains secrets, and requires the operator role."
+    )]
     Show {
         #[command(flatten)]
         target: Target,
@@ -173,6 +177,15 @@ impl Review {
                 let mut listing = Listing::open(ctx.format(), review::COLUMNS);
                 listing.page(reviews, review::row, |it| review::to_json(&it))?;
                 listing.close("no reviews")
+            }
+            Self::Show { target, sources }
+                if ctx.output_choice() == OutputChoice::TerraformJson =>
+            {
+                if sources {
+                    let problem = "--sources cannot be combined with -o terraform-json";
+                    return Err(Failure::Usage(problem.into()));
+                }
+                super::show::review(ctx, session, &target.id, true).await
             }
             Self::Show { target, sources } => {
                 print(ctx, target.fetch(ctx, session, sources).await?)

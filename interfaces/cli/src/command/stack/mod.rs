@@ -10,7 +10,7 @@ mod rollback;
 pub(crate) mod show;
 pub(crate) mod snapshot;
 pub(crate) mod submit;
-mod tfstate;
+pub(super) mod tfstate;
 mod to_tfstate;
 pub(crate) mod verb;
 

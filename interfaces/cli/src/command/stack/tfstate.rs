@@ -328,6 +328,6 @@ async fn preview(
     })
 }
 
-pub(super) fn conversion_failure(error: anneal_tfstate::Error) -> Failure {
+pub(crate) fn conversion_failure(error: anneal_tfstate::Error) -> Failure {
     Failure::with_hint(error.message, error.hint)
 }

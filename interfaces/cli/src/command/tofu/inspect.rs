@@ -1,10 +1,190 @@
 //! `show`, `state list`, `state show`, `state pull` and `providers`.
 
-use anneal_tofu::command::Inspect;
+use std::path::Path;
 
-use super::Tofu;
-use crate::exit::{Failure, Outcome};
+use anneal_client::Read;
+use anneal_tfconfig::run::state::{self, Format, StateFile};
+use anneal_tfconfig::run::{Invocation, providers};
+use anneal_tfstate::export::{ExportedConfiguration, is_configuration};
+use anneal_tofu::command::{Inspect, Shown};
+use tokio::task::block_in_place;
 
-pub(super) async fn run(_tofu: &Tofu<'_>, _command: Inspect) -> Outcome {
-    Err(Failure::new("this command is not supported"))
+use super::{Tofu, print};
+use crate::client_error::failure;
+use crate::command::configuration;
+use crate::command::plan::show;
+use crate::command::stack::tfstate::conversion_failure;
+use crate::embedded::Purpose;
+use crate::exit::{FAILURE, Failure, Outcome};
+use crate::output::{self, Out};
+
+pub(super) async fn run(tofu: &Tofu<'_>, command: Inspect) -> Outcome {
+    match command {
+        Inspect::Show {
+            shown,
+            show_sensitive,
+        } => show(tofu, shown, show_sensitive).await,
+        Inspect::StateList { addresses, id } => {
+            let file = recorded(tofu).await?.ok_or_else(no_state)?;
+            print(&state::list(&file, &addresses, id.as_deref()).map_err(Failure::new)?)
+        }
+        Inspect::StateShow {
+            address,
+            show_sensitive,
+        } => {
+            let file = recorded(tofu).await?.ok_or_else(no_state)?;
+            show_state(tofu, &file, Some(&address), show_sensitive)
+        }
+        Inspect::StatePull => pull(tofu).await,
+        Inspect::ProvidersSchema => print_bytes(locally(tofu, providers::schemas)?.as_bytes()),
+        Inspect::ProvidersLock {
+            providers,
+            platforms,
+            fs_mirror,
+            net_mirror,
+        } => {
+            let origin =
+                providers::origin(fs_mirror, net_mirror.as_deref()).map_err(Failure::Usage)?;
+            print(&locally(tofu, |invocation| {
+                providers::lock(invocation, &providers, origin.as_ref(), &platforms)
+            })?)
+        }
+    }
+}
+
+async fn show(tofu: &Tofu<'_>, shown: Shown, shows_sensitive: bool) -> Outcome {
+    let (ctx, is_json) = (tofu.ctx, tofu.mode.json);
+    let path = match shown {
+        Shown::State => {
+            return match recorded(tofu).await? {
+                Some(file) => show_state(tofu, &file, None, shows_sensitive),
+                None if is_json => print("{\"format_version\":\"1.0\"}\n"),
+                None => print("No state.\n"),
+            };
+        }
+        Shown::Review(id) => {
+            if !ctx.has_endpoints() {
+                return Err(Failure::Usage(
+                    "a review needs a cluster: set ANNEAL_ENDPOINTS".into(),
+                ));
+            }
+            let session = ctx.open(Purpose::RequestOnly).await?;
+            let outcome = show::review(ctx, &session, &id, is_json).await;
+            session.close().await;
+            return outcome;
+        }
+        Shown::File(path) => match std::fs::read(&path).map(|data| StateFile::read(&data)) {
+            Ok(Ok(file)) => return show_state(tofu, &file, None, shows_sensitive),
+            _ => path,
+        },
+        Shown::Plan(path) => path,
+    };
+    if shows_sensitive && !is_json {
+        let problem = "the text of a saved plan holds no sensitive values; use -json to see them";
+        return Err(Failure::Usage(problem.into()));
+    }
+    show::saved(&path, is_json, tofu.mode.color && output::is_interactive())
+}
+
+fn show_state(
+    tofu: &Tofu<'_>,
+    file: &StateFile,
+    address: Option<&str>,
+    shows_sensitive: bool,
+) -> Outcome {
+    let show = |format| {
+        locally(tofu, |invocation| {
+            state::show(invocation, file, address, format)
+        })
+    };
+    if tofu.mode.json {
+        return print_bytes(&show(Format::Json)?);
+    }
+    print(&String::from_utf8_lossy(&show(Format::Text {
+        shows_sensitive,
+    })?))
+}
+
+/// Returns the stack's export and the serial of its state, or `None` if the stack does not exist.
+async fn export(tofu: &Tofu<'_>) -> Outcome<Option<(Vec<u8>, u64)>> {
+    tofu.with_stack(Purpose::RequestOnly, async |session, stack| {
+        let (client, mut read) = (&session.client, Read::default());
+        read.show_secrets = true;
+        let exported = client.export_stack(stack, read).await.map_err(failure)?;
+        if !is_configuration(&exported) {
+            return Err(Failure::new(format!(
+                "stack {stack} was applied from a template"
+            )));
+        }
+        // Log indexes only grow. The cluster's own index exceeds that of every discarded event.
+        let serial = match client.newest_event(stack).await.map_err(failure)? {
+            Some(event) => event.index,
+            None => {
+                client
+                    .cluster_status(false)
+                    .await
+                    .map_err(failure)?
+                    .applied_index
+            }
+        };
+        Ok((exported, serial))
+    })
+    .await
+}
+
+/// Returns the objects whose state is known, and warns about the others.
+async fn recorded(tofu: &Tofu<'_>) -> Outcome<Option<StateFile>> {
+    let Some((exported, _)) = export(tofu).await? else {
+        return Ok(None);
+    };
+    let (stack, pending) =
+        ExportedConfiguration::read_recorded(&exported).map_err(conversion_failure)?;
+    for address in pending {
+        output::note(&format!(
+            "warning: {address} is omitted, because the result of its creation is not known yet"
+        ));
+    }
+    Ok(Some(to_state(stack)))
+}
+
+/// Unlike [`recorded`], fails rather than omit an object, because the file may replace a state.
+async fn pull(tofu: &Tofu<'_>) -> Outcome {
+    let Some((exported, serial)) = export(tofu).await? else {
+        return Ok(());
+    };
+    let mut file = to_state(ExportedConfiguration::read(&exported).map_err(conversion_failure)?);
+    file.serial = serial;
+    let text = file
+        .write()
+        .map_err(|error| Failure::new(error.to_string()))?;
+    print_bytes(text.as_bytes())
+}
+
+fn to_state(stack: ExportedConfiguration) -> StateFile {
+    if !stack.unknown_outputs.is_empty() {
+        let names = stack.unknown_outputs.join(", ");
+        output::note(&format!(
+            "warning: these outputs have no value yet: {names}"
+        ));
+    }
+    stack.into_state(None)
+}
+
+fn no_state() -> Failure {
+    Failure::with_hint(
+        "No state file was found: this configuration and workspace have no stack",
+        "apply the configuration first, or select its cluster with ANNEAL_ENDPOINTS",
+    )
+}
+
+/// Runs a `task` that reads the configuration, and prints its own errors.
+fn locally<T>(tofu: &Tofu<'_>, task: impl FnOnce(&Invocation) -> Option<T>) -> Outcome<T> {
+    let limits = tofu.ctx.template_limits();
+    let invocation = configuration::invocation(tofu.ctx, Path::new("."), &tofu.variables, limits);
+    block_in_place(|| task(&invocation)).ok_or(Failure::Silent(FAILURE))
+}
+
+fn print_bytes(json: &[u8]) -> Outcome {
+    let mut out = Out::new();
+    out.bytes(json).and_then(|()| out.finish())
 }

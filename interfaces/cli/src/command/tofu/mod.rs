@@ -5,6 +5,7 @@ mod basic;
 mod edit;
 mod fmt;
 mod inspect;
+mod stream;
 
 use std::path::Path;
 
@@ -15,6 +16,7 @@ use anneal_tofu::command::{EditAction, VariableOption};
 use anneal_tofu::{Command, Invocation, Mode};
 use clap::{CommandFactory as _, FromArgMatches as _};
 
+pub(crate) use self::stream::start_stream;
 use super::Cli;
 use super::configuration::{self, Variables};
 use crate::context::{CliContext, Session};

@@ -84,13 +84,20 @@ impl ExportWriter {
             |instances, rows| {
                 let with_rows = instances.into_iter().map(|instance| {
                     let id = instance.id;
-                    Ok((instance, rows.private(id)?, rows.properties(id)?))
+                    // No fragment describes the secrets of an object that awaits deletion.
+                    let mut secret = Vec::new();
+                    if instance.is_deposed || instance.fragment.is_none() {
+                        let attributes = rows.attributes(id)?.into_iter();
+                        let marked = attributes.filter(|(_, row)| row.sensitive);
+                        secret.extend(marked.map(|(name, _)| name.to_string()));
+                    }
+                    Ok((instance, rows.private(id)?, rows.properties(id)?, secret))
                 });
                 with_rows.collect::<std::io::Result<Vec<_>>>()
             },
         );
         let mut objects = Vec::new();
-        for (instance, private, properties) in stored.map_err(SubmitError::storage)? {
+        for (instance, private, properties, secret) in stored.map_err(SubmitError::storage)? {
             let fragment = instance.fragment.map(|digest| self.replica.blob(digest));
             let fragment = fragment.map(|blob| read_fragment(&blob?)).transpose()?;
             let provider = self.registry.provider(&instance.type_name);
@@ -109,6 +116,7 @@ impl ExportWriter {
                 "provider": properties.unwrap_or_default()["$terraform"]["provider"],
                 "requires": Vec::from_iter(instance.requires.iter().map(|name| &**name)),
                 "state": state,
+                "secret_attributes": secret,
             }));
         }
         Ok(objects)

@@ -83,6 +83,9 @@ impl Change {
             color: flags.color() && ctx.output_choice() == OutputChoice::Table,
             terraform_json: ctx.output_choice() == OutputChoice::TerraformJson,
             publishing: publishing.transpose().map_err(Failure::new)?,
+            extra_documents: Vec::from_iter(
+                output::stream::is_enabled().then_some(v1::plan_document::Kind::Messages.into()),
+            ),
             ..prepared.configuration
         };
         if let Some(conflict) = settings.conflict(!args.replace.is_empty()) {

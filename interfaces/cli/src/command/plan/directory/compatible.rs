@@ -8,7 +8,7 @@ use super::change::{Change, has_setting};
 use crate::command::configuration::fetch_outputs;
 use crate::context::{CliContext, Session};
 use crate::exit::{Failure, Outcome};
-use crate::output::Out;
+use crate::output::{Out, stream};
 
 /// Adds the changes of an applied plan to `total`.
 pub(super) fn count(total: Applied, plan: &v1::PreviewSummary) -> Applied {
@@ -31,6 +31,7 @@ pub(super) async fn has_nothing_to_destroy(ctx: &CliContext, change: &mut Change
 }
 
 pub(super) fn report_nothing_to_destroy() -> Outcome {
+    finish_stream(Applied::default(), true, &[])?;
     print(&format!(
         "{NOTHING_TO_DESTROY}{}",
         Applied::default().destroy_line()
@@ -49,8 +50,10 @@ pub(super) async fn conclude(
     };
     if !has_setting(request, |settings| settings.destroy) {
         let found = fetch_outputs(session, &request.stack(), None, false).await?;
+        finish_stream(total, false, &found)?;
         return print(&total.apply_lines(&outputs::listing(&found)));
     }
+    finish_stream(total, true, &[])?;
     print(&total.destroy_line())?;
     if total.forgotten > 0 && !mode.suppress_forget_errors {
         return Err(Failure::with_hint(
@@ -62,6 +65,26 @@ pub(super) async fn conclude(
         ));
     }
     Ok(())
+}
+
+fn finish_stream(total: Applied, is_destroy: bool, outputs: &[v1::Output]) -> Outcome {
+    if !stream::is_enabled() {
+        return Ok(());
+    }
+    let (operation, sentence) = if is_destroy {
+        ("destroy", total.destroy_line())
+    } else {
+        ("apply", total.apply_lines(""))
+    };
+    let changes = serde_json::json!({
+        "add": total.added,
+        "change": total.changed,
+        "import": total.imported,
+        "remove": total.destroyed,
+        "forget": total.forgotten,
+        "operation": operation,
+    });
+    stream::finish(sentence.trim(), &changes, outputs)
 }
 
 fn print(text: &str) -> Outcome {

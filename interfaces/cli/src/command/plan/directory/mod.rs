@@ -10,12 +10,13 @@ mod running;
 use std::path::{self, Path, PathBuf};
 
 use anneal_client::ConfigurationPlan;
+use anneal_client::v1::plan_document::Kind;
 use anneal_node::submit::SubmitError;
 
 pub(super) use self::apply::{apply, apply_saved, refuse_duplicates};
 use self::change::Change;
 pub(crate) use self::edit::Edited;
-pub(super) use self::print::rejection;
+pub(super) use self::print::{rejection, write_text};
 use super::{Plan, cluster_id, file};
 use crate::cli::OutputChoice;
 use crate::context::CliContext;
@@ -62,6 +63,15 @@ impl Plan {
         out.map_or(Ok(()), file::check_destination)?;
         let destination = out.map(absolute).transpose()?;
         let mut change = Change::load(ctx, directory, &self.change, &self.configuration)?;
+        if let Some(settings) = change
+            .request
+            .header
+            .configuration
+            .as_mut()
+            .filter(|_| out.is_some())
+        {
+            settings.extra_documents = vec![Kind::ShowJson.into(), Kind::Messages.into()];
+        }
         let plan = if ctx.has_endpoints() || Embedded::exists() || destination.is_some() {
             plan_on_member(ctx, &mut change, destination.as_deref()).await?
         } else {
@@ -123,6 +133,9 @@ fn plan_without_stack(ctx: &CliContext, change: &Change) -> Outcome<Configuratio
     plan.summary = planned.summary;
     plan.resources = planned.resources;
     plan.document = planned.document.into();
+    let mut documents = planned.extra_documents.into_iter();
+    let messages = documents.find(|(kind, _)| *kind == Kind::Messages);
+    plan.messages = messages.unwrap_or_default().1.into();
     Ok(plan)
 }
 

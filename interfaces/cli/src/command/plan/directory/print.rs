@@ -8,7 +8,7 @@ use crate::client_error::failure;
 use crate::context::CliContext;
 use crate::exit::{FAILURE, Failure, Outcome};
 use crate::output::problems::{self, Sources};
-use crate::output::{self, Out, plan_json};
+use crate::output::{self, Out, plan_json, stream};
 
 /// The ANSI style codes that a plan may use, such as `31` for red. No other escape sequence is
 /// passed to the terminal.
@@ -26,6 +26,7 @@ pub(super) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) 
     let note = |state| format!("the plan does not use {state}.\n{advice}");
     let mut note = change.unused_state().map(note);
     match ctx.output_choice() {
+        _ if stream::is_enabled() => stream::plan(&plan.messages)?,
         OutputChoice::TerraformJson => out.bytes(&plan.document)?,
         OutputChoice::Json => {
             let (summary, resources) = (plan.summary.clone(), plan.resources.clone());
@@ -53,7 +54,11 @@ pub(super) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) 
 
 /// Writes a rendered plan. The ANSI color codes in `document` are kept if `has_color` is set, and
 /// removed otherwise.
-pub(super) fn write_text(out: &mut Out, document: &[u8], has_color: bool) -> Outcome {
+pub(in crate::command::plan) fn write_text(
+    out: &mut Out,
+    document: &[u8],
+    has_color: bool,
+) -> Outcome {
     let text = String::from_utf8_lossy(document);
     let mut parts = text.split("\x1b[");
     out.text(parts.next().unwrap_or_default())?;
@@ -74,10 +79,10 @@ pub(super) fn write_text(out: &mut Out, document: &[u8], has_color: bool) -> Out
 /// Prints the plan's warnings. Call this after printing the plan, so that a long plan does not push
 /// the warnings off the screen.
 pub(super) fn warnings(plan: &ConfigurationPlan) {
-    if !plan.summary.warnings.is_empty() {
+    if !plan.summary.warnings.is_empty() && !stream::is_enabled() {
         output::note("");
-        diagnostics(&plan.summary.warnings);
     }
+    diagnostics(&plan.summary.warnings);
 }
 
 /// Fails if the plan has no id, which means that the configuration uses a feature that Anneal can
@@ -109,6 +114,9 @@ pub(super) fn errors(listed: &[v1::Problem], omitted: usize) -> Failure {
 }
 
 fn diagnostics(listed: &[v1::Problem]) {
+    if stream::is_enabled() {
+        return listed.iter().for_each(stream::problem);
+    }
     for problem in listed {
         match problem.rendered.trim_end() {
             "" => output::note(&problems::show(
