@@ -5,14 +5,14 @@ use std::mem;
 use anneal_budget as budget;
 use anneal_hcl_config::Resource;
 use anneal_hcl_config::address::{AbsResource, InstanceAddress, InstanceKey, ResourceMode};
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::{Marks, Value};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use anneal_hcl_value::{Marks, Path, Step, Value};
 
 use super::conditions::Subject;
 use super::imports::mark_imported;
 use super::task::{DeclaredInstance, InstanceTask, Task};
 use super::{Mode, Walk};
-use crate::body::Storage;
+use crate::body::{Storage, Template};
 use crate::changes::{Action, CheckKind};
 use crate::expansion::{Expansion, Item, MAX_INSTANCES, collect};
 use crate::graph::{NodeId, ResourceNode};
@@ -52,7 +52,8 @@ impl<'a> Walk<'a> {
             let DeclaredInstance { node, value, .. } = &task.detail;
             let scope = self.task_scope(&task.detail).with_self(value);
             let templates = node.provisioning.iter();
-            let errors = templates.filter_map(|it| it.evaluate(&scope, Storage::Transient).err());
+            let errors =
+                templates.filter_map(|template| validate_provisioning(template, &scope).err());
             let errors: Vec<_> = errors.flatten().collect();
             self.report_for(task, errors);
         }
@@ -314,6 +315,24 @@ impl<'a> Walk<'a> {
             Some(collect(&block.repetition, instances))
         });
     }
+}
+
+/// Evaluates a `provisioner` or `connection` block. A missing command or destination is found here,
+/// because at apply time it would taint the new object.
+fn validate_provisioning(
+    template: &Template,
+    scope: &InstanceScope<'_>,
+) -> Result<(), Diagnostics> {
+    let arguments = template.evaluate(scope, Storage::Transient)?;
+    for name in ["command", "destination"] {
+        if (arguments.get(name)).is_some_and(|value| value.is_null() || value.as_str() == Some(""))
+        {
+            let span = template.locate(&Path(vec![Step::Attribute(name.into())]));
+            let error = Diagnostic::error(format!("`{name}` must be a non-empty string"));
+            return Err(error.at(span).into());
+        }
+    }
+    Ok(())
 }
 
 fn subject<'s>(block: &'s Resource, failure: &'s str) -> Subject<'s> {
