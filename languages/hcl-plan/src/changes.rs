@@ -26,7 +26,8 @@ pub struct Plan {
     /// Every managed instance, including unchanged instances, every ephemeral instance, and every
     /// data source that the apply reads. Sorted by address.
     pub resources: Vec<ResourceChange>,
-    /// Updates and deletions that the refresh discovered. Sorted by address.
+    /// Updates and deletions that the refresh discovered. Sorted by address. A refresh-only plan
+    /// also lists the objects that only move.
     pub drift: Vec<ResourceChange>,
     pub outputs: BTreeMap<Name, OutputChange>,
     /// For each root output, the outputs of child modules that feed its value and have

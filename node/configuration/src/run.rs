@@ -434,7 +434,10 @@ impl Run<'_> {
             document,
             extra_documents: Vec::new(),
             record: encoded.unwrap_or_default(),
-            edit: self.import.as_ref().map(|_| PlannedEdit::default()),
+            edit: (self.import.is_some() || plan.is_refresh_only).then(|| PlannedEdit {
+                moves: changes.moves,
+                ..PlannedEdit::default()
+            }),
         }
     }
 }

@@ -185,7 +185,6 @@ impl<'a> Walk<'a> {
         self.plan.coverage.targets = self.options.targets.clone();
         self.plan.is_refresh_only = self.options.refresh_only;
         self.exclude(providers);
-        self.warn_about_unrecorded_moves();
         self.describe_blocks();
         self.declare_checks();
         self.note_undeclared();

@@ -44,6 +44,9 @@ impl<'a> Walk<'a> {
                 }
                 if !is_equal(&change.before, &change.after) {
                     drift.push(change);
+                } else if self.options.refresh_only && change.previous_address.is_some() {
+                    change.action = Action::NoOp;
+                    drift.push(change);
                 }
             },
         );

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use anneal_hcl_config::Repetition;
 use anneal_hcl_config::address::{AbsResource, InstanceKey};
-use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::Value;
 
 use super::{Mode, Walk};
@@ -46,17 +45,5 @@ impl Walk<'_> {
         };
         let element = |index| objects.get(&InstanceKey::Int(index)).cloned();
         Value::tuple((0..length).map(|index| element(index).unwrap_or_else(Value::dynamic)))
-    }
-
-    pub(super) fn warn_about_unrecorded_moves(&self) {
-        let mut objects = self.unclaimed.values();
-        if self.options.refresh_only && objects.any(|moved| moved.previous_address.is_some()) {
-            self.report.push(
-                Diagnostic::warning("-refresh-only does not move objects").with_detail(
-                    "The objects keep their old addresses until the next apply without \
-                     -refresh-only.",
-                ),
-            );
-        }
     }
 }

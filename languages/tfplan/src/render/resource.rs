@@ -53,7 +53,13 @@ pub(super) fn drift(printer: &mut Printer, change: &ResourceChange) {
         Action::Delete => "has been deleted",
         _ => "has changed",
     };
-    printer.heading(&format!("  # {} {event}", change.address));
+    let address = &change.address;
+    printer.heading(&match &change.previous_address {
+        Some(previous) if change.action == Action::NoOp => {
+            format!("  # {previous} has moved to {address}")
+        }
+        _ => format!("  # {address} {event}"),
+    });
     attributes(printer, change);
 }
 

@@ -25,6 +25,8 @@ pub(super) struct Changes {
     pub(super) instances: Vec<PlannedInstance>,
     pub(super) postponed: BTreeSet<u64>,
     pub(super) refreshed: Vec<RefreshedInstance>,
+    /// The new name of each resource that a refresh-only plan moves, by its stored name.
+    pub(super) moves: BTreeMap<String, String>,
     pub(super) blocks: BlockGraph,
     pub(super) deferred_outputs: BTreeSet<String>,
     pub(super) interiors: BTreeMap<ModuleInstance, [u8; 32]>,
@@ -146,6 +148,7 @@ impl Run<'_> {
             instances,
             postponed,
             refreshed: Vec::new(),
+            moves: BTreeMap::new(),
             deferred_outputs,
             interiors,
             is_pinned: options.host.is_some(),

@@ -2,11 +2,11 @@
 //! without an object leaves the stack.
 
 use anneal_hcl_compile::{CompileOptions, compile_refresh};
-use anneal_hcl_plan::{Plan, ResourceChange};
+use anneal_hcl_plan::{Action, Plan, ResourceChange};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::Value;
 use anneal_planner::configuration::{
-    InstanceAction, PlannedInstance, RecordedDrift, RefreshedInstance, StoredInstance,
+    InstanceAction, PlannedInstance, RecordedDrift, RefreshedInstance, StoredInstance, StoredStack,
 };
 use anneal_terraform::RefreshedState;
 
@@ -37,30 +37,68 @@ pub(super) fn changes(
         let Some(stored) = stored.filter(|stored| !stored.private.is_empty()) else {
             continue;
         };
-        let refreshed = refreshed(plan, drift, stored).map_err(|reason| {
+        add_drift(&mut changes, plan, drift, (stack, stored)).map_err(|reason| {
             Diagnostic::error(format!("cannot record the object: {reason}"))
                 .for_address(&drift.address)
         })?;
-        let (action, kind) = if refreshed.object.is_some() {
-            (InstanceAction::Unchanged, RecordedDrift::Changed)
-        } else {
-            changes.retained.remove(&stored.name);
-            changes.postponed.remove(&stored.id);
-            (InstanceAction::Forget, RecordedDrift::Vanished)
-        };
-        changes.instances.push(PlannedInstance {
-            name: stored.name.clone(),
-            type_name: stored.type_name.clone(),
-            instance: Some(stored.id),
-            action,
-            drift: Some(kind),
-            import: None,
-        });
-        changes.refreshed.push(refreshed);
     }
     let compiled = compile_refresh(session.context, plan, options, &changes.retained)?;
     changes.compiled = Some(compiled);
     Ok(changes)
+}
+
+fn add_drift(
+    changes: &mut Changes,
+    plan: &Plan,
+    drift: &ResourceChange,
+    (stack, stored): (&StoredStack, &StoredInstance),
+) -> Result<(), String> {
+    let mut planned = PlannedInstance {
+        name: stored.name.clone(),
+        type_name: stored.type_name.clone(),
+        instance: Some(stored.id),
+        action: InstanceAction::Unchanged,
+        drift: (drift.action == Action::Update).then_some(RecordedDrift::Changed),
+        import: None,
+    };
+    if drift.action == Action::Delete {
+        changes.retained.remove(&stored.name);
+        changes.postponed.remove(&stored.id);
+        (planned.action, planned.drift) = (InstanceAction::Forget, Some(RecordedDrift::Vanished));
+    } else if drift.previous_address.is_some() {
+        planned.name = drift.address.to_resource_name();
+        check_move(stack, stored, drift)?;
+        changes.retained.remove(&stored.name);
+        (changes.moves).insert(stored.name.clone(), planned.name.clone());
+    }
+    if planned.drift.is_some() {
+        changes.refreshed.push(RefreshedInstance {
+            name: planned.name.clone(),
+            ..refreshed(plan, drift, stored)?
+        });
+    }
+    changes.instances.push(planned);
+    Ok(())
+}
+
+/// Fails unless the resource can take its stored definition to the new address.
+fn check_move(
+    stack: &StoredStack,
+    stored: &StoredInstance,
+    drift: &ResourceChange,
+) -> Result<(), String> {
+    let reason = if stored.type_name != *drift.address.resource.type_name {
+        "changes its type"
+    } else if stored.awaits_deletion {
+        "renames it while an earlier apply has yet to delete it"
+    } else if stack.declared.contains(&drift.address.to_resource_name()) {
+        "gives it an address that is still in use"
+    } else {
+        return Ok(());
+    };
+    Err(format!(
+        "a move {reason}. Apply without -refresh-only first"
+    ))
 }
 
 fn refreshed(
@@ -77,9 +115,6 @@ fn refreshed(
     };
     if drift.after.is_null() {
         return Ok(refreshed);
-    }
-    if stored.type_name != *drift.address.resource.type_name {
-        return Err("a `moved` block changes its type, so apply that move first".to_owned());
     }
     let found = plan.prior_state.resources.get(&drift.address);
     let found = found.ok_or("the plan has no state for the object")?;

@@ -129,6 +129,27 @@ fn refresh_only_records_drift_and_changes_no_object() {
 }
 
 #[test]
+fn refresh_only_records_moves() {
+    let user = |name: &str| thing("user", &format!("value = rehearsal_thing.{name}.value"));
+    let project = applied(&[thing("a", "value = 1"), thing("b", ""), user("a")]);
+    let moved = |name: &str, body: &str| {
+        thing(name, body).replacen(&format!("\"{name}\""), &format!("\"new_{name}\""), 1)
+            + &format!(
+                "moved {{\n from = rehearsal_thing.{name}\n to = rehearsal_thing.new_{name}\n}}\n"
+            )
+    };
+    let blocks = [moved("a", "value = 1"), moved("b", ""), user("new_a")];
+    project.write("main.tf", &blocks.concat());
+    project.cloud.set_value("a", 9);
+    let applied = project.ok(&["apply", "--yes", "-refresh-only"]);
+    assert!(applied.out.contains("b has moved to"), "{applied:#?}");
+    assert!(project.cloud.take_changes().is_empty());
+    project.ok(&["plan", "-refresh-only", "-detailed-exitcode"]);
+    assert!(!project.ok(&["plan"]).out.contains("moved"));
+    assert_applies(&project, &[], &["update a"]);
+}
+
+#[test]
 fn contradictory_planning_options_are_refused() {
     let project = Project::new("");
     project.write("../empty", "# Nothing.\n");
