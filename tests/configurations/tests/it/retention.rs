@@ -91,6 +91,31 @@ fn tainted_objects_survive_replacement_renaming_and_stack_deletion() {
 }
 
 #[test]
+fn deposed_object_is_forgotten_once_its_block_has_the_setting() {
+    let project = applied(&[]);
+    let fault = fault(&project, "delete");
+    let lifecycle = "lifecycle {\n create_before_destroy = true\n destroy = true\n}";
+    project.write(
+        "main.tf",
+        &thing("a", &format!("place = \"x\"\n{fault}\n{lifecycle}")),
+    );
+    project.apply();
+    project.edit("\"x\"", "\"y\"");
+    project.fails(&["apply", "--yes"]);
+    project.edit(" destroy = true", " destroy = false");
+    let plan = project.ok(&["plan"]).out;
+    assert!(
+        plan.contains("removed from the state, but not destroyed"),
+        "{plan}"
+    );
+    project.apply();
+    clear_fault(&project);
+    project.assert_no_changes();
+    project.destroy();
+    assert_eq!(project.cloud.names(), ["a", "a"]);
+}
+
+#[test]
 fn lifting_the_setting_allows_a_deletion() {
     let project = applied(&[kept("a", "")]);
     project.edit("false", "true");
