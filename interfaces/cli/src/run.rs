@@ -129,9 +129,12 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     }
 }
 
-/// Runs a command of the OpenTofu-compatible command line, in which every error exits with code 1.
+/// Runs a command of the OpenTofu-compatible command line, in which errors exit with code 1.
+/// Only `fmt` has its own codes.
 fn run_compatible(program: Program, arguments: &[OsString]) -> u8 {
     let invocation = anneal_tofu::parse(program, arguments, &|name| std::env::var_os(name));
+    let command = invocation.as_ref().map(|invocation| &invocation.command);
+    let is_fmt = matches!(command, Ok(anneal_tofu::Command::Fmt(_)));
     let outcome = invocation.and_then(|invocation| {
         // Only environment variables select the cluster and set the limits.
         let mut cli = tofu::parse_native(vec!["plan".into()])?;
@@ -144,7 +147,7 @@ fn run_compatible(program: Program, arguments: &[OsString]) -> u8 {
     });
     match outcome {
         Ok(()) => 0,
-        Err(Failure::Silent(exit::PLAN_HAS_CHANGES)) => exit::PLAN_HAS_CHANGES,
+        Err(Failure::Silent(code)) if is_fmt || code == exit::PLAN_HAS_CHANGES => code,
         Err(failure) => {
             if !failure.is_silent() {
                 crate::output::print_failure(&failure);

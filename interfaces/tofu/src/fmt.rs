@@ -137,7 +137,8 @@ impl Run<'_> {
             output.push_str(&diff.map_err(|error| failed("run `diff` for", name, &error))?);
         }
         if !(check || self.lists || self.writes || self.arguments.diff) {
-            output.push_str(&formatted);
+            // OpenTofu ends the printed text with a line break, but not a rewritten file.
+            output.extend([formatted.strip_suffix('\n').unwrap_or(&formatted), "\n"]);
         }
         Ok(differs.then_some(formatted))
     }
@@ -302,7 +303,7 @@ mod tests {
 
     #[test]
     fn standard_input_is_formatted_to_standard_output() {
-        let report = run(&arguments("-"), b"a=1\n".as_slice());
+        let report = run(&arguments("-"), b"a=1".as_slice());
         assert_eq!((report.exit_code(), &*report.output), (0, "a = 1\n"));
 
         let report = run(&arguments("-"), b"a=1\n# \xe9\n".as_slice());
