@@ -99,6 +99,16 @@ pub(in crate::command::plan) async fn apply_saved(
         refuse_duplicates(saved.unused_state.as_deref())?;
     }
     let settings = saved.header.configuration.as_ref();
+    let publishing = settings.and_then(|settings| settings.publishing.as_ref());
+    let planned = publishing.map(|publishing| publishing.mode());
+    if args
+        .state
+        .publish_state
+        .is_some_and(|mode| planned != Some(mode))
+    {
+        let problem = "a saved plan contains its options; pass --publish-state to the plan too";
+        return Err(Failure::Usage(problem.into()));
+    }
     check_workspace(settings.map_or("", |settings| &settings.workspace), path)?;
     configuration::warn_about_unused_variables(ctx);
     if let Some(local) = settings.filter(|it| !it.local_directory.is_empty()) {
