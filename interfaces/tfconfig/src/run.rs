@@ -65,7 +65,10 @@ pub enum Task {
     Validate {
         json: bool,
     },
-    Console,
+    Console {
+        /// Without a state, the attributes of resources are unknown.
+        state: Option<Box<state::StateFile>>,
+    },
 }
 
 /// The result of a task.
@@ -257,6 +260,6 @@ fn run_task(
             diagnostics,
         ),
         Task::Validate { json } => tasks::validate(&session, *json, diagnostics),
-        Task::Console => tasks::console(&session, diagnostics),
+        Task::Console { state } => tasks::console(&session, state.as_deref(), diagnostics),
     }
 }

@@ -1,12 +1,13 @@
 //! Lists and displays the objects of a state file, for `show`, `state list` and `state show`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use anneal_hcl_config::address::{
     DEFAULT_REGISTRY, InstanceAddress, InstanceKey, ProviderAddress, ProviderConfigAddress, Target,
 };
 use anneal_hcl_host::providers::{Plugins, Requirements};
-use anneal_hcl_plan::resource_schema;
+use anneal_hcl_plan::{ProviderInstance, StateObject, resource_schema};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::{Marks, Path, Step, Value, json};
 pub use anneal_terraform::state_file::StateFile;
@@ -145,6 +146,48 @@ pub fn show(
         }
         write(&state, format)
     })
+}
+
+/// Decodes the current objects of the `required` providers, for the expressions of a console.
+pub(super) fn for_console(
+    file: &StateFile,
+    required: &Requirements,
+    plugins: &Plugins,
+) -> Result<anneal_hcl_plan::State, Diagnostic> {
+    let mut state = anneal_hcl_plan::State::default();
+    for entry in entries(file).map_err(Diagnostic::error)? {
+        let provider = provider(&entry, required)?;
+        if entry.instance.deposed.is_some()
+            || !(provider.is_builtin() || required.contains_key(&provider))
+        {
+            continue;
+        }
+        let object = decode(&entry, provider, plugins).map_err(|reason| {
+            Diagnostic::error(format!("cannot read {}: {reason}", entry.address))
+        })?;
+        let config = ProviderConfigAddress {
+            module: Default::default(),
+            provider: object.provider,
+            alias: None,
+        };
+        let stored = StateObject {
+            provider: Arc::new(ProviderInstance {
+                config,
+                key: InstanceKey::None,
+            }),
+            value: object.value,
+            schema_version: object.schema.version,
+            private: Vec::new(),
+            identity: None,
+            tainted: object.tainted,
+            create_before_destroy: false,
+            skip_destroy: false,
+            prevent_destroy: false,
+            dependencies: Arc::default(),
+        };
+        state.resources.insert(entry.address, stored);
+    }
+    Ok(state)
 }
 
 fn select(entries: &mut Vec<Entry<'_>>, text: &str) -> Result<(), String> {

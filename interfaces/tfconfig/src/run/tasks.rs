@@ -7,10 +7,11 @@ use std::path::Path;
 
 use anneal_budget as budget;
 use anneal_hcl_config::{Config, InputValues};
-use anneal_hcl_plan::{Context, Options, State};
+use anneal_hcl_plan::{Context, Options};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors, printable};
 
 use super::session::{ROOT, Session};
+use super::state::{StateFile, for_console};
 use super::{Status, report};
 use crate::console;
 use crate::identity::BackendOptions;
@@ -88,12 +89,21 @@ pub(super) fn validate(
 
 pub(super) fn console(
     session: &Session<'_>,
+    file: Option<&StateFile>,
     diagnostics: &mut Diagnostics,
 ) -> Result<Status, Diagnostics> {
     let host = LocalHost::new(ROOT, Phase::Console);
     let (loaded, ..) = session.load(&host, false, diagnostics)?;
     let plugins = plugins(&loaded.config, diagnostics)?;
-    diagnostics.extend(session.unused_state(&loaded.config).map(|state| {
+    let required = loaded.config.provider_requirements();
+    let state = file
+        .map(|file| for_console(file, &required, &plugins))
+        .transpose()?;
+    // A compatible command has already looked for every state.
+    let unused = session
+        .unused_state(&loaded.config)
+        .filter(|_| !session.invocation.is_compatible);
+    diagnostics.extend(unused.map(|state| {
         Diagnostic::warning(format!("`anneal console` does not use {state}"))
             .with_detail("Resource attributes evaluate to unknown values in this console.")
     }));
@@ -103,7 +113,7 @@ pub(super) fn console(
         ..Options::default()
     };
     let context = session.context(&loaded.config, &plugins, &host);
-    match console::run(context, &options, &State::default()) {
+    match console::run(context, &options, &state.unwrap_or_default()) {
         Ok(true) => Ok(Status::Succeeded),
         Ok(false) => Ok(Status::Failed),
         Err(error) => Err(Diagnostic::error(format!("the console failed: {error}")).into()),

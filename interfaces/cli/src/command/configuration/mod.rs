@@ -128,7 +128,7 @@ pub(crate) struct Console {
 impl Console {
     pub(crate) fn run(self, ctx: &CliContext) -> Outcome {
         reject_json(ctx)?;
-        let task = Task::Console;
+        let task = Task::Console { state: None };
         execute(ctx, &self.directory, self.variables, self.limits, task)
     }
 }

@@ -59,6 +59,14 @@ impl Tofu<'_> {
             .await
     }
 
+    pub(super) async fn console(&self) -> Outcome {
+        let state = super::inspect::recorded(self).await?.map(Box::new);
+        match block_in_place(|| run::execute(&self.invocation(), &run::Task::Console { state })) {
+            run::Status::Succeeded => Ok(()),
+            run::Status::Failed => Err(Failure::Silent(FAILURE)),
+        }
+    }
+
     /// Prompts for the required variables that have no value.
     pub(super) async fn ask_for_variables(&mut self) -> Outcome {
         let ctx = self.ctx;

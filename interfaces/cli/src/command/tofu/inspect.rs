@@ -133,7 +133,7 @@ async fn export(tofu: &Tofu<'_>) -> Outcome<Option<(Vec<u8>, u64)>> {
 }
 
 /// Returns the objects whose state is known, and warns about the others.
-async fn recorded(tofu: &Tofu<'_>) -> Outcome<Option<StateFile>> {
+pub(super) async fn recorded(tofu: &Tofu<'_>) -> Outcome<Option<StateFile>> {
     let Some((exported, _)) = export(tofu).await? else {
         return Ok(None);
     };

@@ -10,7 +10,7 @@ mod stream;
 use std::path::Path;
 
 use anneal_client::StackName;
-use anneal_tfconfig::identity::Choice;
+use anneal_tfconfig::identity::{Choice, state_directory};
 use anneal_tfconfig::run::{is_configuration, state_location};
 use anneal_tofu::command::{EditAction, VariableOption};
 use anneal_tofu::{Command, Invocation, Mode};
@@ -52,7 +52,7 @@ pub(crate) async fn run(ctx: &CliContext, invocation: Invocation) -> Outcome {
         Command::Version => print(&anneal_tofu::version::text(mode)),
         Command::Init(init) => tofu.init(&init).await,
         Command::Validate => tofu.run_native("validate", ".", &[]).await,
-        Command::Console => tofu.run_native("console", ".", &[]).await,
+        Command::Console => tofu.console().await,
         Command::Plan(plan) => tofu.run_native("plan", ".", &plan.native).await,
         Command::Apply(apply) => tofu.apply(&apply).await,
         Command::Output(output) => tofu.output(&output).await,
@@ -90,7 +90,7 @@ impl Tofu<'_> {
         path: &str,
         flags: &[String],
     ) -> Outcome<super::Command> {
-        if path == "." && command != "console" && !is_configuration(Path::new(path)) {
+        if path == "." && !is_configuration(Path::new(path)) {
             return Err(Failure::new(
                 "No configuration files: this directory has no .tf files",
             ));
@@ -151,7 +151,15 @@ impl Tofu<'_> {
     ) -> Outcome<Option<T>> {
         let ctx = self.ctx;
         let identity = configuration::identify(ctx, Path::new("."), &self.variables)?;
-        let absent = || configuration::require_lasting_state(ctx, &identity).map(|()| None);
+        let absent = || {
+            let is_elsewhere = ctx.has_endpoints() || state_directory().is_some();
+            if is_elsewhere && Embedded::exists_in(Path::new(".")) {
+                let message = "this configuration has no stack, except perhaps in ./.anneal";
+                let hint = "to use that state, unset ANNEAL_ENDPOINTS and ANNEAL_STATE_DIR";
+                return Err(Failure::with_hint(message, hint));
+            }
+            configuration::require_lasting_state(ctx, &identity).map(|()| None)
+        };
         if !ctx.has_endpoints() && !Embedded::exists() {
             return absent();
         }

@@ -51,13 +51,13 @@ pub(in crate::command::plan) async fn apply(
 ) -> Outcome {
     let mut change = Change::load(ctx, directory, args, flags)?;
     if !ctx.has_endpoints() && !Embedded::exists() {
-        if compatible::has_nothing_to_destroy(ctx, &mut change).await {
+        change.consult_backend().await?;
+        if compatible::has_nothing_to_destroy(ctx, &change)? {
             return compatible::report_nothing_to_destroy();
         }
         if args.destroy {
             return Err(no_stack(&change));
         }
-        change.consult_backend().await?;
         change.refuse_duplicates()?;
     }
     let session = ctx.open_or_create(Purpose::ChangeThenExecute).await?;
@@ -118,6 +118,9 @@ pub(in crate::command::plan) async fn apply_saved(
     let applier = Applier::new(ctx, &session, flags, execution);
     let outcome = async {
         check_cluster(&session, &saved.cluster_id, path).await?;
+        if compatible::destroys_nothing(ctx, &session, &request, &plan.summary).await? {
+            return compatible::report_nothing_to_destroy();
+        }
         applier.review(&request, &plan).await?;
         match applier.submit(&request, &plan).await? {
             Submitted::Applied => applier.apply_deferred(&mut request, plan).await?,
@@ -227,7 +230,7 @@ impl<'a> Applier<'a> {
         let mut attempt = 1;
         loop {
             change.select_stack(self.session, true).await?;
-            if compatible::has_nothing_to_destroy(self.ctx, change).await {
+            if compatible::has_nothing_to_destroy(self.ctx, change)? {
                 return Ok(None);
             }
             if !change.stack_exists && has_setting(&change.request, |it| it.destroy) {

@@ -5,7 +5,7 @@ use anneal_tfconfig::outputs;
 use anneal_tofu::text::{Applied, NOTHING_TO_DESTROY};
 
 use super::change::{Change, has_setting};
-use crate::command::configuration::fetch_outputs;
+use crate::command::configuration::{fetch_outputs, find_stack};
 use crate::context::{CliContext, Session};
 use crate::exit::{Failure, Outcome};
 use crate::output::{Out, stream};
@@ -21,13 +21,42 @@ pub(super) fn count(total: Applied, plan: &v1::PreviewSummary) -> Applied {
     }
 }
 
-/// Returns whether `change` destroys a stack that does not exist, and no other state has objects
-/// that the user may mean. OpenTofu counts that as a success.
-pub(super) async fn has_nothing_to_destroy(ctx: &CliContext, change: &mut Change) -> bool {
-    ctx.compatible.is_some()
-        && has_setting(&change.request, |settings| settings.destroy)
-        && !change.stack_exists
-        && !change.may_have_other_objects().await
+/// Returns whether `change` destroys a stack that does not exist, which OpenTofu counts as a success.
+/// Fails if another state may have the objects that the user means.
+pub(super) fn has_nothing_to_destroy(ctx: &CliContext, change: &Change) -> Outcome<bool> {
+    let is_destroy = has_setting(&change.request, |settings| settings.destroy);
+    let Some(mode) = ctx
+        .compatible
+        .filter(|_| is_destroy && !change.stack_exists)
+    else {
+        return Ok(false);
+    };
+    change.unused_state().map_or(Ok(true), |state| {
+        Err(change.add_hint(Failure::with_hint(
+            format!(
+                "nothing was destroyed: the stack does not exist, but {state} may have objects"
+            ),
+            format!(
+                "to import Terraform's objects first, run: {} apply -import-state",
+                mode.program
+            ),
+        )))
+    })
+}
+
+/// Returns whether a saved `plan` destroys a stack that still does not exist.
+pub(super) async fn destroys_nothing(
+    ctx: &CliContext,
+    session: &Session,
+    request: &ConfigurationRequest,
+    plan: &v1::PreviewSummary,
+) -> Outcome<bool> {
+    let is_empty = has_setting(request, |settings| settings.destroy) && !plan.has_changes;
+    Ok(ctx.compatible.is_some()
+        && is_empty
+        && find_stack(&session.client, &request.stack())
+            .await?
+            .is_none())
 }
 
 pub(super) fn report_nothing_to_destroy() -> Outcome {

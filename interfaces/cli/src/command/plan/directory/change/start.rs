@@ -38,7 +38,16 @@ impl Change {
             self.start.purpose = BackendUse::None;
         }
         let is_destroy = has_setting(&self.request, |settings| settings.destroy);
-        if self.stack_exists || is_destroy || self.start.purpose == BackendUse::None {
+        if self.stack_exists || self.start.purpose == BackendUse::None {
+            return Ok(());
+        }
+        if is_destroy {
+            // Any doubt leaves `other_state` set, so that the destroy does not count as a success.
+            let start = &self.start;
+            if start.location.read_objects().await == Ok(None) {
+                self.other_state = start.local_state.clone().or(start.location.leftover());
+                self.related.take_if(|stack| stack.is_distinct);
+            }
             return Ok(());
         }
         if self.start.has_objects.is_none() {
@@ -49,16 +58,6 @@ impl Change {
             self.related.take_if(|stack| stack.is_distinct);
         }
         Ok(())
-    }
-
-    /// Returns `false` only if no other state can have objects of the configuration.
-    pub(in crate::command::plan::directory) async fn may_have_other_objects(&mut self) -> bool {
-        let start = &mut self.start;
-        if start.purpose != BackendUse::None && start.location.read_objects().await == Ok(None) {
-            self.other_state = start.local_state.clone().or(start.location.leftover());
-            self.related.take_if(|stack| stack.is_distinct);
-        }
-        self.unused_state().is_some()
     }
 
     /// Returns whether the backend has objects.
