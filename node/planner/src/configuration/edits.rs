@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use anneal_definition::{CompiledOutput, FileContent, Head, Reference};
+use anneal_proto::v1;
 use anneal_statemachine::{
     command::{Blob, Difference, Directive, PlanItem, SetResource, StackOptions},
     id::{InstanceId, StackId, Text},
@@ -102,8 +103,17 @@ fn head(
     Ok(Some(encode_head(&head, &stored.environment, &outputs)))
 }
 
-/// Rejects an edit while an action is running, as Terraform's state lock would.
-pub(super) fn check_idle(replica: &Replica, stack: &StoredStack) -> Result<(), Rejection> {
+/// Rejects an edit while an action is running, as Terraform's state lock would. The action may be
+/// about to create the object that the edit names.
+pub(super) fn check_idle(
+    replica: &Replica,
+    header: &v1::SubmitHeader,
+    stack: &StoredStack,
+) -> Result<(), Rejection> {
+    let settings = header.configuration.as_ref();
+    if settings.is_none_or(|settings| settings.state_edits.is_empty()) {
+        return Ok(());
+    }
     let mut unsettled = stack.instances.iter().filter(|stored| !stored.is_settled);
     let busy = unsettled.find(|stored| {
         replica.read(|state| {

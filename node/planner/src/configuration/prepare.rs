@@ -118,6 +118,9 @@ impl ConfigurationSources<'_> {
             // or the cluster's membership must have changed in the meantime.
             return Err(SubmitError::stack_changed());
         }
+        if let Some(stack) = stack {
+            edits::check_idle(replica, header, stack)?;
+        }
         let options = stack_options(header, job.base.as_ref())?;
         identity::check(header, job.base.as_ref().zip(stack))?;
         let (policy, sandbox) = replica.read(|state| isolation(state, &header.namespace));
@@ -269,7 +272,6 @@ impl ConfigurationSources<'_> {
         if let Some((current, stack)) = base {
             running::check(replica, stack, plan, &difference)?;
             if let Some(edit) = &plan.edit {
-                edits::check_idle(replica, stack)?;
                 edits::relink(replica, stack, plan, edit, &mut difference)?;
             } else {
                 retained::withdraw_pending_work(replica, stack, &plan.retained, &mut difference)?;

@@ -196,11 +196,12 @@ fn taint_waits_for_the_next_plan_and_edits_leave_a_failed_apply_alone() {
     let arguments = fault(&project, "delete");
     project.write("old.tf", &thing("old", &arguments));
     project.apply();
+    project.fails(&["destroy", "--yes", "-target=rehearsal_thing.old"]);
     let half = arguments.replace("fail_before@delete", "fail_after@create");
     project.write("old.tf", &(thing("half", &half) + &using("next", "half")));
-    project.fails(&["apply", "--yes"]);
+    project.fails(&["apply", "--yes", "-target=rehearsal_thing.next"]);
     clear_fault(&project);
-    project.cloud.take_changes();
+    assert_eq!(project.cloud.take_changes(), ["create old", "create half"]);
     edit(
         &project,
         "state mv rehearsal_thing.half rehearsal_thing.kept",
@@ -219,4 +220,20 @@ fn taint_waits_for_the_next_plan_and_edits_leave_a_failed_apply_alone() {
     project.ok(&["apply", "--yes", "--protect"]);
     refused(&project, "taint rehearsal_thing.a", "protect");
     refused(&project, "state rm rehearsal_thing.a", "protect");
+}
+
+#[test]
+fn object_that_a_destroy_cannot_delete_can_be_removed_from_the_state() {
+    let project = Project::new("").with_provider();
+    let stuck = format!(
+        "refs = [rehearsal_thing.a.id]\n{}",
+        fault(&project, "delete")
+    );
+    project.write("main.tf", &(thing("a", "") + &thing("stuck", &stuck)));
+    project.apply();
+    project.fails(&["destroy", "--yes"]);
+    project.cloud.take_changes();
+    edit(&project, "state rm rehearsal_thing.stuck");
+    project.destroy();
+    assert_eq!(project.cloud.take_changes(), ["delete a"]);
 }

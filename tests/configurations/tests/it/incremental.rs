@@ -243,7 +243,7 @@ fn state_edits_reach_omitted_modules() {
     let first = "module.reference.terraform_data.first";
     let moved = "module.ordered.terraform_data.third";
     for (edit, expected) in [
-        (&["taint", first][..], "first is tainted"),
+        (&["taint", first][..], "first must be replaced"),
         (&["untaint", first], "No changes"),
         (&["state", "mv", first, moved], "third will be destroyed"),
         (&["state", "mv", moved, first], "No changes"),
