@@ -16,6 +16,8 @@ use anneal_store::replica::Leadership;
 use anneal_submission::{StackReader as _, read_parameters};
 use anneal_telemetry::clock::now_ms;
 use prost::Message;
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
 
 use crate::{
     Context,
@@ -98,29 +100,47 @@ impl<'a> Attempt<'a> {
         })
     }
 
-    pub(crate) async fn run(mut self, work: Work, reports_failure: bool) -> Ending {
+    /// Blocks until the attempt has ended, or returns `None` once `cancel` is cancelled.
+    pub(crate) fn run(
+        mut self,
+        work: Work,
+        reports_failure: bool,
+        cancel: &CancellationToken,
+    ) -> Option<Ending> {
+        let runtime = Handle::current();
         let result = match work {
             Work::Publish(version) => {
-                let result = self.publish(&version).await;
-                self.conclude(version, result, reports_failure).await
+                // The export blocks on a channel, which panics inside `block_on`.
+                let objects = self.objects();
+                runtime.block_on(cancel.run_until_cancelled(async {
+                    let result = self.publish(&version, objects).await;
+                    self.conclude(version, result, reports_failure).await
+                }))
             }
-            Work::Unlock => self.release().await,
-            Work::Withdraw if self.row.abandoning || !self.row.options.publishes_state => {
-                self.release_or_warn().await;
-                self.remove().await
-            }
-            Work::Withdraw => Err(Problem::Overtaken),
-        };
+            Work::Unlock => runtime.block_on(cancel.run_until_cancelled(self.release())),
+            Work::Withdraw => runtime.block_on(cancel.run_until_cancelled(self.withdraw())),
+        }?;
         let Err(Problem::Failed(error)) = result else {
-            return Ending::Other;
+            return Some(Ending::Other);
         };
         let (namespace, stack) = (&self.row.namespace, &self.row.name);
         anneal_telemetry::warn!(%namespace, %stack, %error, "failed to publish the state");
-        Ending::Failed
+        Some(Ending::Failed)
     }
 
-    async fn publish(&mut self, version: &str) -> Result<(), Problem> {
-        let objects = self.objects();
+    async fn withdraw(&mut self) -> Result<(), Problem> {
+        if self.row.options.publishes_state && !self.row.abandoning {
+            return Err(Problem::Overtaken);
+        }
+        self.release_or_warn().await;
+        self.remove().await
+    }
+
+    async fn publish(
+        &mut self,
+        version: &str,
+        objects: Result<Objects, String>,
+    ) -> Result<(), Problem> {
         let destination = self.destination();
         self.check_version(version)?;
         let destination = destination?;

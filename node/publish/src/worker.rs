@@ -7,7 +7,6 @@ use anneal_proto::stored::v1::publication::Outcome;
 use anneal_statemachine::{StateMachine, id::StackId};
 use anneal_store::replica::Leadership;
 use tokio::{
-    runtime::Handle,
     sync::{Notify, Semaphore},
     time::{Instant, sleep, timeout_at},
 };
@@ -114,9 +113,7 @@ impl Worker {
         let (context, leadership, stack) =
             (self.context.clone(), self.leadership.clone(), self.stack);
         let task = tokio::task::spawn_blocking(move || {
-            let attempt = Attempt::new(&context, &leadership, stack)?;
-            Handle::current()
-                .block_on(cancel.run_until_cancelled(attempt.run(work, reports_failure)))
+            Attempt::new(&context, &leadership, stack)?.run(work, reports_failure, &cancel)
         });
         task.await.ok().flatten().unwrap_or(Ending::Failed)
     }
