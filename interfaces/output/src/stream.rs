@@ -151,12 +151,16 @@ pub(crate) fn error(text: &str, address: Option<&Value>) {
     diagnostic(json);
 }
 
-/// Prints the `messages` of a plan, and expects the events of its steps.
+/// Prints the `messages` of a plan, and expects the events of its steps. Does nothing unless the
+/// stream is enabled.
 ///
 /// # Errors
 ///
 /// Returns an error if the plan has no messages, or if they cannot be printed.
 pub fn plan(messages: &[u8]) -> Outcome {
+    if !is_enabled() {
+        return Ok(());
+    }
     let messages: Vec<Value> = serde_json::from_slice(messages).map_err(|_| {
         Failure::with_hint(
             "-json is not available for this plan, which an older release of Anneal computed",
@@ -179,7 +183,8 @@ pub fn plan(messages: &[u8]) -> Outcome {
                 steps.insert((address.to_resource_name(), *action), step);
             }
         }
-        emit(message)?;
+        // A closed pipe must not pass for a successful apply.
+        emit(message).map_err(|_| Failure::new("cannot write the plan to standard output"))?;
     }
     Ok(())
 }
@@ -260,15 +265,12 @@ pub(crate) fn event(event: &v1::Event) -> Outcome {
     Ok(())
 }
 
-/// Reports the steps of the applied plan whose events were missed. Write errors are ignored.
-pub fn applied() {
-    for ((_, action), mut step) in std::mem::take(&mut *steps()) {
-        let _ = step.end(action, "complete", 0);
-    }
-}
-
 /// Ends the stream of an apply with its `summary`, the counts of its `changes`, and the `outputs`.
 pub fn finish(summary: &str, changes: &Value, outputs: &[v1::Output]) -> Outcome {
+    // The apply has succeeded, so these steps are complete, although their events were missed.
+    for ((_, action), mut step) in std::mem::take(&mut *steps()) {
+        step.end(action, "complete", 0)?;
+    }
     emit(json!({"@message": summary, "changes": changes, "type": "change_summary"}))?;
     let outputs = outputs
         .iter()

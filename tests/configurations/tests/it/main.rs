@@ -22,6 +22,7 @@ mod providers;
 mod provisioners;
 mod remote_state;
 mod retention;
+mod showing;
 mod templates;
 mod transient;
 mod unfinished;

@@ -132,7 +132,7 @@ impl Apply {
 
     async fn apply_saved(&self, ctx: &CliContext, path: &Path) -> Outcome {
         let (change, flags) = (&self.change, &self.configuration);
-        let saved = file::read(path)?;
+        let mut saved = file::read(path)?;
         let request = saved.template_request();
         // A saved plan already contains its inputs, so reject flags that set inputs.
         //
@@ -149,8 +149,15 @@ impl Apply {
             ));
         }
         let Some(mut request) = request else {
-            return directory::apply_saved(ctx, (path, &saved), change, flags, &self.execution)
-                .await;
+            // A compatible command asks nobody, and a policy check of `show -json` has seen only
+            // this plan. The deferred blocks are therefore left to another plan.
+            let deferred = ctx
+                .compatible
+                .map(|_| saved.take_deferred())
+                .unwrap_or_default();
+            crate::output::stream::plan(&saved.messages)?;
+            directory::apply_saved(ctx, (path, &saved), change, flags, &self.execution).await?;
+            return require_complete(&deferred);
         };
         change.state.reject_for_template()?;
         check_stack(ctx, change, request.stack(), path)?;
@@ -372,4 +379,16 @@ impl Execution {
             .submit(ctx, session, plan_id, self.wait.mode())
             .await
     }
+}
+
+/// Fails if the saved plan that was applied has left blocks `deferred`.
+fn require_complete(deferred: &[String]) -> Outcome {
+    if deferred.is_empty() {
+        return Ok(());
+    }
+    let blocks = deferred.join(", ");
+    Err(Failure::with_hint(
+        format!("the saved plan was applied, but it does not include {blocks}"),
+        "these blocks can be planned only now; create and apply another plan",
+    ))
 }

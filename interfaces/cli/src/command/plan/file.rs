@@ -61,7 +61,7 @@ pub(super) struct SavedPlan {
     #[prost(bytes = "bytes", tag = "12")]
     pub(super) show_json: Bytes,
     #[prost(bytes = "bytes", tag = "13")]
-    messages: Bytes,
+    pub(super) messages: Bytes,
 }
 
 #[derive(Message)]
@@ -245,6 +245,11 @@ impl SavedPlan {
         }
     }
 
+    /// Removes and returns the addresses of the deferred blocks, so that the apply plans none.
+    pub(super) fn take_deferred(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.summary.get_or_insert_default().deferred)
+    }
+
     pub(super) fn review_request(&self) -> v1::CreateReviewRequest {
         match self.template_request() {
             Some(request) => request.submission.review_request(&request.options),
@@ -263,7 +268,6 @@ impl SavedPlan {
         let mut plan = ConfigurationPlan::default();
         plan.summary = self.summary.clone().unwrap_or_default();
         (plan.document, plan.record) = (self.text.clone(), self.record.clone());
-        plan.messages = self.messages.clone();
         (request, plan)
     }
 }

@@ -98,6 +98,12 @@ async fn planner_needs_an_isolated_namespace_and_receives_no_stored_secret() {
             "{shown}"
         );
     }
+    team.ci.fails("tofu show -json app.plan", "planner role");
+    let id = team.ci.request("app --var password=unknown");
+    let show = format!("review show {id} -o terraform-json");
+    team.ci.fails(&show, "operator");
+    let json: serde_json::Value = serde_json::from_str(&team.ben.ok(&show)).unwrap();
+    assert_eq!(json["output_changes"]["copy"]["after"], "PLANTED-password");
     team.ann
         .fails("apply app.plan --yes", "anneal review request app.plan");
     team.approve_and_apply(&team.ci.review_id("review request app.plan"));

@@ -135,7 +135,7 @@ fn plan_without_stack(ctx: &CliContext, change: &Change) -> Outcome<Configuratio
     plan.document = planned.document.into();
     let mut documents = planned.extra_documents.into_iter();
     let messages = documents.find(|(kind, _)| *kind == Kind::Messages);
-    plan.messages = messages.unwrap_or_default().1.into();
+    crate::output::stream::plan(&messages.unwrap_or_default().1)?;
     Ok(plan)
 }
 

@@ -26,7 +26,6 @@ pub(super) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) 
     let note = |state| format!("the plan does not use {state}.\n{advice}");
     let mut note = change.unused_state().map(note);
     match ctx.output_choice() {
-        _ if stream::is_enabled() => stream::plan(&plan.messages)?,
         OutputChoice::TerraformJson => out.bytes(&plan.document)?,
         OutputChoice::Json => {
             let (summary, resources) = (plan.summary.clone(), plan.resources.clone());

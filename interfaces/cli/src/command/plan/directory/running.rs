@@ -24,7 +24,8 @@ pub(super) fn conflict(error: &Error) -> Option<&str> {
     (refusal.reason == "action_in_flight").then_some(&*refusal.message)
 }
 
-/// Requests a plan until no running action conflicts with the plan, and prints any errors.
+/// Requests a plan until no running action conflicts with the plan. Prints any errors, and the
+/// plan's messages for `-json`.
 pub(super) async fn plan(
     session: &Session,
     request: &ConfigurationRequest,
@@ -56,5 +57,9 @@ pub(super) async fn try_plan(
             pause = MAX_PAUSE.min(pause * 2);
         }
     };
-    session.unless_interrupted(attempts).await
+    let result = session.unless_interrupted(attempts).await?;
+    if let Ok(plan) = &result {
+        output::stream::plan(&plan.messages)?;
+    }
+    Ok(result)
 }
