@@ -182,6 +182,14 @@ fn new_stack_starts_from_the_backend() {
     assert_contains(&backend.last_request(), "Basic dTpw");
     assert_contains(&project.fails(&words("apply --yes")), "--import-state");
     project.ok(&words("tofu apply -auto-approve"));
+    // Another directory of the same name is a new unit, but an edited address may be a mistake.
+    let elsewhere = backend.source(&NET.replace("@URL@", "@URL@2"));
+    project.write("../other/app/main.tf", &elsewhere);
+    project.ok(&words("tofu -chdir=../other/app apply -auto-approve"));
+    project.edit("/net", "/net3");
+    let error = project.fails(&words("tofu apply -auto-approve"));
+    assert_contains(&error, "recorded in stack app");
+    project.edit("/net3", "/net");
     project.destroy();
 
     backend.write(1, "moved");

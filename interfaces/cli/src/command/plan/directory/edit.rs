@@ -45,6 +45,7 @@ impl Plan {
             if !imports {
                 return Ok(Edited::NoStack);
             }
+            change.consult_backend().await?;
             change.refuse_duplicates()?;
         }
         let session = ctx.open_or_create(Purpose::ChangeThenExecute).await?;
