@@ -4,6 +4,7 @@ mod access;
 mod crashes;
 mod directories;
 mod plugins;
+mod publishing;
 
 use std::process::{Child, Stdio};
 

@@ -1,0 +1,229 @@
+//! Tests `--publish-state` against an `http` backend.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::thread;
+
+use anneal_test_configurations::{Project, ROOT};
+use anneal_test_support::{TEST_TIMEOUT, eventually};
+use serde_json::{Value, json};
+
+use super::Cluster;
+use crate::lifecycle::thing;
+
+#[derive(Default)]
+struct Stored {
+    state: Value,
+    lock: Option<Value>,
+    refused_locks: usize,
+    /// If set, the next write takes effect, but its connection is parked in `unanswered`.
+    loses_response: bool,
+    unanswered: Option<TcpStream>,
+}
+
+/// A backend that accepts a write only from the holder of the lock, and that releases any lock.
+struct Backend {
+    url: String,
+    stored: Arc<Mutex<Stored>>,
+}
+
+impl Backend {
+    fn start() -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}/state", listener.local_addr().unwrap());
+        let stored = Arc::<Mutex<Stored>>::default();
+        let shared = Arc::clone(&stored);
+        thread::spawn(move || {
+            for stream in listener.incoming().flatten() {
+                answer(stream, &shared);
+            }
+        });
+        Self { url, stored }
+    }
+
+    fn project(&self, source: &str) -> Project {
+        let (project, url) = (Project::new(source).with_provider(), &self.url);
+        let settings =
+            format!("address = {url:?}\nlock_address = {url:?}\nunlock_address = {url:?}");
+        project.write(
+            "backend.tf",
+            &format!("terraform {{\nbackend \"http\" {{\n{settings}\n}}\n}}\n"),
+        );
+        project
+    }
+
+    fn stored(&self) -> MutexGuard<'_, Stored> {
+        self.stored.lock().unwrap()
+    }
+
+    /// Returns the serial number, the names of the resources, and the output `value`.
+    fn summary(&self) -> Value {
+        let stored = self.stored();
+        assert_eq!(stored.lock, None);
+        let resources = stored.state["resources"].as_array().unwrap();
+        let names = Vec::from_iter(resources.iter().map(|resource| &resource["name"]));
+        json!([
+            stored.state["serial"],
+            names,
+            stored.state["outputs"]["value"]["value"]
+        ])
+    }
+
+    fn wait_until(&self, what: &str, holds: impl Fn(&Stored) -> bool) {
+        eventually(what, TEST_TIMEOUT, || {
+            holds(&self.stored()).then_some(()).ok_or_else(String::new)
+        });
+    }
+}
+
+fn answer(mut stream: TcpStream, stored: &Mutex<Stored>) -> Option<()> {
+    let mut reader = BufReader::new(&stream);
+    let lines = (&mut reader).lines().map_while(Result::ok);
+    let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
+    let length = head
+        .iter()
+        .find_map(|line| line.strip_prefix("content-length: "));
+    let mut body = vec![0; length.map_or(0, |length| length.parse().unwrap())];
+    reader.read_exact(&mut body).ok()?;
+    let body: Value = serde_json::from_slice(&body).unwrap_or_default();
+    let (method, target) = head.first()?.split_once(' ')?;
+    let mut stored = stored.lock().unwrap();
+    let (status, reply) = match (method, stored.lock.clone()) {
+        ("GET", _) if stored.state.is_null() => (404, Value::Null),
+        ("GET", _) => (200, stored.state.clone()),
+        ("LOCK", Some(lock)) => {
+            stored.refused_locks += 1;
+            (423, lock)
+        }
+        ("LOCK" | "UNLOCK", _) => {
+            stored.lock = (method == "LOCK").then_some(body);
+            (200, Value::Null)
+        }
+        ("POST", Some(lock)) if target.contains(lock["ID"].as_str()?) => {
+            stored.state = body;
+            if std::mem::take(&mut stored.loses_response) {
+                stored.unanswered = Some(stream);
+                return None;
+            }
+            (200, Value::Null)
+        }
+        _ => (409, Value::Null),
+    };
+    write!(
+        stream,
+        "HTTP/1.1 {status} -\r\nconnection: close\r\n\r\n{reply}"
+    )
+    .ok()
+}
+
+fn source() -> String {
+    thing("a", "value = 1") + "output \"value\" { value = rehearsal_thing.a.value }\n"
+}
+
+const OPT_IN: [&str; 4] = ["apply", "--yes", "--start-empty", "--publish-state"];
+
+#[test]
+fn local_state_is_published_until_someone_else_writes() {
+    let backend = Backend::start();
+    let project = backend.project(&source());
+    project.write("encryption.tf", "terraform {\nencryption {}\n}\n");
+    assert!(project.fails(&OPT_IN).contains("would write plain text"));
+    project.write("encryption.tf", "");
+    assert!(project.ok(&OPT_IN).out.contains("publishes its state"));
+    assert_eq!(backend.summary(), json!([1, ["a"], 1]));
+
+    // A failed apply publishes the objects that exist.
+    let failing = "resource \"terraform_data\" \"b\" {\ninput = rehearsal_thing.a.value\n\
+                   provisioner \"local-exec\" { command = \"false\" }\n}\n";
+    project.write("b.tf", failing);
+    project.edit("value = 1", "value = 2");
+    project.fails(&["apply", "--yes"]);
+    let failed = backend.summary();
+    assert_eq!((&failed[1], &failed[2]), (&json!(["a", "b"]), &json!(2)));
+
+    backend.stored().state["serial"] = 40.into();
+    project.write("b.tf", "");
+    assert!(
+        project
+            .fails(&["apply", "--yes"])
+            .contains("someone else has written serial 40")
+    );
+    assert!(project.ok(&["plan"]).err.contains("not published"));
+    let resume = ["apply", "--yes", "--publish-state=resume"];
+    assert!(
+        project
+            .fails(&resume)
+            .contains("not in the stack: terraform_data.b")
+    );
+    backend.stored().state["resources"]
+        .as_array_mut()
+        .unwrap()
+        .pop();
+    project.ok(&resume);
+    assert_eq!(backend.summary(), json!([41, ["a"], 2]));
+
+    project.edit("value = 2", "value = 3");
+    project.ok(&["apply", "--yes", "--publish-state=false"]);
+    assert_eq!(backend.summary(), json!([41, ["a"], 2]));
+    project.ok(&OPT_IN);
+    project.ok(&["stack", "abandon", ROOT, "--wait"]);
+    assert_eq!(backend.summary(), json!([42, ["a"], 3]));
+}
+
+#[test]
+fn publication_survives_the_leader_and_respects_the_lock() {
+    let backend = Backend::start();
+    let mut cluster = Cluster::start(backend.project(&source()));
+    cluster.make_leader(0);
+    backend.stored().loses_response = true;
+    let apply = cluster.spawn(&OPT_IN);
+    backend.wait_until("the state is written", |stored| stored.unanswered.is_some());
+    cluster.members[0].kill();
+    let applied = apply.wait_with_output().unwrap();
+    assert!(applied.status.success(), "{applied:?}");
+    let written = backend.summary();
+    assert_eq!((&written[1], &written[2]), (&json!(["a"]), &json!(1)));
+
+    let anneal = cluster.anneal();
+    backend.stored().state["serial"] = 40.into();
+    assert_eq!(anneal.run(&["apply", "--yes"]).code, 1);
+    let shown = anneal.json(&["stack", "show", ROOT]).unwrap();
+    assert_eq!(shown["publication"]["status"], "conflict");
+    let has_alarm = |alarms: &[Value]| {
+        alarms
+            .iter()
+            .any(|alarm| alarm["name"] == "state_not_published")
+    };
+    cluster.wait_for(["cluster", "alarms"], |alarms| {
+        has_alarm(alarms).then_some(())
+    });
+    anneal.ok(&["apply", "--yes", "--publish-state=resume"]);
+    cluster.wait_for(["cluster", "alarms"], |alarms| {
+        (!has_alarm(alarms)).then_some(())
+    });
+
+    // The cluster publishes a drift repair without an apply.
+    anneal.ok(&[
+        "apply",
+        "--yes",
+        "--drift=heal",
+        "--allow-destructive-repair",
+    ]);
+    cluster.project.cloud.remove("a");
+    anneal.run(&["stack", "check", ROOT]);
+    backend.wait_until("the new object is published", |stored| {
+        stored.state["serial"] == 42 && stored.lock.is_none()
+    });
+
+    let foreign = json!({ "ID": "foreign", "Who": "alice" });
+    backend.stored().lock = Some(foreign.clone());
+    backend.stored().refused_locks = 0;
+    let destroy = cluster.spawn(&["destroy", "--yes"]);
+    backend.wait_until("the lock is refused", |stored| stored.refused_locks >= 4);
+    assert_eq!(backend.stored().lock.take(), Some(foreign));
+    let destroyed = destroy.wait_with_output().unwrap();
+    assert!(destroyed.status.success(), "{destroyed:?}");
+    assert!(String::from_utf8_lossy(&destroyed.stderr).contains("locked by alice"));
+    assert_eq!(backend.summary(), json!([43, [], null]));
+}
