@@ -135,14 +135,7 @@ pub fn stack(stack: &v1::Stack, show_secrets: bool) -> String {
         ("created", optional_time(stack.created_ms)),
         ("updated", optional_time(stack.updated_ms)),
         ("verified", verified(stack)),
-        (
-            "published",
-            stack
-                .publication
-                .as_ref()
-                .map(text::publication)
-                .unwrap_or_default(),
-        ),
+        ("published", text::publication(stack)),
         ("deleted", optional_time(stack.deleted_ms)),
     ]);
     if !stack.outputs.is_empty() {

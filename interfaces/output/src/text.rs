@@ -182,7 +182,10 @@ pub fn stack_arguments(stack: &StackName) -> String {
 }
 
 /// Describes how current a stack's Terraform backend is.
-pub fn publication(publication: &v1::Publication) -> String {
+pub(super) fn publication(stack: &v1::Stack) -> String {
+    let Some(publication) = &stack.publication else {
+        return String::new();
+    };
     let v1::Publication {
         backend,
         status,
