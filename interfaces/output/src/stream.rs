@@ -233,7 +233,11 @@ pub(crate) fn event(event: &v1::Event) -> Outcome {
         "created" if !classify::is_import(event) => &[Action::Create, Action::Read],
         "updated" => &[Action::Update, Action::Read],
         "instance_deleted" => &[Action::Delete],
-        "failed" => Action::steps(&event.action),
+        // After a create that leaves a tainted object, the event's action is not the planned one.
+        "failed" => {
+            let others = [Action::Create, Action::Update, Action::Read];
+            &[Action::steps(&event.action), &others].concat()
+        }
         _ => return Ok(()),
     };
     let mut steps = steps();

@@ -189,9 +189,15 @@ fn streams_report_changes_and_errors_as_messages() {
             "{diagnostic}"
         );
     }
-    project.write("invalid.tf", "");
+    let failing = "provisioner \"local-exec\" { command = \"exit 1\" }";
+    project.write("invalid.tf", &thing("b", failing));
+    let failed = stream(&project, "apply -json -auto-approve", 1);
+    assert!(
+        sentences(&failed).contains(&"rehearsal_thing.b: Creation errored"),
+        "{failed:#?}"
+    );
     let destroyed = stream(&project, "destroy -json -auto-approve", 0);
-    assert!(sentences(&destroyed).contains(&"Destroy complete! Resources: 1 destroyed."));
+    assert!(sentences(&destroyed).contains(&"Destroy complete! Resources: 2 destroyed."));
 }
 
 #[test]

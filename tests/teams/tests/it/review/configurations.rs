@@ -102,6 +102,10 @@ async fn planner_needs_an_isolated_namespace_and_receives_no_stored_secret() {
     let id = team.ci.request("app --var password=unknown");
     let show = format!("review show {id} -o terraform-json");
     team.ci.fails(&show, "operator");
+    let text = team.ci.ok(&format!("tofu show -review={id}"));
+    assert!(text.contains("copy") && !text.contains("PLANTED"), "{text}");
+    let compatible = team.ben.ok(&format!("tofu show -json -review={id}"));
+    assert_eq!(compatible, team.ben.ok(&show));
     let json: serde_json::Value = serde_json::from_str(&team.ben.ok(&show)).unwrap();
     assert_eq!(json["output_changes"]["copy"]["after"], "PLANTED-password");
     team.ann
