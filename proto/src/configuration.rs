@@ -1,4 +1,4 @@
-//! What the settings of a Terraform configuration imply. Clients and members must agree on these
+//! Rules for the settings of a Terraform configuration. Clients and members must agree on these
 //! answers.
 
 use crate::v1::{Configuration, publishing::Mode};

@@ -74,7 +74,7 @@ impl fmt::Debug for State {
     }
 }
 
-/// Whoever holds the lock of a state. Fields are empty if the lock does not record them.
+/// The holder of a state's lock. Fields are empty if the lock does not record them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LockHolder {
     pub id: String,

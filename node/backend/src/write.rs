@@ -84,7 +84,7 @@ impl Backend {
     }
 }
 
-/// What a backend holds at one moment, whether or not that is a readable state.
+/// The content of a backend at one moment, which need not be a readable state.
 #[derive(Default)]
 pub struct Content {
     /// Empty if no state exists.

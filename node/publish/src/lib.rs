@@ -26,7 +26,7 @@ pub use router::run;
 /// Returns a stack's export with its secrets. May block.
 pub type Export = Arc<dyn Fn(StackId) -> Result<Vec<u8>, String> + Send + Sync>;
 
-/// What the publisher receives from its member.
+/// The parts of a member that the publisher uses.
 #[derive(Clone)]
 pub struct Context {
     pub replica: Replica,
