@@ -145,7 +145,7 @@ fn exit_code_2_means_only_that_the_plan_has_changes() {
         ("-parallelis=3", "'--parallelism'"),
         ("-pparallelism=3", "undeclared variable"),
         ("-e prod.yaml", "--var-file"),
-        ("-exclude=terraform_data.first", "does not support"),
+        ("-generate-config-out=new.tf", "does not support"),
         ("-input=maybe", "maybe"),
         ("-target=first", "--target"),
         ("-replace=module.a", "--replace"),
