@@ -112,6 +112,35 @@ impl StateLocation {
         Ok(state.map(|state| state.bytes))
     }
 
+    /// Returns the state, even if the state has no objects. Ignores the lock of a remote backend.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason if the state cannot be read.
+    pub async fn peek(&self) -> Result<Option<State>, String> {
+        match &self.place {
+            Place::File(path) => read_file(path),
+            _ => self.peek_remote(self.backend()?).await,
+        }
+    }
+
+    /// Returns whether the remote backend has a state for the workspace `name`.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason if the backend is not remote, or cannot be read.
+    pub async fn has_workspace(&self, name: &str) -> Result<bool, String> {
+        let mut backend = self.backend()?.clone();
+        name.clone_into(&mut backend.workspace);
+        Ok(self.peek_remote(&backend).await?.is_some())
+    }
+
+    async fn peek_remote(&self, backend: &Backend) -> Result<Option<State>, String> {
+        let environment = Environment::of(&Default::default()).in_directory(&self.directory);
+        let read = async { backend.connect(&environment).await?.read().await };
+        read.await.map_err(|error| error.to_string())
+    }
+
     async fn read_remote(&self, backend: &Backend) -> Result<Option<State>, String> {
         let environment = Environment::of(&Default::default()).in_directory(&self.directory);
         let describe = |error: anneal_backend::Error| error.to_string();

@@ -12,5 +12,6 @@ pub mod outputs;
 pub mod publishing;
 pub mod run;
 mod upload;
+pub mod usage;
 
 pub use upload::SAVED_PLAN_MAGIC;

@@ -27,7 +27,7 @@ pub enum Command {
     Init(Init),
     Validate,
     Plan(Plan),
-    /// `apply`, `destroy` and `refresh`.
+    /// `apply` and `destroy`.
     Apply(Apply),
     Output(Output),
     Console,

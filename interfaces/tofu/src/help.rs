@@ -9,7 +9,7 @@ const PLANNING: &str = "\
   -target ADDRESS, -exclude ADDRESS  Plan only some resources
   -replace ADDRESS                   Replace an object that has not changed
   -destroy, -refresh-only            Delete all objects, or only record their drift
-  -refresh=BOOL                      Read every object first, or none
+  -refresh=BOOL                      Read every object first (the default), or none
   -parallelism N                     Limit the number of concurrent actions
   -input=false, -no-color, -json     Choose prompts and output
 
@@ -18,6 +18,7 @@ Anneal's own flags:
   -accept-changes                    Let that first apply change objects
   -start-empty                       Start without Terraform's state
   -publish-state[=false]             Write the state to the backend after each apply
+  -publish-state=resume              Publish again after someone else wrote to the backend
   -request-review                    Store the plan for `anneal review`
   -stack NAME [-move-identity]       Select another stack
 ";
@@ -30,7 +31,6 @@ const COMMANDS: &[(&str, &str, &str)] = &[
     ("plan", "[-out FILE] [-detailed-exitcode] [FLAGS]", "Show the changes that the configuration requires"),
     ("apply", "[-auto-approve] [FLAGS] [PLAN]", "Plan and apply the changes, or apply a saved plan"),
     ("destroy", "[-auto-approve] [FLAGS]", "Delete all objects"),
-    ("refresh", "[FLAGS]", "Record drift, like `apply -refresh-only -auto-approve`"),
     ("output", "[-json|-raw] [-show-sensitive] [NAME]", "Print outputs"),
     ("show", "[-json] [PLAN | -review=ID]", "Print a saved plan, the plan of a review, or the state"),
     ("console", "[-var NAME=VALUE] [-var-file FILE]", "Evaluate expressions"),

@@ -9,6 +9,7 @@ mod help;
 pub mod migration;
 mod mode;
 mod parse;
+pub mod plan_file;
 pub mod prompt;
 pub mod text;
 pub mod version;

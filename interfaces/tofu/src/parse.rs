@@ -21,13 +21,12 @@ type Environment<'a> = &'a dyn Fn(&str) -> Option<OsString>;
 const GROUPS: [&str; 3] = ["state", "workspace", "providers"];
 
 /// The commands that accept `-json`.
-const JSON_COMMANDS: [&str; 9] = [
+const JSON_COMMANDS: [&str; 8] = [
     "version",
     "validate",
     "plan",
     "apply",
     "destroy",
-    "refresh",
     "output",
     "show",
     "providers schema",
@@ -137,6 +136,7 @@ fn unsupported(program: Program, name: &str) -> Failure {
     }
     let hint = match name {
         "test" => "run the tests with OpenTofu, which needs no stack for them".into(),
+        "refresh" => format!("to review and record drift, run: {program} apply -refresh-only"),
         "get" => format!("to install modules, run: {program} init"),
         "state push" => format!("to import a state, run: {program} apply -import-state=FILE"),
         "login" | "logout" => format!("for a cluster, run: anneal {name}"),
@@ -183,7 +183,7 @@ fn command(flags: &mut Flags, mode: Mode) -> Outcome<Command> {
             Command::Validate
         }
         "plan" => Command::Plan(change::plan(flags)?),
-        "apply" | "destroy" | "refresh" => Command::Apply(change::apply(flags, mode)?),
+        "apply" | "destroy" => Command::Apply(change::apply(flags, mode)?),
         "output" => Command::Output(output(flags, mode)?),
         "console" => flags.accept_lock().map(|()| Command::Console)?,
         "force-unlock" => {

@@ -64,7 +64,10 @@ pub fn run(
         Workspace::Select {
             name,
             or_create: false,
-        } => Err(missing(name)),
+        } => Err(Failure::with_hint(
+            format!("Workspace \"{name}\" doesn't exist."),
+            format!("to select it anyway, run: {program} workspace select -or-create {name}"),
+        )),
         Workspace::New(name) | Workspace::Select { name, .. } => {
             select(name).map(|()| format!("Created and switched to workspace \"{name}\"!\n"))
         }

@@ -348,6 +348,13 @@ async fn report_detached(
              to keep the remaining objects and stop managing them, run: anneal stack abandon \
              {name} --wait"
         ));
+    } else if ctx.compatible.is_some() && session.continues_in_background() {
+        let name = text::stack_arguments(stack);
+        message.push_str(&format!(
+            "\n  the cluster still starts the remaining actions; to stop that, run: anneal stack \
+             pause {name}\n  to stop the running actions too, run: anneal stack cancel {name}\n  \
+             to continue after either command, run: anneal stack resume {name}"
+        ));
     }
     Err(Failure::GaveUp(message))
 }

@@ -100,6 +100,10 @@ fn prompts_exit_codes_and_closing_lines_follow_opentofu() {
         "tofu apply saved",
     );
     expect(run("apply main.tf"), 1, "not an intact plan");
+    expect(run("apply nope.plan"), 1, "nope.plan does not exist");
+    estate.write("foreign", "PK\x03\x04");
+    expect(run("apply foreign"), 1, "OpenTofu or Terraform saved");
+    expect(run("show -json foreign"), 1, "OpenTofu or Terraform saved");
     expect(
         run("apply -input=false -parallelism=2 saved"),
         0,
@@ -117,7 +121,7 @@ fn prompts_exit_codes_and_closing_lines_follow_opentofu() {
 fn a_workspace_exists_as_long_as_its_stack() {
     let estate = Estate::new(&[("main.tf", MAIN), ("terraform.tfvars", "name = \"a\"")]);
     let run = |arguments| estate.run(arguments, "");
-    expect(run("workspace select prod"), 1, "doesn't exist");
+    expect(run("workspace select prod"), 1, "select -or-create prod");
     expect(run("workspace new .."), 1, "invalid");
     expect(run("workspace select -or-create prod"), 0, "Created");
     expect(run("apply -auto-approve"), 0, "a-prod");

@@ -19,6 +19,7 @@ use crate::backend::StateLocation;
 use crate::identity::StackIdentity;
 use crate::load::{VariableOption, variable_sources};
 use crate::upload::Layout;
+use crate::usage::Usage;
 
 /// The options of [`prepare`](super::prepare).
 #[derive(Debug)]
@@ -49,6 +50,7 @@ pub struct Prepared {
     /// such as "the state stored in the Terraform backend".
     pub terraform_state: Option<String>,
     pub state_location: StateLocation,
+    pub usage: Usage,
 }
 
 pub(super) fn prepare(
@@ -97,6 +99,7 @@ pub(super) fn prepare(
         storable_variables: storable_variables(&loaded),
         files,
         terraform_state: session.unused_state(config),
+        usage: Usage::of_config(config),
         state_location: session.state_location(&config.root().module, &loaded.inputs),
     })
 }

@@ -73,11 +73,9 @@ fn planning_flags(flags: &mut Flags) -> Outcome<Vec<String>> {
     ] {
         copy_values(flags, name, &mut native);
     }
-    native.extend(
-        flags
-            .switch("refresh")?
-            .map(|value| format!("--refresh={value}")),
-    );
+    // OpenTofu reads every object, whereas Anneal's own default trusts a recent drift check.
+    let refresh = flags.switch("refresh")?.unwrap_or(true);
+    native.push(format!("--refresh={refresh}"));
     for optional in ["import-state", "publish-state"] {
         native.extend(flags.take(&[optional]).pop().map(|flag| match flag {
             (name, Some(value)) => format!("--{name}={value}"),
@@ -101,7 +99,6 @@ pub(super) fn apply(flags: &mut Flags, mode: Mode) -> Outcome<Apply> {
     let (mut saved_plan, mut implied) = (None, None);
     match flags.command.as_str() {
         "destroy" => implied = Some("--destroy"),
-        "refresh" => (implied, is_approved) = (Some("--refresh-only"), true),
         _ => saved_plan = flags.optional_operand(),
     }
     native.retain(|flag| Some(flag.as_str()) != implied);

@@ -22,14 +22,15 @@ fn native(line: &str, variables: &[(&str, &str)]) -> String {
 fn flags_have_the_syntax_of_go() {
     for (line, expected) in [
         ("plan -refresh -out f", "--refresh=true --out=f"),
+        ("plan -refresh=false", "--refresh=false"),
         (
             "plan --target a -target=b -destroy -destroy=0",
-            "--target=a --target=b",
+            "--target=a --target=b --refresh=true",
         ),
-        ("plan -out -destroy", "--out=-destroy"),
+        ("plan -out -destroy", "--refresh=true --out=-destroy"),
         (
             "destroy -auto-approve=true -lock=false -lock-timeout 5s",
-            "--destroy --yes",
+            "--refresh=true --destroy --yes",
         ),
         (
             "apply -parallelism=3 -refresh=false saved -no-color",
@@ -53,7 +54,7 @@ fn the_command_line_overrides_the_environment() {
         ("TF_INPUT", "0"),
     ];
     let flags = native("apply -auto-approve=false -parallelism=3", &variables);
-    assert_eq!(flags, "--parallelism=3 --target=a[\"b c\"]");
+    assert_eq!(flags, "--parallelism=3 --target=a[\"b c\"] --refresh=true");
     let invocation = parse_with("-chdir=web apply", &variables).unwrap();
     assert_eq!(invocation.directory, Some("web".into()));
     assert!(!invocation.mode.input && !invocation.mode.color);
@@ -65,6 +66,7 @@ fn the_command_line_overrides_the_environment() {
 fn arguments_that_would_not_be_honoured_are_refused() {
     for (line, expected) in [
         ("test", "does not support `tofu test`"),
+        ("refresh", "tofu apply -refresh-only"),
         ("state push a", "-import-state"),
         ("state", "needs a command"),
         ("plan -state=a", "-state"),

@@ -112,8 +112,13 @@ impl<'a> Walk<'a> {
                 .then(|| walk.accept(scope, output_value(output, scope)))?
         });
         if is_root && self.mode == Mode::Plan && !self.needs_omitted_instance(id) {
-            let after = self.values.nodes[id][0].clone();
+            let mut after = self.values.nodes[id][0].clone();
             let before = self.prior.outputs.get(&output.name).cloned();
+            // No action of a refresh-only plan makes the value known, so it would be stored as null.
+            let stays_unknown = self.options.refresh_only && !after.is_wholly_known();
+            if let Some(known) = before.as_ref().filter(|_| stays_unknown) {
+                after = known.clone().with_marks(after.deep_marks());
+            }
             (self.plan.outputs).insert(output.name.clone(), output_change(before, after));
             let checked = self.graph.checked_outputs(id);
             (self.plan.checked_outputs).insert(output.name.clone(), checked);

@@ -115,7 +115,7 @@ fn exclude_spares_orphans_and_postpones_the_moves_of_dependents() {
 
 #[test]
 fn refresh_only_reads_every_object_and_plans_none() {
-    let state = setup(MAIN).apply();
+    let state = setup(&format!("{MAIN}output \"kept\" {{ value = [\"old\"] }}")).apply();
     let changed = r#"
         resource "fake_server" "base" { count = 3 }
         resource "fake_server" "new" {}
@@ -135,6 +135,7 @@ fn refresh_only_reads_every_object_and_plans_none() {
         output "bases" { value = fake_server.base[*].name }
         output "new" { value = fake_server.new.name }
         output "other" { value = fake_server.other.name }
+        output "kept" { value = ["old", fake_server.new.name] }
     "#;
     let mut setup = setup(changed);
     setup.options.refresh_only = true;
@@ -156,7 +157,7 @@ fn refresh_only_reads_every_object_and_plans_none() {
     );
     assert_eq!(
         outputs(&plan),
-        r#"bases=[null] new=? other="drifted" user=null"#
+        r#"bases=[null] kept=["old"] new=? other="drifted" user=null"#
     );
     let log = setup.fake.log.take().join("\n");
     assert!(!log.contains("plan "), "{log}");

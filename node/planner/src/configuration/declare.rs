@@ -23,7 +23,7 @@ use anneal_submission::{
 };
 use serde_json::Value;
 
-use super::{InstanceAction, PlannedInstance, StoredStack};
+use super::{InstanceAction, PlannedInstance, StoredStack, ownership};
 
 /// Compares a compiled Terraform configuration with the stored stack, and builds the `Difference`
 /// between them.
@@ -65,6 +65,8 @@ impl Declarer<'_> {
             .collect();
         let mut imports = self.imports(&names)?;
         disambiguate_ids(&registry, self.stored, &mut imports, &declared)?;
+        let stack = self.base.map(|(_, stack)| stack);
+        ownership::check(self.stored, stack, &mut imports, &declared)?;
         let Some((current, stack)) = self.base else {
             return Ok(Difference {
                 imports,

@@ -19,6 +19,7 @@ mod identity;
 mod incremental;
 mod interface;
 mod order;
+mod ownership;
 mod permits;
 mod prepare;
 pub mod publication;

@@ -144,10 +144,15 @@ fn arguments_in_the_environment_precede_the_command_line() {
     let anneal = project.anneal().with_variables(variables);
     assert_eq!(anneal.run(&["apply", "-auto-approve=false"]).code, 1);
     let applied = anneal.ok(&["-chdir=.", "apply", "-auto-approve"]);
-    assert!(
-        applied.err.contains("do not use your AWS_PROFILE"),
-        "{applied:?}"
+    assert!(!applied.err.contains("AWS_PROFILE"), "{applied:?}");
+    project.write(
+        "more.tf",
+        "resource \"aws_vpc\" \"a\" {}\nresource \"local_file\" \"a\" {}",
     );
+    let warned = anneal.run(&["tofu", "apply"]).err;
+    assert!(warned.contains("do not use your AWS_PROFILE"), "{warned}");
+    assert!(warned.contains("not in this directory"), "{warned}");
+    std::fs::remove_file(project.path("more.tf")).unwrap();
     assert_eq!(project.output("env"), "a b");
     anneal.ok(&["apply", "-var", "env=last"]);
     assert_eq!(project.output("env"), "last");

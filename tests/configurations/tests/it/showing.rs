@@ -115,7 +115,7 @@ fn state_is_listed_shown_and_pulled() {
         json!({"format_version": "1.0"})
     );
     assert_eq!(text(&project, "state pull"), "");
-    project.fails(&words("state list"));
+    assert_eq!(text(&project, "state list"), "");
     let applied = text(&project, "apply -json -auto-approve");
     assert!(
         applied.contains("12345678901234567890123") && !applied.contains("PLANTED"),
@@ -158,6 +158,15 @@ resource "terraform_data" "a" {
     let after = document(&project, "state pull");
     assert_eq!(before["lineage"], after["lineage"]);
     assert!(before["serial"].as_u64() < after["serial"].as_u64());
+
+    // Terraform's state gives the lineage, unless replacing that state would lose an object.
+    for (mut state, is_continued) in [(after, true), (before, false)] {
+        (state["lineage"], state["serial"]) = (json!("old"), json!(9000));
+        project.write("terraform.tfstate", &state.to_string());
+        let pulled = document(&project, "state pull");
+        assert_eq!(pulled["lineage"] == "old", is_continued);
+        assert_eq!(pulled["serial"] == 9001, is_continued);
+    }
 }
 
 #[test]

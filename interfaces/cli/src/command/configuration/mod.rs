@@ -14,7 +14,7 @@ use anneal_tfconfig::identity::{BackendOptions, StackIdentity};
 use anneal_tfconfig::run::{self, Invocation, Prepared, RequestOptions, Status, Task};
 use clap::Args;
 
-pub(crate) use self::environment::warn_about_unused_variables;
+pub(crate) use self::environment::{warn_about_local_effects, warn_about_unused_variables};
 pub(crate) use self::flags::{PipelineFlags, PlanFlags, StateFlags, Variables};
 pub(crate) use self::output::{Output, fetch_outputs, format_outputs, print_outputs};
 pub(crate) use self::stack::{

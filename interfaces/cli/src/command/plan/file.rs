@@ -62,6 +62,11 @@ pub(super) struct SavedPlan {
     pub(super) show_json: Bytes,
     #[prost(bytes = "bytes", tag = "13")]
     pub(super) messages: Bytes,
+    /// The names of the configuration's providers, for warnings.
+    #[prost(string, repeated, tag = "20")]
+    pub(super) providers: Vec<String>,
+    #[prost(bool, tag = "21")]
+    pub(super) has_local_effects: bool,
 }
 
 #[derive(Message)]

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anneal_tfconfig::{outputs, run};
 use anneal_tofu::command::{Apply, Init, Output, Workspace};
-use anneal_tofu::{migration, prompt, text, workspace};
+use anneal_tofu::{migration, plan_file, prompt, text, workspace};
 use tokio::task::block_in_place;
 
 use super::{Tofu, print};
@@ -42,6 +42,7 @@ impl Tofu<'_> {
             };
             return self.run_native(command, ".", &apply.native).await;
         };
+        plan_file::check(self.mode.program, path)?;
         // `anneal apply` would also take a template, a directory or the name of a stack.
         if !is_configuration_plan(path) {
             return Err(Failure::with_hint(
@@ -135,6 +136,15 @@ impl Tofu<'_> {
             })
             .await?;
         }
-        print(&workspace::run(self.mode.program, command, &stacks)?)
+        let mut result = workspace::run(self.mode.program, command, &stacks);
+        if let (Err(_), Workspace::Select { name, .. }) = (&result, command)
+            && run::is_configuration(Path::new("."))
+            && let Some(location) = block_in_place(|| run::state_location(&self.invocation()))
+            && location.has_workspace(name).await == Ok(true)
+        {
+            stacks.insert(name.clone(), String::new());
+            result = workspace::run(self.mode.program, command, &stacks);
+        }
+        print(&result?)
     }
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anneal_client::Read;
 use anneal_tfconfig::run::state::{self, Format, StateFile};
-use anneal_tfconfig::run::{Invocation, providers};
+use anneal_tfconfig::run::{Invocation, providers, state_location};
 use anneal_tfstate::export::{ExportedConfiguration, is_configuration};
 use anneal_tofu::command::{Inspect, Shown};
 use tokio::task::block_in_place;
@@ -25,7 +25,11 @@ pub(super) async fn run(tofu: &Tofu<'_>, command: Inspect) -> Outcome {
             show_sensitive,
         } => show(tofu, shown, show_sensitive).await,
         Inspect::StateList { addresses, id } => {
-            let file = recorded(tofu).await?.ok_or_else(no_state)?;
+            let file = match recorded(tofu).await? {
+                // A destroy deletes the stack, whereas OpenTofu keeps an empty state.
+                None if addresses.is_empty() => return Ok(()),
+                file => file.ok_or_else(no_state)?,
+            };
             print(&state::list(&file, &addresses, id.as_deref()).map_err(Failure::new)?)
         }
         Inspect::StateShow {
@@ -79,6 +83,7 @@ async fn show(tofu: &Tofu<'_>, shown: Shown, shows_sensitive: bool) -> Outcome {
         },
         Shown::Plan(path) => path,
     };
+    anneal_tofu::plan_file::check(tofu.mode.program, &path)?;
     if shows_sensitive && !is_json {
         let problem = "the text of a saved plan holds no sensitive values; use -json to see them";
         return Err(Failure::Usage(problem.into()));
@@ -144,7 +149,7 @@ pub(super) async fn recorded(tofu: &Tofu<'_>) -> Outcome<Option<StateFile>> {
             "warning: {address} is omitted, because the result of its creation is not known yet"
         ));
     }
-    Ok(Some(to_state(stack)))
+    Ok(Some(to_state(stack, None)))
 }
 
 /// Unlike [`recorded`], fails rather than omit an object, because the file may replace a state.
@@ -152,22 +157,46 @@ async fn pull(tofu: &Tofu<'_>) -> Outcome {
     let Some((exported, serial)) = export(tofu).await? else {
         return Ok(());
     };
-    let mut file = to_state(ExportedConfiguration::read(&exported).map_err(conversion_failure)?);
-    file.serial = serial;
+    let stack = ExportedConfiguration::read(&exported).map_err(conversion_failure)?;
+    let before = predecessor(tofu, &stack).await.unwrap_or_else(|reason| {
+        output::note(&format!(
+            "warning: this state has its own lineage, so `state push` cannot replace Terraform's \
+             state without -force: {reason}"
+        ));
+        None
+    });
+    let mut file = to_state(stack, before);
+    file.serial = file.serial.max(serial);
     let text = file
         .write()
         .map_err(|error| Failure::new(error.to_string()))?;
     print_bytes(text.as_bytes())
 }
 
-fn to_state(stack: ExportedConfiguration) -> StateFile {
+/// Returns Terraform's state, whose lineage the pulled state continues. Fails if replacing that
+/// state would lose objects, because `state push` trusts the lineage and the serial.
+async fn predecessor(
+    tofu: &Tofu<'_>,
+    stack: &ExportedConfiguration,
+) -> Result<Option<StateFile>, String> {
+    let location = block_in_place(|| state_location(&tofu.invocation()));
+    let Some(state) = location.ok_or("the backend is unknown")?.peek().await? else {
+        return Ok(None);
+    };
+    let before = StateFile::read(&state.bytes).map_err(|error| error.to_string())?;
+    stack
+        .overwrite_conflict(&before)
+        .map_or(Ok(Some(before)), Err)
+}
+
+fn to_state(stack: ExportedConfiguration, before: Option<StateFile>) -> StateFile {
     if !stack.unknown_outputs.is_empty() {
         let names = stack.unknown_outputs.join(", ");
         output::note(&format!(
             "warning: these outputs have no value yet: {names}"
         ));
     }
-    stack.into_state(None)
+    stack.into_state(before)
 }
 
 fn no_state() -> Failure {

@@ -50,6 +50,7 @@ pub(in crate::command::plan) async fn apply(
     execution: &Execution,
 ) -> Outcome {
     let mut change = Change::load(ctx, directory, args, flags)?;
+    configuration::warn_about_local_effects(ctx, &change.usage);
     if !ctx.has_endpoints() && !Embedded::exists() {
         change.consult_backend().await?;
         if compatible::has_nothing_to_destroy(ctx, &change)? {
@@ -110,7 +111,12 @@ pub(in crate::command::plan) async fn apply_saved(
         return Err(Failure::Usage(problem.into()));
     }
     check_workspace(settings.map_or("", |settings| &settings.workspace), path)?;
-    configuration::warn_about_unused_variables(ctx);
+    let usage = anneal_tfconfig::usage::Usage {
+        providers: saved.providers.clone(),
+        has_local_effects: saved.has_local_effects,
+    };
+    configuration::warn_about_unused_variables(ctx, &usage);
+    configuration::warn_about_local_effects(ctx, &usage);
     if let Some(local) = settings.filter(|it| !it.local_directory.is_empty()) {
         configuration::enter(ctx, &Path::new(&local.local_directory).join(&local.root))?;
     }

@@ -47,6 +47,7 @@ pub(super) struct Change {
     /// Set if the existing local state must not receive a new stack.
     creation_refusal: Option<Failure>,
     pub(super) stack_exists: bool,
+    pub(super) usage: anneal_tfconfig::usage::Usage,
     /// If the stack does not exist, another stack that may already manage the same objects.
     pub(super) related: Option<Related>,
 }
@@ -99,7 +100,7 @@ impl Change {
                 "select a cluster with --endpoints",
             ));
         }
-        configuration::warn_about_unused_variables(ctx);
+        configuration::warn_about_unused_variables(ctx, &prepared.usage);
         let identity = prepared.stack;
         let lasting_state = configuration::require_lasting_state(ctx, &identity);
         let creation_refusal = match lasting_state {
@@ -160,6 +161,7 @@ impl Change {
             },
             creation_refusal,
             stack_exists: false,
+            usage: prepared.usage,
             related: None,
         })
     }
@@ -264,6 +266,8 @@ impl Change {
     pub(super) fn saved(&self, cluster_id: String, plan: &ConfigurationPlan) -> SavedPlan {
         let mut saved = SavedPlan::of_configuration(cluster_id, &self.request, plan);
         saved.unused_state = self.unused_state();
+        saved.providers.clone_from(&self.usage.providers);
+        saved.has_local_effects = self.usage.has_local_effects;
         // A plan in Terraform's JSON format contains secrets, and `anneal apply FILE` would print
         // them. Save a one-line summary as the plan's text instead.
         if has_setting(&self.request, |it| it.terraform_json) {
