@@ -8,6 +8,7 @@ import argparse
 import os
 import re
 import shutil
+import signal
 import sys
 import tempfile
 import time
@@ -40,6 +41,7 @@ CHECKS: dict[str, Callable[[Lab], None]] = {
         )
     },
     "terragrunt-state-directory": terragrunt_checks.state_directory,
+    "terragrunt-switch": terragrunt_checks.switch,
     "terragrunt-cluster": terragrunt_checks.cluster,
 }
 
@@ -54,14 +56,15 @@ def run_check(check: Callable[[Lab], None], root: Path, arguments: argparse.Name
         env = {name: value for name, value in inherited if not name.startswith(IGNORED_VARIABLES)}
         mirror = f'filesystem_mirror {{ path = "{arguments.tools / "plugins"}" }}'
         (root / "tofurc").write_text(f"provider_installation {{\n  {mirror}\n}}\n")
-        (root / "tofu").symlink_to(arguments.anneal)
+        (root / "bin").mkdir()
+        engine, tofu = root / "bin" / "tofu", arguments.tools / "bin" / "tofu"
+        engine.symlink_to(arguments.engine or arguments.anneal)
         env.update(
             ANNEAL_HOST_DIR=str(root / "host"),
             HOME=str(root),
-            PATH=f"{arguments.tools / 'bin'}{os.pathsep}{env['PATH']}",
+            PATH=os.pathsep.join([str(engine.parent), str(tofu.parent), env["PATH"]]),
             TF_CLI_CONFIG_FILE=str(root / "tofurc"),
         )
-        engine, tofu = arguments.engine or root / "tofu", arguments.tools / "bin" / "tofu"
         check(Lab(root, services, env, str(arguments.anneal), str(engine), str(tofu)))
 
 
@@ -70,13 +73,15 @@ def main() -> int:
     parser.add_argument("--anneal", type=absolute, required=True, help="the anneal binary")
     parser.add_argument("--tools", type=absolute, required=True, help="the tools' conda prefix")
     parser.add_argument("--moto", default="moto_server", help="moto's server program")
-    parser.add_argument("--engine", help="a program to run instead of the link, such as OpenTofu")
+    parser.add_argument("--engine", type=absolute, help="links `tofu` to this program instead")
     parser.add_argument("--only", default="", help=f"a pattern for: {', '.join(CHECKS)}")
     arguments = parser.parse_args()
     names = [name for name in CHECKS if re.search(arguments.only, name)]
     if not names:
         parser.error(f"no check matches {arguments.only}; the checks are {', '.join(CHECKS)}")
 
+    # Unwinding stops the servers.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     failures = 0
     for name in names:
         root, start = Path(tempfile.mkdtemp(prefix="wrappers-")), time.monotonic()

@@ -3,6 +3,7 @@
 import json
 import subprocess
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -47,20 +48,18 @@ class Directory:
         before = self.output("id")
         self.owner = self.lab.engine
         self.run("init")
-        expect_text(self.run("plan", "-import-state", "-no-color"), "0 to add, 0 to change")
+        expect_text(self.run("plan", "-import-state", "-no-color"), "imports 1 object")
         self.run(*APPLY, "-import-state", *flags)
         self.run(*PLAN)
         expect(self.output("id"), before, f"the object of {self.path.name} after the move")
 
     def move_back(self) -> None:
         before = self.output("id")
-        self.run(*APPLY, "-publish-state=false")
+        expect(self.publication(), "published", "the publication")
         self.owner = self.lab.tofu
         self.run("init")
         self.run(*PLAN)
-        self.lab.run(
-            self.path, self.lab.anneal, "stack", "abandon", self.path.name, "--wait", "--yes"
-        )
+        self.lab.run(self.path, self.lab.anneal, "stack", "abandon", self.path.name, "--wait")
         expect(self.output("id"), before, f"the object of {self.path.name} after the way back")
 
 
@@ -105,10 +104,12 @@ class Estate:
                 stderr=output,
             )
         wait_until(lambda: "Enter a value" in log.read_text(), "OpenTofu's prompt")
-        yield
-        second = self.lab.run(self.network.path, self.lab.tofu, *PLAN, codes=(1,))
-        expect_text(second.stderr, "Error acquiring the state lock")
-        holder.communicate(b"no\n", WAIT_SECONDS)
+        try:
+            yield
+            second = self.lab.run(self.network.path, self.lab.tofu, *PLAN, codes=(1,))
+            expect_text(second.stderr, "Error acquiring the state lock")
+        finally:
+            holder.communicate(b"no\n", WAIT_SECONDS)
 
 
 def reader_first(lab: Lab, start_backend: StartBackend) -> None:
@@ -136,12 +137,13 @@ def lock_and_foreign_write(lab: Lab, start_backend: StartBackend) -> None:
     network.move("-publish-state")
 
     before = network.published()
-    with estate.locked_network():
+    with ThreadPoolExecutor() as pool, estate.locked_network():
         cidr = estate.edit_network()
-        lab.run(network.path, lab.engine, *APPLY, codes=(1,))
-        expect(network.publication(), "locked", "the publication")
+        apply = pool.submit(network.run, *APPLY)
+        wait_until(lambda: network.publication() == "locked", "the publication to meet the lock")
         expect(network.published(), before, "the locked state")
-    wait_until(lambda: network.publication() == "published", "the publication after the unlock")
+        expect(apply.done(), False, "the apply has ended without publishing")
+    apply.result()
     expect(network.published()["outputs"]["cidr"]["value"], cidr, "the published output")
 
     lab.run(network.path, lab.tofu, *APPLY, "-var=cidr=192.168.0.0/16")
@@ -150,5 +152,9 @@ def lock_and_foreign_write(lab: Lab, start_backend: StartBackend) -> None:
     lab.run(network.path, lab.engine, *APPLY, codes=(1,))
     expect(network.publication(), "conflict", "the publication")
     expect(network.published(), foreign, "the state that OpenTofu has written")
-    status = lab.run(lab.root, lab.anneal, "cluster", "status", codes=(0, 1))
-    expect_text(status.stdout + status.stderr, "the state is not published")
+
+    def alarms() -> str:
+        return lab.run(lab.root, lab.anneal, "cluster", "alarms", codes=(0, 1)).stdout
+
+    wait_until(lambda: "state_not_published" in alarms(), "the alarm")
+    expect_text(alarms(), "network")

@@ -12,11 +12,12 @@ from services import Response
 
 # None of these creates is idempotent at the API, so a repeated call would be counted.
 OBJECTS = {"Vpc": 2, "Subnet": 4, "NetworkInterface": 4}
+SWITCH = ("-import-state", "-publish-state")
 
 
 def terragrunt(lab: Lab, directory: Path, *arguments: str, codes: tuple[int, ...] = (0,)) -> str:
     # Without retries, Terragrunt cannot hide a failed command.
-    flags = ["--non-interactive", "--no-color", "--no-auto-retry", "--tf-path", lab.engine]
+    flags = ["--non-interactive", "--no-color", "--no-auto-retry"]
     result = lab.run(directory, "terragrunt", "run", *flags, *arguments, codes=codes)
     return result.stdout + result.stderr
 
@@ -103,3 +104,25 @@ def state_directory(lab: Lab) -> None:
     expect(plans.count("No changes."), 2, "empty plans")
     terragrunt(lab, live, *networks, "destroy")
     expect((calls(lab, "Create")["Vpc"], calls(lab, "Delete")["Vpc"]), (2, 2), "creates, deletes")
+
+
+def switch(lab: Lab) -> None:
+    """Moves an environment that OpenTofu has applied to Anneal, changes it, and moves it back."""
+    staging = lab.copy("estate") / "live" / "staging"
+    lab.create_bucket()
+    lab.start_cluster(1)
+    with_opentofu = ("--all", "--tf-path", lab.tofu, "--")
+    terragrunt(lab, staging, *with_opentofu, "apply")
+
+    terragrunt(lab, staging / "subnets", "--", "apply", "-auto-approve", *SWITCH)
+    expect(len(lab.query("stack", "list")), 1, "stacks after the first unit's switch")
+    terragrunt(lab, staging, "--all", "--", "apply", *SWITCH)
+    expect(len(lab.query("stack", "list")), 3, "stacks")
+    terragrunt(lab, staging, "--all", "--", "plan", "-detailed-exitcode")
+
+    unit = staging / "subnets" / "terragrunt.hcl"
+    unit.write_text(unit.read_text().replace("{ a = 1 }", "{ a = 1, b = 2 }"))
+    terragrunt(lab, staging, "--all", "--", "apply")
+    terragrunt(lab, staging, *with_opentofu, "init")
+    terragrunt(lab, staging, *with_opentofu, "plan", "-detailed-exitcode")
+    expect(calls(lab, "Create"), {"Vpc": 1, "Subnet": 2, "NetworkInterface": 2}, "creates")
