@@ -72,6 +72,8 @@ pub struct Plan {
     pub coverage: Coverage,
     /// Whether the plan only records `drift` and `outputs`. Such a plan has no `resources`.
     pub is_refresh_only: bool,
+    /// Set by the caller if the prior state is a state file, whose objects the apply imports.
+    pub imports_state: bool,
     /// The part of each module that an incremental plan can skip. Empty unless
     /// [`Options::omitted`](crate::Options::omitted) is set.
     pub interiors: BTreeMap<ModulePath, Interior>,

@@ -57,6 +57,9 @@ pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Re
         .iter()
         .filter(|change| is_listed(change))
         .collect();
+    let imported = (plan.resources.iter())
+        .filter(|change| plan.imports_state && !change.before.is_null() && !change.after.is_null())
+        .count();
     if !changes.is_empty() {
         legend(&mut printer, &changes);
         for change in &changes {
@@ -72,6 +75,11 @@ pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Re
         printer.heading("No changes. Your infrastructure still matches the configuration.");
     } else if !plan.deposed.is_empty() {
         printer.heading("Only the old objects of earlier replacements remain.");
+    } else if imported > 0 {
+        let noun = if imported == 1 { "object" } else { "objects" };
+        printer.heading(&format!(
+            "{imported} {noun} will be imported, and none will change."
+        ));
     } else if plan.has_changes() {
         printer.heading("No resources will change.");
     } else if !plan.deferred.is_empty() {

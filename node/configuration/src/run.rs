@@ -228,6 +228,7 @@ impl Run<'_> {
                     .then(|| NO_REFRESH_NOTE.to_owned()),
             );
             plan.mark_copied_secrets();
+            plan.imports_state = self.request.terraform_state.is_some();
             let omits_instances = self.omitted_instances() > 0;
             document = document::write(
                 self.configuration,

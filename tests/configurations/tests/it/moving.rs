@@ -159,12 +159,18 @@ fn configuration_is_not_exported_as_a_template() {
 fn import_adopts_every_object_without_changing_it() {
     let (project, before) = moved_out();
     assert_eq!(project.actions(&IMPORT[2..]), [""; 0]);
-    project.ok(&IMPORT);
+    let applied = project.ok(&IMPORT).out;
+    assert!(applied.contains("3 objects will be imported"), "{applied}");
     assert_eq!(project.cloud.take_changes(), [""; 0]);
     project.assert_no_changes();
     let after = export(&project);
     assert_eq!(after["resources"], before["resources"]);
     assert_eq!(after["outputs"], before["outputs"]);
+    let again = project.fails(&["plan", "--stack", "second", "--import-state", STATE]);
+    assert!(
+        again.contains("already manages the rehearsal_thing"),
+        "{again}"
+    );
     project.destroy();
     assert_eq!(project.cloud.take_changes(), ["delete node", "delete base"]);
 }
