@@ -64,20 +64,19 @@ fn deposed_states(stack: &StoredStack, context: Context<'_>) -> BTreeMap<String,
 /// Summarizes a plan: the number of changes of each kind, and the blocks that are deferred to a
 /// later plan.
 pub(crate) fn counts(plan: &Plan, instances: &[PlannedInstance]) -> v1::PreviewSummary {
-    let count = |wanted: fn(Action) -> bool| {
-        let changes = plan.resources.iter();
-        let managed = changes.filter(|it| it.address.resource.mode == ResourceMode::Managed);
-        managed.filter(|change| wanted(change.action)).count() as u64
-    };
+    let totals = render::totals(plan);
+    let unchanged = plan.resources.iter().filter(|change| {
+        change.address.resource.mode == ResourceMode::Managed && change.action == Action::NoOp
+    });
     v1::PreviewSummary {
-        create: count(|action| matches!(action, Action::Create | Action::ForgetThenCreate)),
-        update: count(|action| action == Action::Update),
-        replace: count(|action| action.is_replace() && action != Action::ForgetThenCreate),
-        delete: count(|action| action == Action::Delete),
-        forget: count(|action| matches!(action, Action::Forget | Action::ForgetThenCreate)),
-        unchanged: count(|action| action == Action::NoOp),
+        create: totals.create,
+        update: totals.update,
+        replace: totals.replace,
+        delete: totals.delete,
+        forget: totals.forget,
+        unchanged: unchanged.count() as u64,
         import: instances.iter().filter(|it| it.import.is_some()).count() as u64,
-        changes: render::totals(plan).to_string(),
+        changes: totals.to_string(),
         drifted: plan.drift.len() as u64,
         deferred: plan.deferred.keys().map(ToString::to_string).collect(),
         ..v1::PreviewSummary::default()
