@@ -26,7 +26,7 @@ const TIPS: &[(&[&str], &str)] = &[
         "to delete a stack and its resources, run: anneal destroy --stack STACK",
     ),
     (
-        &["refresh", "drift", "--refresh-only"],
+        &["refresh", "drift"],
         "to detect drift, run: anneal stack check STACK --report-only",
     ),
     (
@@ -43,14 +43,11 @@ const TIPS: &[(&[&str], &str)] = &[
     ),
     (
         &[
-            "--exclude",
-            "--exclude-file",
             "--from-module",
             "--generate-config-out",
             "--get",
             "--plugin-dir",
             "--show-sensitive",
-            "--target-file",
         ],
         "Anneal does not support this flag of Terraform",
     ),
@@ -67,6 +64,7 @@ const TIPS: &[(&[&str], &str)] = &[
         "Anneal does not support this flag of Terraform; to adopt the objects of a state file, \
          pass --import-state FILE",
     ),
+    (&["fmt"], "to format .tf files, run: anneal tofu fmt"),
     (
         &["taint"],
         "to replace a resource, run: anneal apply --replace RESOURCE",
@@ -310,7 +308,7 @@ mod tests {
 
     #[test]
     fn unrelated_commands_are_not_suggested() {
-        for arguments in ["upload", "stack up", "fmt", "engine delete", "tls logs"] {
+        for arguments in ["upload", "stack up", "engine delete", "tls logs"] {
             assert_eq!(tip_for(arguments), "", "{arguments}");
         }
     }

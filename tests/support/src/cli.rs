@@ -11,9 +11,10 @@ use crate::{Variables, binary};
 
 /// Environment variables that would change which cluster the command contacts or how it formats
 /// output.
-const USER_SETTINGS: [&str; 13] = [
+const USER_SETTINGS: [&str; 14] = [
     "ANNEAL_CONFIG",
     "ANNEAL_ENDPOINTS",
+    "ANNEAL_STATE_DIR",
     "ANNEAL_NAMESPACE",
     "ANNEAL_LOG",
     "ANNEAL_BY",
