@@ -9,6 +9,8 @@ from lab import FIXTURES, Lab, expect, expect_text
 
 def ansible(lab: Lab) -> None:
     project = lab.copy("service")
+    # The module leaves its plans in the temporary directory.
+    lab.env["TMPDIR"] = str(lab.root)
     playbook = Path(sys.executable).with_name("ansible-playbook")
     variables = [f"project={project}", f"binary={lab.engine}"]
     flags = [f"--extra-vars={variable}" for variable in variables]
