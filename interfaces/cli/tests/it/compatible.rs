@@ -209,3 +209,12 @@ fn a_state_that_was_not_imported_does_not_count_as_empty() {
         "terraform.tfstate",
     );
 }
+
+#[test]
+fn fmt_has_its_own_exit_codes() {
+    let estate = Estate::new(&[("main.tf", "a=1\n")]);
+    expect(estate.run("fmt -check", ""), 3, "main.tf\n");
+    expect(estate.run("fmt", ""), 0, "main.tf\n");
+    expect(estate.run("fmt -check", ""), 0, "");
+    expect(estate.run("fmt -", "a=["), 2, "");
+}
