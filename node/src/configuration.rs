@@ -32,6 +32,7 @@ pub fn preview_without_stack(
         cluster_id: "",
         host: "",
         stack: None,
+        publication: None,
         deleted_stack: None,
         output_reader: None,
         limits,

@@ -22,6 +22,7 @@ use prost::Message as _;
 
 use self::addresses::Objects;
 use crate::problems::{Failure, to_problems};
+use crate::publishing;
 use crate::record::{self, Record};
 use crate::stored::{Stored, is_tainted};
 
@@ -124,6 +125,7 @@ pub(crate) fn plan(
         let summary = "a plan that only edits the state has no form in Terraform's JSON";
         return Err(Diagnostic::error(summary).into());
     }
+    publishing::check_edit(request)?;
     let no_stack = StoredStack::default();
     let stored = Stored::new(request.stack.unwrap_or(&no_stack));
     let (steps, mut planned) = steps(&stored, edit)?;

@@ -1,11 +1,16 @@
 //! Decides whether, and where, the stack publishes its state after a plan is applied.
 
-use anneal_backend::{Backend, State};
+mod backend;
+
+use anneal_backend::Backend;
 use anneal_hcl_config::Config;
+use anneal_hcl_plan::Plan;
 use anneal_hcl_syntax::Diagnostic;
 use anneal_planner::configuration::ConfigurationRequest;
-use anneal_planner::configuration::publication::Destination;
+use anneal_planner::configuration::publication::{Destination, digest};
 use anneal_proto::v1::{self, publishing::Mode};
+
+use self::backend::Check;
 
 const OPT_OUT: &str = "To apply without publishing, pass --publish-state=false.";
 
@@ -13,6 +18,21 @@ const OPT_OUT: &str = "To apply without publishing, pass --publish-state=false."
 pub(crate) struct Publishing {
     before: Option<Destination>,
     pub(crate) after: Option<Destination>,
+    mode: Mode,
+    /// Whether `after` starts a new generation.
+    starts: bool,
+    /// The serial number of Terraform's state that the first publication will overwrite.
+    overwritten_serial: Option<u64>,
+}
+
+/// Checks the backend for an edit of the state, which keeps the stack's destination.
+pub(crate) fn check_edit(request: &ConfigurationRequest<'_>) -> Result<(), Diagnostic> {
+    let stored = request
+        .stack
+        .and_then(|stack| Destination::load(&stack.parameters));
+    stored.map_or(Ok(()), |destination| {
+        Check::new(request, &destination).continued()
+    })
 }
 
 impl Publishing {
@@ -33,6 +53,9 @@ impl Publishing {
             return Ok(Self {
                 before,
                 after: None,
+                mode,
+                starts: false,
+                overwritten_serial: None,
             });
         }
         if config.root().module.encryption.is_some() {
@@ -55,27 +78,77 @@ impl Publishing {
                 "the request names no backend of the types s3, gcs, azurerm or http",
             ));
         }
+        let kept = kept.filter(|_| mode != Mode::Resume && request.terraform_state.is_none());
+        let starts = kept.is_none();
         let after = match kept {
-            Some(kept) if mode != Mode::Resume && request.terraform_state.is_none() => {
-                Destination { backend, ..kept }
-            }
-            _ => Destination {
+            Some(kept) => Destination { backend, ..kept },
+            None => Destination {
                 name: settings.backend.clone(),
                 backend,
                 generation: request.stack.map_or(0, |stack| stack.revision),
-                imported: (request.terraform_state)
-                    .and_then(|bytes| State::parse(bytes.to_vec()).ok())
-                    .map(|state| (state.lineage, state.serial)),
+                replaces: None,
             },
         };
         Ok(Self {
             before,
             after: Some(after),
+            mode,
+            starts,
+            overwritten_serial: None,
+        })
+    }
+
+    /// Reads the backend, and fails unless the stack may publish there. Returns the digest of
+    /// Terraform's state, if applying `plan` newly permits the stack to overwrite that state.
+    pub(crate) fn check_backend(
+        &mut self,
+        request: &ConfigurationRequest<'_>,
+        plan: &Plan,
+    ) -> Result<Option<String>, Diagnostic> {
+        let Some(after) = &mut self.after else {
+            return Ok(None);
+        };
+        let check = Check::new(request, after);
+        if !self.starts {
+            return check.continued().map(|()| None);
+        }
+        let state = check.started(plan, self.mode == Mode::Resume)?;
+        self.overwritten_serial = state.as_ref().map(|state| state.serial);
+        after.replaces = state.map(|state| digest(&state.bytes));
+        Ok(after.replaces.clone())
+    }
+
+    /// Tells the user that publishing does not outlive a stack.
+    pub(crate) fn lifetime_note(
+        &self,
+        request: &ConfigurationRequest<'_>,
+        settings: &v1::Configuration,
+    ) -> Option<String> {
+        let name = &settings.backend;
+        if self.after.is_some() {
+            return settings.destroys_stack().then(|| {
+                format!(
+                    "publishing ends with the stack, and leaves an empty state in {name}.\nTo \
+                     publish again, pass --publish-state to the next apply."
+                )
+            });
+        }
+        let is_supported =
+            (name.split_once(':')).is_some_and(|(kind, _)| Backend::is_supported(kind));
+        let is_recreated = request.deleted_stack.is_some() && !settings.destroy;
+        (is_supported && is_recreated && self.mode == Mode::Unspecified).then(|| {
+            format!(
+                "the new stack does not publish its state to {name}, even if the deleted stack of \
+                 this name did.\nTo keep that backend up to date, pass --publish-state."
+            )
         })
     }
 
     /// Describes the change for the plan, if there is one.
     pub(crate) fn note(&self) -> Option<String> {
+        let overwrites = self.overwritten_serial.map(|serial| {
+            format!("\nThis overwrites serial {serial} of the state in that backend.")
+        });
         Some(match (&self.before, &self.after) {
             (None, None) => return None,
             (Some(before), Some(after)) if before == after => return None,
@@ -89,8 +162,9 @@ impl Publishing {
                 )
             }
             (_, Some(after)) => format!(
-                "from now on, the stack publishes its state, including secrets, to {}.",
-                after.name
+                "from now on, the stack publishes its state, including secrets, to {}.{}",
+                after.name,
+                overwrites.unwrap_or_default()
             ),
         })
     }

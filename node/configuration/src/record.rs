@@ -58,6 +58,9 @@ pub(crate) struct RunRecord {
     /// The digest of the outputs that were read from other stacks.
     #[prost(bytes = "vec", tag = "30")]
     pub(crate) sources: Vec<u8>,
+    /// The digest of Terraform's state that the stack's first publication will overwrite.
+    #[prost(string, optional, tag = "40")]
+    pub(crate) overwritten: Option<String>,
 }
 
 impl Record {
@@ -224,6 +227,9 @@ impl RunRecord {
                 "the stack's working directory was lost or recovered after the plan was created"
                     .to_owned(),
             );
+        }
+        if self.overwritten != reviewed.overwritten {
+            return Some("the state in Terraform's backend has changed".to_owned());
         }
         let is_modified = |(path, digest): &(&String, &Vec<u8>)| {
             reviewed.files.get(*path).is_some_and(|it| it != *digest)

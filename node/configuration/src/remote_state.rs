@@ -11,6 +11,7 @@ use anneal_hcl_plan::{ReadRequest, Response};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::{Name, Value};
 
+pub(crate) use self::backends::{HTTP_TYPE, fingerprint, imported_state};
 pub(crate) use self::stacks::SourceStacks;
 use crate::state_file;
 

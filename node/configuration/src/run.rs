@@ -125,7 +125,7 @@ impl Run<'_> {
             let checked = record.plan.check_inputs(&reviewed.plan);
             checked.map_err(SubmitError::from)?;
         }
-        let publishing = Publishing::of(self.request, self.configuration, &loaded.config)?;
+        let mut publishing = Publishing::of(self.request, self.configuration, &loaded.config)?;
         let ephemeral = late::ephemeral_variables(&loaded);
         record.set_ephemeral_variables(&ephemeral, reviewed)?;
 
@@ -172,6 +172,10 @@ impl Run<'_> {
         diagnostics.extend(found.into_iter().chain(sources.take_warnings()));
         let plan = plan.filter(|_| !has_errors(diagnostics));
         let mut plan = plan.ok_or_else(Diagnostics::new)?;
+        // Planning can take minutes, so a check before it would miss more writes.
+        if !self.is_display_only {
+            record.run.overwritten = publishing.check_backend(self.request, &plan)?;
+        }
         diagnostics.extend(unfinished_imports::check_continued(&plan, stored)?);
         diagnostics.extend(shared_objects::spare(&mut plan, self.configuration.destroy));
         record.run.files = host.digests();
@@ -221,6 +225,7 @@ impl Run<'_> {
             let (inputs, mut notes) = (&options.variables, self.notes(&plan));
             notes.extend(sources_note.clone());
             notes.extend(publishing.note());
+            notes.extend(publishing.lifetime_note(self.request, self.configuration));
             notes.extend(
                 record
                     .run

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use anneal_backend::{Backend, Connection, Content, Environment, Lock, Locking};
-use anneal_planner::configuration::publication::{Destination, is_destroyed, progress};
+use anneal_planner::configuration::publication::{Destination, digest, is_destroyed, progress};
 use anneal_proto::stored::v1::{Publication, publication::Outcome};
 use anneal_statemachine::{
     command::CommandKind,
@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     Context,
-    next_state::{self, Objects, digest},
+    next_state::{self, Objects},
 };
 
 /// Maximum number of remembered writes with an unknown outcome.
@@ -167,8 +167,7 @@ impl<'a> Attempt<'a> {
             Err(reason) => {
                 self.release().await?;
                 return Err(Problem::Conflict(format!(
-                    "{reason}. Publishing has stopped. Bring the stack and that state into agreement, then \
-                     repeat the `apply` or `apply --destroy` with --publish-state=resume"
+                    "{reason}. Publishing has stopped; `anneal plan` explains how to continue"
                 )));
             }
         };

@@ -4,7 +4,6 @@ use anneal_planner::configuration::publication::Destination;
 use anneal_proto::stored::v1::Publication;
 use anneal_state_export::ExportedConfiguration;
 use anneal_terraform::state_file::StateFile;
-use serde_json::Value;
 
 /// The objects and outputs to publish.
 pub(crate) struct Objects {
@@ -28,15 +27,6 @@ pub(crate) struct NextState {
     pub(crate) serial: u64,
 }
 
-/// Identifies a state regardless of its formatting, which some `http` servers do not keep.
-pub(crate) fn digest(state: &[u8]) -> String {
-    let sorted = serde_json::from_slice(state).map(|mut json: Value| {
-        json.sort_all_objects();
-        json.to_string()
-    });
-    blake3::hash(sorted.as_ref().map_or(state, String::as_bytes)).to_string()
-}
-
 /// Returns the state that replaces `before`, or the reason why `before` belongs to someone else.
 pub(crate) fn compute(
     objects: Objects,
@@ -48,7 +38,7 @@ pub(crate) fn compute(
         exported,
         is_destroyed,
     } = objects;
-    let mut previous = previous_state(&exported, before, progress, destination)?;
+    let mut previous = previous_state(before, progress, destination)?;
     let mut outputs = previous
         .as_ref()
         .map(|state| state.outputs.clone())
@@ -81,14 +71,13 @@ pub(crate) fn compute(
 }
 
 fn previous_state(
-    exported: &ExportedConfiguration,
     before: &[u8],
     progress: &Publication,
     destination: &Destination,
 ) -> Result<Option<StateFile>, String> {
-    let is_first = progress.digest.is_empty();
+    let may_overwrite = destination.may_overwrite(before, progress);
     if before.is_empty() {
-        return is_first
+        return may_overwrite
             .then_some(None)
             .ok_or_else(|| "someone else has deleted the state".to_owned());
     }
@@ -97,33 +86,18 @@ fn previous_state(
     let state = state.and_then(|state| {
         StateFile::read(&state.bytes).map_err(|_| "the state is malformed".to_owned())
     })?;
-    let digest = digest(before);
-    if digest == progress.digest || progress.unconfirmed.contains(&digest) {
-        return Ok(Some(state));
+    if !may_overwrite {
+        return Err(format!(
+            "someone else has written serial {} of the state",
+            state.serial
+        ));
     }
-    let mut instances = state
-        .resources
-        .iter()
-        .flat_map(|resource| &resource.instances);
-    let imported = (destination.imported.as_ref()).filter(|(lineage, _)| *lineage == state.lineage);
-    let conflict = match imported {
-        Some((_, serial)) if is_first && *serial == state.serial => None,
-        _ if !is_first || imported.is_some_and(|(_, serial)| *serial < state.serial) => {
-            Some(format!(
-                "someone else has written serial {} of the state",
-                state.serial
-            ))
-        }
-        _ if instances.any(|instance| instance.deposed.is_some()) => {
-            Some("the state contains a deposed object".to_owned())
-        }
-        _ => exported.overwrite_conflict(&state),
-    };
-    conflict.map_or(Ok(Some(state)), Err)
+    Ok(Some(state))
 }
 
 #[cfg(test)]
 mod tests {
+    use anneal_planner::configuration::publication::digest;
     use serde_json::json;
 
     use super::*;
@@ -141,14 +115,14 @@ mod tests {
     fn next(
         before: &[u8],
         progress: &Publication,
-        imported: Option<u64>,
+        planned: Option<u64>,
     ) -> Result<NextState, String> {
         let export = br#"{"language":"","id":"1","objects":[],"outputs":[]}"#;
         let destination = Destination {
             name: String::new(),
             backend: String::new(),
             generation: 0,
-            imported: imported.map(|serial| ("l".to_owned(), serial)),
+            replaces: planned.map(|serial| digest(&state(serial))),
         };
         compute(
             Objects::read(export, false).unwrap(),
@@ -159,19 +133,19 @@ mod tests {
     }
 
     #[test]
-    fn first_publication_replaces_only_an_absent_or_the_imported_state() {
-        let first = |before: &[u8], imported| {
-            next(before, &Publication::default(), imported).map(|next| next.serial)
+    fn first_publication_replaces_only_an_absent_or_the_planned_state() {
+        let first = |before: &[u8], planned| {
+            next(before, &Publication::default(), planned).map(|next| next.serial)
         };
         assert_eq!(first(b"", None), Ok(1));
         assert_eq!(first(&state(7), Some(7)), Ok(8));
-        for (before, imported, reason) in [
+        for (before, planned, reason) in [
             (state(8), Some(7), "written serial 8"),
-            (state(7), None, "not in the stack: a_b.c"),
+            (state(7), None, "written serial 7"),
             (br#"{"encrypted_data":"x"}"#.to_vec(), None, "encrypted"),
         ] {
             assert!(
-                first(&before, imported).unwrap_err().contains(reason),
+                first(&before, planned).unwrap_err().contains(reason),
                 "{reason}"
             );
         }

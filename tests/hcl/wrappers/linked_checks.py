@@ -3,7 +3,6 @@
 import json
 import subprocess
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -137,20 +136,19 @@ def lock_and_foreign_write(lab: Lab, start_backend: StartBackend) -> None:
     network.move("-publish-state")
 
     before = network.published()
-    with ThreadPoolExecutor() as pool, estate.locked_network():
+    with estate.locked_network():
         cidr = estate.edit_network()
-        apply = pool.submit(network.run, *APPLY)
-        wait_until(lambda: network.publication() == "locked", "the publication to meet the lock")
+        refused = lab.run(network.path, lab.engine, *APPLY, codes=(1,))
+        expect_text(refused.stdout + refused.stderr, "the state is locked")
         expect(network.published(), before, "the locked state")
-        expect(apply.done(), False, "the apply has ended without publishing")
-    apply.result()
+    network.run(*APPLY)
     expect(network.published()["outputs"]["cidr"]["value"], cidr, "the published output")
 
     lab.run(network.path, lab.tofu, *APPLY, "-var=cidr=192.168.0.0/16")
     foreign = network.published()
     estate.edit_network()
     lab.run(network.path, lab.engine, *APPLY, codes=(1,))
-    expect(network.publication(), "conflict", "the publication")
+    wait_until(lambda: network.publication() == "conflict", "the conflict")
     expect(network.published(), foreign, "the state that OpenTofu has written")
 
     def alarms() -> str:

@@ -20,7 +20,7 @@ use anneal_terraform::state_file::StateFile;
 
 /// The type whose permission a request to a backend needs, because a configuration can aim that
 /// request at any address.
-const HTTP_TYPE: &str = "Anneal::Http";
+pub(crate) const HTTP_TYPE: &str = "Anneal::Http";
 
 const FROZEN: &str = "Anneal has imported this state, so its outputs are no longer updated, and the \
     stack that replaced it does not match this data source, is not visible to you, or was deleted. \
@@ -85,10 +85,7 @@ pub(super) fn store<'a>(
     sources: impl Iterator<Item = &'a SourceStack>,
     values: &mut ParameterValues,
 ) {
-    let imported = match request.terraform_state {
-        Some(bytes) => (State::parse(bytes.to_vec()).ok().as_ref()).and_then(fingerprint),
-        None => stored(request, IMPORTED_STATE).next(),
-    };
+    let imported = imported_state(request);
     let new = sources.filter_map(|source| request.output_reader?.imported_state(source.id));
     let mut frozen: Vec<_> = stored(request, FROZEN_STATES).chain(new).collect();
     frozen.sort_unstable();
@@ -96,6 +93,14 @@ pub(super) fn store<'a>(
     let frozen = (!frozen.is_empty()).then(|| frozen.join(" "));
     for (name, text) in [(IMPORTED_STATE, imported), (FROZEN_STATES, frozen)] {
         values.extend(text.map(|text| (name.to_owned(), hidden(text.into()))));
+    }
+}
+
+/// Returns the fingerprint of the state that the stack imports now, or has imported earlier.
+pub(crate) fn imported_state(request: &ConfigurationRequest<'_>) -> Option<String> {
+    match request.terraform_state {
+        Some(bytes) => (State::parse(bytes.to_vec()).ok().as_ref()).and_then(fingerprint),
+        None => stored(request, IMPORTED_STATE).next(),
     }
 }
 
@@ -110,7 +115,7 @@ fn stored<'a>(
 }
 
 /// Stacks store this digest, so its inputs must never change.
-fn fingerprint(state: &State) -> Option<String> {
+pub(crate) fn fingerprint(state: &State) -> Option<String> {
     let text = format!("{} {}", state.serial, state.lineage);
     let digest = blake3::derive_key("anneal imported state 1", text.as_bytes());
     (!state.lineage.is_empty()).then(|| blake3::Hash::from(digest).to_string())

@@ -128,6 +128,7 @@ impl Project {
             cluster_id: CLUSTER,
             host: HOST,
             stack: self.stack.as_ref(),
+            publication: None,
             deleted_stack: self.deleted_stack,
             output_reader: None,
             limits: &Limits::default(),

@@ -47,6 +47,8 @@ pub struct ConfigurationRequest<'a> {
     pub host: &'a str,
     /// `None` if the stack does not exist.
     pub stack: Option<&'a StoredStack>,
+    /// `None` if the stack does not exist.
+    pub publication: Option<super::publication::PublicationRecord>,
     /// If the stack does not exist, the id of the last deleted stack that had its name.
     pub deleted_stack: Option<u64>,
     /// Reads the outputs of other stacks. `None` if the configuration is planned without a cluster.

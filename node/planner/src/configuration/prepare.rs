@@ -31,7 +31,7 @@ use super::{
 use super::{
     actions::has_permits,
     permits::to_plan,
-    publication::{self, Destination},
+    publication::{self, Destination, PublicationRecord},
 };
 use crate::preview::{DriftMonitor, check_removals};
 
@@ -136,6 +136,7 @@ impl ConfigurationSources<'_> {
             cluster_id: &replica.addressee().cluster_id,
             host: self.monitor.host(),
             stack,
+            publication: (job.base.as_ref()).map(|base| PublicationRecord::new(replica, base.id)),
             deleted_stack,
             output_reader: self.compiler.output_reader.as_deref(),
             limits: &self.compiler.limits,

@@ -4,9 +4,16 @@
 use anneal_definition::{ParameterValues, source_stack::hidden};
 use anneal_proto::stored::v1::{Publication, publication::Outcome};
 use anneal_proto::v1;
-use anneal_statemachine::{StateMachine, id::StackId};
+use anneal_statemachine::{
+    StateMachine,
+    command::CommandKind,
+    id::StackId,
+    record::{RecordKey, RecordWrite},
+};
+use anneal_store::replica::Replica;
 use prost::Message;
 use serde_json::{Value, json};
+use tokio::runtime::Handle;
 
 /// Name of the hidden parameter that holds the [`Destination`].
 const PARAMETER: &str = "$publish";
@@ -21,8 +28,9 @@ pub struct Destination {
     /// The revision from which publishing was last enabled or resumed. A conflict lasts until this
     /// number changes.
     pub generation: u64,
-    /// The lineage and the serial number of a state that was imported with this generation.
-    pub imported: Option<(String, u64)>,
+    /// The [`digest`] of Terraform's state that the plan of this generation found in the backend.
+    /// The first publication may overwrite that state.
+    pub replaces: Option<String>,
 }
 
 impl Destination {
@@ -33,7 +41,7 @@ impl Destination {
             name: text("name")?,
             backend: text("backend")?,
             generation: stored["generation"].as_u64()?,
-            imported: text("lineage").zip(stored["serial"].as_u64()),
+            replaces: text("replaces"),
         })
     }
 
@@ -43,16 +51,86 @@ impl Destination {
             values.remove(PARAMETER);
             return;
         };
-        let (lineage, serial) = destination.imported.clone().unzip();
         let stored = json!({
             "backend": destination.backend,
             "generation": destination.generation,
-            "lineage": lineage,
             "name": destination.name,
-            "serial": serial,
+            "replaces": destination.replaces,
         });
         // Every string in a hidden parameter is masked wherever it occurs, so store only one.
         values.insert(PARAMETER.to_owned(), hidden(stored.to_string().into()));
+    }
+
+    /// Returns whether the stack may overwrite `content`, which is empty if no state exists.
+    pub fn may_overwrite(&self, content: &[u8], progress: &Publication) -> bool {
+        let is_first = progress.generation != self.generation || progress.digest.is_empty();
+        if content.is_empty() {
+            return is_first;
+        }
+        let digest = digest(content);
+        digest == progress.digest
+            || progress.unconfirmed.contains(&digest)
+            || (is_first && self.replaces == Some(digest))
+    }
+}
+
+/// Identifies a state regardless of its formatting, which some `http` servers do not keep.
+pub fn digest(state: &[u8]) -> String {
+    let sorted = serde_json::from_slice(state).map(|mut json: Value| {
+        json.sort_all_objects();
+        json.to_string()
+    });
+    blake3::hash(sorted.as_ref().map_or(state, String::as_bytes)).to_string()
+}
+
+/// A plan's access to the publication record, which the leader may change during the plan.
+pub struct PublicationRecord {
+    replica: Replica,
+    stack: StackId,
+    runtime: Option<Handle>,
+}
+
+impl PublicationRecord {
+    pub(super) fn new(replica: &Replica, stack: StackId) -> Self {
+        Self {
+            replica: replica.clone(),
+            stack,
+            runtime: Handle::try_current().ok(),
+        }
+    }
+
+    pub fn read(&self) -> Option<Publication> {
+        self.replica.read(|state| progress(state, self.stack))
+    }
+
+    /// Makes a finished publication due again, so that the publisher reads the backend, records a
+    /// conflict and raises the alarm. Has no effect unless this member is the leader.
+    pub fn request_attempt(&self) {
+        let write = self.replica.read(|state| {
+            let mut progress = progress(state, self.stack)?;
+            progress.version.clear();
+            let namespace = state.stack(self.stack)?.row.namespace.clone();
+            (progress.outcome() == Outcome::Published).then_some(RecordWrite {
+                key: RecordKey::publication(namespace, self.stack),
+                value: Some(progress.encode_to_vec().into()),
+                expected_version: Some(state.publication(self.stack)?.version),
+            })
+        });
+        let leadership = self.replica.leadership().borrow().leading().cloned();
+        let (Some(write), Some(leadership), Some(runtime)) = (write, leadership, &self.runtime)
+        else {
+            return;
+        };
+        let command = CommandKind::WriteRecords {
+            request: None,
+            writes: vec![write],
+            audit: None,
+        };
+        let replica = self.replica.clone();
+        runtime.spawn(async move {
+            // If this write is lost, the next plan is refused too, and asks again.
+            let _ = replica.propose_until_applied(&leadership, command).await;
+        });
     }
 }
 

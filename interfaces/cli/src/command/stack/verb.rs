@@ -59,9 +59,25 @@ impl Delete {
             deletes: true,
         }
         .run(ctx, async |client, request, stack| {
+            warn_if_unpublished(client, stack).await;
             client.abandon_stack(request, stack, base).await
         })
         .await
+    }
+}
+
+/// Warns if the stack publishes its state, but Terraform's backend lacks the latest state.
+async fn warn_if_unpublished(client: &Client, stack: &StackName) {
+    // The request to abandon the stack reports a missing stack or an unreachable cluster.
+    let shown = client.show_stack(stack, Read::default()).await.ok();
+    let publication = shown.and_then(|shown| shown.publication);
+    if let Some(publication) = publication.filter(|publication| publication.status != "published") {
+        output::note(&format!(
+            "warning: the latest state of {stack} is not in its backend (publication: {}), and an \
+             abandoned stack publishes nothing\n  before you apply with Terraform, check its plan \
+             for objects that already exist, and import them",
+            text::printable(&publication.status)
+        ));
     }
 }
 

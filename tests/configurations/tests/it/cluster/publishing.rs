@@ -17,6 +17,8 @@ struct Stored {
     state: Value,
     lock: Option<Value>,
     refused_locks: usize,
+    /// If set, someone else writes just before the next publication takes the lock.
+    writes_when_locked: bool,
     /// If set, the next write takes effect, but its connection is parked in `unanswered`.
     loses_response: bool,
     unanswered: Option<TcpStream>,
@@ -97,6 +99,9 @@ fn answer(mut stream: TcpStream, stored: &Mutex<Stored>) -> Option<()> {
             (423, lock)
         }
         ("LOCK" | "UNLOCK", _) => {
+            if body["Operation"] == "publish" && std::mem::take(&mut stored.writes_when_locked) {
+                stored.state["serial"] = 99.into();
+            }
             stored.lock = (method == "LOCK").then_some(body);
             (200, Value::Null)
         }
@@ -144,31 +149,85 @@ fn local_state_is_published_until_someone_else_writes() {
 
     backend.stored().state["serial"] = 40.into();
     project.write("b.tf", "");
-    assert!(
-        project
-            .fails(&["apply", "--yes"])
-            .contains("someone else has written serial 40")
+    let refused = |arguments: &[&str], reason: &str| {
+        let error = project.fails(arguments);
+        let words = Vec::from_iter(error.split_whitespace()).join(" ");
+        assert!(
+            words.contains(reason) && words.contains("nothing was changed"),
+            "{error}"
+        );
+    };
+    refused(&["apply", "--yes"], "someone else has written serial 40");
+    refused(&["plan"], "--publish-state=resume");
+    refused(&["destroy", "--yes"], "anneal stack abandon");
+    refused(
+        &["tofu", "state", "rm", "terraform_data.b"],
+        "written serial 40",
     );
-    assert!(project.ok(&["plan"]).err.contains("not published"));
+
     let resume = ["apply", "--yes", "--publish-state=resume"];
-    assert!(
-        project
-            .fails(&resume)
-            .contains("not in the stack: terraform_data.b")
-    );
+    backend.stored().state["resources"][1]["instances"][0]["attributes"]["id"] = "other".into();
+    refused(&resume, "another id there: terraform_data.b;");
     backend.stored().state["resources"]
         .as_array_mut()
         .unwrap()
         .pop();
+    let planned = project
+        .ok(&["plan", "--publish-state=resume", "-out=saved"])
+        .out;
+    assert!(
+        planned.contains("overwrites serial 40") && planned.contains("1 to destroy"),
+        "{planned}"
+    );
+    backend.stored().state["serial"] = 41.into();
+    assert!(
+        project
+            .fails(&["apply", "saved"])
+            .contains("backend has changed")
+    );
     project.ok(&resume);
-    assert_eq!(backend.summary(), json!([41, ["a"], 2]));
+    assert_eq!(backend.summary(), json!([42, ["a"], 2]));
 
     project.edit("value = 2", "value = 3");
+    project.write("b.tf", "resource \"terraform_data\" \"b\" {}\n");
+    project.ok(&["plan", "-out=saved"]);
+    backend.stored().lock = Some(json!({ "ID": "foreign", "Who": "alice" }));
+    refused(&["apply", "saved"], "locked by alice");
     project.ok(&["apply", "--yes", "--publish-state=false"]);
-    assert_eq!(backend.summary(), json!([41, ["a"], 2]));
+    backend.stored().lock = None;
+    assert_eq!(backend.summary(), json!([42, ["a"], 2]));
     project.ok(&OPT_IN);
-    project.ok(&["stack", "abandon", ROOT, "--wait"]);
-    assert_eq!(backend.summary(), json!([42, ["a"], 3]));
+    let abandon = ["stack", "abandon", ROOT, "--wait"];
+    assert!(!project.ok(&abandon).err.contains("not in its backend"));
+    assert_eq!(backend.summary(), json!([43, ["a", "b"], 3]));
+
+    // A later opt-in overwrites exactly the imported state, whatever the stack has deleted since.
+    project.ok(&["apply", "--yes", "--import-state"]);
+    project.write("b.tf", "");
+    project.ok(&["apply", "--yes"]);
+    backend.stored().state["serial"] = 44.into();
+    refused(&["plan", "--publish-state"], "written serial 44");
+    backend.stored().state["serial"] = 43.into();
+    project.ok(&["apply", "--yes", "--publish-state"]);
+    assert_eq!(backend.summary(), json!([44, ["a"], 3]));
+
+    assert!(
+        project
+            .ok(&["destroy", "--yes"])
+            .out
+            .contains("publishing ends")
+    );
+    assert!(
+        project
+            .ok(&["plan"])
+            .out
+            .contains("does not publish its state")
+    );
+
+    // A write during the apply is noticed only by the publisher.
+    backend.stored().writes_when_locked = true;
+    assert!(project.fails(&OPT_IN).contains("Publishing has stopped"));
+    assert!(project.ok(&abandon).err.contains("not in its backend"));
 }
 
 #[test]
@@ -188,8 +247,6 @@ fn publication_survives_the_leader_and_respects_the_lock() {
     let anneal = cluster.anneal();
     backend.stored().state["serial"] = 40.into();
     assert_eq!(anneal.run(&["apply", "--yes"]).code, 1);
-    let shown = anneal.json(&["stack", "show", ROOT]).unwrap();
-    assert_eq!(shown["publication"]["status"], "conflict");
     let has_alarm = |alarms: &[Value]| {
         alarms
             .iter()
@@ -198,6 +255,8 @@ fn publication_survives_the_leader_and_respects_the_lock() {
     cluster.wait_for(["cluster", "alarms"], |alarms| {
         has_alarm(alarms).then_some(())
     });
+    let shown = anneal.json(&["stack", "show", ROOT]).unwrap();
+    assert_eq!(shown["publication"]["status"], "conflict");
     anneal.ok(&["apply", "--yes", "--publish-state=resume"]);
     cluster.wait_for(["cluster", "alarms"], |alarms| {
         (!has_alarm(alarms)).then_some(())
@@ -210,20 +269,24 @@ fn publication_survives_the_leader_and_respects_the_lock() {
         "--drift=heal",
         "--allow-destructive-repair",
     ]);
-    cluster.project.cloud.remove("a");
-    anneal.run(&["stack", "check", ROOT]);
-    backend.wait_until("the new object is published", |stored| {
-        stored.state["serial"] == 42 && stored.lock.is_none()
-    });
-
     let foreign = json!({ "ID": "foreign", "Who": "alice" });
     backend.stored().lock = Some(foreign.clone());
     backend.stored().refused_locks = 0;
-    let destroy = cluster.spawn(&["destroy", "--yes"]);
-    backend.wait_until("the lock is refused", |stored| stored.refused_locks >= 4);
+    cluster.project.cloud.remove("a");
+    anneal.run(&["stack", "check", ROOT]);
+    backend.wait_until("the lock is refused", |stored| stored.refused_locks >= 2);
+    let refused = anneal.run(&["destroy", "--yes"]);
+    assert!(
+        refused.code == 1 && refused.err.contains("alice"),
+        "{}",
+        refused.err
+    );
     assert_eq!(backend.stored().lock.take(), Some(foreign));
-    let destroyed = destroy.wait_with_output().unwrap();
-    assert!(destroyed.status.success(), "{destroyed:?}");
-    assert!(String::from_utf8_lossy(&destroyed.stderr).contains("locked by alice"));
+    backend.wait_until("the new object is published", |stored| {
+        stored.state["serial"] == 42 && stored.lock.is_none()
+    });
+    assert_eq!(backend.summary(), json!([42, ["a"], 1]));
+
+    anneal.ok(&["destroy", "--yes"]);
     assert_eq!(backend.summary(), json!([43, [], null]));
 }
