@@ -126,6 +126,10 @@ impl CliContext {
         !self.common.endpoints.is_empty()
     }
 
+    pub(crate) fn endpoints(&self) -> &[String] {
+        &self.common.endpoints
+    }
+
     /// Returns `true` if [`CliContext::open`] has a cluster or local state to connect to.
     pub(crate) async fn has_cluster(&self) -> bool {
         self.has_endpoints()

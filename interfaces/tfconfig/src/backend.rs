@@ -104,12 +104,20 @@ impl StateLocation {
     /// Returns the reason if the state cannot be read, or if Terraform has locked the state and may
     /// be about to change it.
     pub async fn read_objects(&self) -> Result<Option<Vec<u8>>, String> {
-        let state = match &self.place {
-            Place::File(path) => read_file(path)?,
-            _ => self.read_remote(self.backend()?).await?,
-        };
-        let state = state.filter(|state| state.has_objects);
+        let state = self.read().await?.filter(|state| state.has_objects);
         Ok(state.map(|state| state.bytes))
+    }
+
+    pub(crate) async fn read(&self) -> Result<Option<State>, String> {
+        match &self.place {
+            Place::File(path) => read_file(path),
+            _ => self.read_remote(self.backend()?).await,
+        }
+    }
+
+    /// Returns the canonical path of the root module.
+    pub fn directory(&self) -> &Path {
+        &self.directory
     }
 
     /// Returns the state, even if the state has no objects. Ignores the lock of a remote backend.

@@ -8,6 +8,7 @@ mod console;
 pub mod identity;
 pub mod install;
 pub mod load;
+pub mod origin;
 pub mod outputs;
 pub mod publishing;
 pub mod run;

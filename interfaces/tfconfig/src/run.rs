@@ -4,6 +4,7 @@ pub mod providers;
 mod report;
 mod request;
 mod root;
+mod saved;
 mod session;
 pub mod state;
 mod tasks;
@@ -27,6 +28,7 @@ pub use self::request::{Prepared, RequestOptions, StorableVariables, add_ephemer
 pub use self::root::{
     MissingVariable, backend_digest, missing_variables, state_location, workspaces,
 };
+pub use self::saved::origin_of_plan;
 use self::session::{ROOT, Session};
 use crate::identity::{BackendOptions, StackIdentity};
 pub use crate::load::VariableOption;

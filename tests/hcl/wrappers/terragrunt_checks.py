@@ -95,6 +95,7 @@ def state_directory(lab: Lab) -> None:
     expect_text(refusal, "ANNEAL_STATE_DIR")
     expect(calls(lab, "Create")["Vpc"], 0, "creates without a place for the state")
 
+    (lab.root / "state").mkdir()
     lab.env["ANNEAL_STATE_DIR"] = str(lab.root / "state")
     # Two units use the directory at the same time.
     networks = ("--all", "--filter", "./*/network", "--")

@@ -55,6 +55,7 @@ impl Estate {
 
     fn spawn_with_state_directory(&self, arguments: &str) -> Child {
         let (mut tofu, directory) = (self.tofu(arguments), self.0.path().join("state"));
+        fs::create_dir_all(&directory).unwrap();
         tofu.env("ANNEAL_STATE_DIR", directory).spawn().unwrap()
     }
 }
@@ -123,7 +124,9 @@ fn a_workspace_exists_as_long_as_its_stack() {
     let run = |arguments| estate.run(arguments, "");
     expect(run("workspace select prod"), 1, "select -or-create prod");
     expect(run("workspace new .."), 1, "invalid");
+    expect(run("plan -out=saved"), 0, "1 to add");
     expect(run("workspace select -or-create prod"), 0, "Created");
+    expect(run("apply saved"), 1, "default, but prod is selected");
     expect(run("apply -auto-approve"), 0, "a-prod");
     fs::remove_dir_all(estate.0.path().join(".terraform")).unwrap();
     assert_eq!(run("workspace list").stdout, "* default\n  prod\n\n");
@@ -217,4 +220,75 @@ fn fmt_has_its_own_exit_codes() {
     expect(estate.run("fmt", ""), 0, "main.tf\n");
     expect(estate.run("fmt -check", ""), 0, "");
     expect(estate.run("fmt -", "a=["), 2, "");
+}
+
+#[test]
+fn a_saved_plan_needs_the_backend_that_it_was_made_for() {
+    let main = format!("{MAIN}terraform {{\n  backend \"local\" {{ path = var.name }}\n}}");
+    let estate = Estate::new(&[("main.tf", &main), ("other/main.tf", &main)]);
+    let run = |arguments| finish(estate.spawn_with_state_directory(arguments));
+    expect(run("plan -var name=prod -out=saved"), 0, "1 to add");
+    expect(run("-chdir=other apply ../saved"), 1, "another stack");
+    expect(run("init -backend-config=path=dev"), 0, "initialized");
+    expect(run("apply saved"), 1, "another stack");
+    expect(run("init -reconfigure"), 0, "initialized");
+    expect(run("apply saved"), 0, "1 added");
+}
+
+#[test]
+fn a_state_that_terraform_wrote_or_a_stack_elsewhere_stops_a_command() {
+    let estate = Estate::new(&[("main.tf", r#"resource "terraform_data" "a" {}"#)]);
+    let write = |serial: u32| {
+        let state = r#"{"version": 4, "serial": @, "lineage": "l", "terraform_version": "1.11.0",
+            "resources": [{"mode": "managed", "type": "terraform_data", "name": "a",
+                "provider": "provider[\"terraform.io/builtin/terraform\"]",
+                "instances": [{"schema_version": 0, "attributes": {"id": "1"}}]}]}"#;
+        estate.write(
+            "terraform.tfstate",
+            &state.replace('@', &serial.to_string()),
+        );
+    };
+    let run = |arguments| finish(estate.spawn_with_state_directory(arguments));
+    let warns = |output: CliOutput, text| {
+        assert!(
+            output.code == 0 && output.stderr.contains(text),
+            "{output:#?}"
+        );
+    };
+    let mut mistyped = estate.tofu("destroy -auto-approve");
+    mistyped.env("ANNEAL_STATE_DIR", estate.0.path().join("typo"));
+    expect(finish(mistyped.spawn().unwrap()), 1, "existing directory");
+
+    expect(run("plan -out=saved"), 0, "1 to add");
+    write(1);
+    expect(run("apply saved"), 1, "has changed since the plan");
+    expect(run("plan -import-state -out=saved"), 0, "");
+    write(2);
+    expect(run("apply saved"), 1, "has changed since the plan");
+    write(1);
+    estate.write(".terraform.tfstate.lock.info", "{}");
+    expect(run("apply saved"), 1, "locked");
+    fs::remove_file(estate.0.path().join(".terraform.tfstate.lock.info")).unwrap();
+    warns(run("apply saved"), "now frozen");
+
+    for arguments in [
+        "output",
+        "plan",
+        "plan -import-state",
+        "destroy -auto-approve",
+    ] {
+        expect(estate.run(arguments, ""), 1, "last applied");
+    }
+    expect(run("apply -auto-approve"), 0, "0 added");
+    write(2);
+    expect(run("plan"), 1, "serial 1, now 2");
+    write(1);
+    warns(run("destroy -auto-approve"), "still lists objects");
+
+    fs::remove_file(estate.0.path().join("terraform.tfstate")).unwrap();
+    expect(estate.run("apply -auto-approve", ""), 0, "1 added");
+    fs::remove_dir_all(estate.0.path().join(".terraform")).unwrap();
+    for arguments in ["apply -auto-approve", "destroy -auto-approve"] {
+        expect(run(arguments), 1, "unset ANNEAL_ENDPOINTS");
+    }
 }

@@ -147,6 +147,16 @@ impl StackIdentity {
         self.digest(&Scope::Global, "")
     }
 
+    /// Returns a file name that is unique to the backend, the workspace and `directory`.
+    pub(crate) fn record_name(&self, directory: &Path) -> String {
+        self.digest(&Scope::Directory(directory.display().to_string()), "")
+    }
+
+    /// Returns whether the stack `name`, which has the identity `tag`, belongs to this identity.
+    pub(crate) fn owns(&self, name: &str, tag: &str) -> bool {
+        tag == self.tag() || tag == self.named_tag(name)
+    }
+
     /// Returns the tag of the stack that commands select without `--stack`.
     pub(super) fn tag(&self) -> String {
         format!("{IDENTITY_TAG}{}", self.digest(&self.scope, ""))

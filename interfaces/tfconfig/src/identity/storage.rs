@@ -30,5 +30,10 @@ fn problem(directory: &Path) -> Option<&'static str> {
         // Terragrunt and `-chdir` change the working directory.
         return Some("ANNEAL_STATE_DIR must be an absolute path");
     }
-    terragrunt::is_cached(directory).then_some("ANNEAL_STATE_DIR must not be in Terragrunt's cache")
+    if terragrunt::is_cached(directory) {
+        return Some("ANNEAL_STATE_DIR must not be in Terragrunt's cache");
+    }
+    // A mistyped path or an unmounted volume would look like a state without stacks.
+    let missing = "ANNEAL_STATE_DIR must be an existing directory; check the path, or create it";
+    (!directory.is_dir()).then_some(missing)
 }

@@ -116,10 +116,16 @@ impl<'a> Session<'a> {
         (!has_errors(&diagnostics)).then_some((root, inputs))
     }
 
+    /// Reads the root module, and ignores its errors.
+    pub(super) fn root_module(&self) -> Result<Arc<Module>, Diagnostics> {
+        let files = Reader::new(Path::new(ROOT)).module(ROOT)?;
+        Ok(Arc::new(decode_module(files, &mut Diagnostics::new())))
+    }
+
     /// Reads the root module, and its variables if a backend may use them. Ignores their errors.
     pub(super) fn root(&self) -> Result<(Arc<Module>, InputValues), Diagnostics> {
         let (mut reader, mut ignored) = (Reader::new(Path::new(ROOT)), Diagnostics::new());
-        let root = Arc::new(decode_module(reader.module(ROOT)?, &mut ignored));
+        let root = self.root_module()?;
         let mut inputs = InputValues::new();
         if root.backend.is_some() {
             let environment: Vec<_> = env::vars_os().collect();

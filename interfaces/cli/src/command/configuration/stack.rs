@@ -5,8 +5,8 @@ use std::path::Path;
 
 use anneal_client::{Client, Error, Read, StackName, v1};
 use anneal_tfconfig::identity::{
-    Choice, Related, Selection, StackIdentity, Storage, conflicting_workspace, state_directory,
-    state_directory_problem,
+    Choice, Refusal, Related, Selection, StackIdentity, Storage, conflicting_workspace,
+    state_directory, state_directory_problem,
 };
 
 use super::environment::variable_with_targets;
@@ -89,7 +89,11 @@ pub(crate) async fn select_stack(
         stacks.extend(found.into_iter().map(|stack| (stack.name.clone(), stack)));
     }
     let selection = identity.select(&Vec::from_iter(stacks.into_values()), choice);
-    selection.map_err(|refusal| Failure::with_hint(refusal.message, refusal.hint))
+    selection.map_err(refused)
+}
+
+pub(crate) fn refused(refusal: Refusal) -> Failure {
+    Failure::with_hint(refusal.message, refusal.hint)
 }
 
 /// Tells the user how to continue with a stack that the configuration did not select.

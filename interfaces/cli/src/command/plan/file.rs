@@ -62,6 +62,9 @@ pub(super) struct SavedPlan {
     pub(super) show_json: Bytes,
     #[prost(bytes = "bytes", tag = "13")]
     pub(super) messages: Bytes,
+    /// What the plan assumes about Terraform's state, as JSON.
+    #[prost(string, tag = "14")]
+    pub(super) premise: String,
     /// The names of the configuration's providers, for warnings.
     #[prost(string, repeated, tag = "20")]
     pub(super) providers: Vec<String>,

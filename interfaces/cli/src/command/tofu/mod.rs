@@ -11,6 +11,7 @@ use std::path::Path;
 
 use anneal_client::StackName;
 use anneal_tfconfig::identity::{Choice, state_directory};
+use anneal_tfconfig::origin::Origin;
 use anneal_tfconfig::run::{is_configuration, state_location};
 use anneal_tofu::command::{EditAction, VariableOption};
 use anneal_tofu::{Command, Invocation, Mode};
@@ -158,6 +159,10 @@ impl Tofu<'_> {
                 let hint = "to use that state, unset ANNEAL_ENDPOINTS and ANNEAL_STATE_DIR";
                 return Err(Failure::with_hint(message, hint));
             }
+            let location = tokio::task::block_in_place(|| state_location(&self.invocation()));
+            let location = location.ok_or(Failure::Silent(FAILURE))?;
+            let origin = Origin::new(&identity, location, ctx.endpoints(), true);
+            origin.check_place(None).map_err(configuration::refused)?;
             configuration::require_lasting_state(ctx, &identity).map(|()| None)
         };
         if !ctx.has_endpoints() && !Embedded::exists() {

@@ -198,12 +198,19 @@ fn new_stack_starts_from_the_backend() {
     let import = words("tofu apply -auto-approve -import-state");
     assert_contains(&project.fails(&import), "locked by ann");
     backend.contents.lock().unwrap().is_locked = false;
-    project.ok(&import);
+    project.ok(&words("tofu plan -import-state -out=../saved"));
+    backend.write(2, "moved");
+    assert_contains(&project.fails(&words("apply --yes ../saved")), "stale");
+    assert_contains(&project.ok(&import).err, "--publish-state");
+    backend.write(3, "moved");
+    assert_contains(&project.fails(&import), "serial 2, now 3");
+    backend.write(2, "moved");
     let shown = project.ok(&words("tofu state pull"));
     assert_contains(&shown.out, "vpc-1");
 
     assert_contains(&project.ok(&import).err, "already exists");
     project.ok(&words("tofu plan -import-state -out=../saved"));
     project.ok(&words("tofu apply -import-state ../saved"));
-    project.ok(&words("tofu destroy -auto-approve -import-state"));
+    let destroyed = project.ok(&words("tofu destroy -auto-approve -import-state"));
+    assert_contains(&destroyed.err, "still lists objects");
 }

@@ -7,12 +7,15 @@ use std::cell::Cell;
 use std::path::Path;
 
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, Error, Goal, RequestId, StackName};
+use anneal_tfconfig::identity::state_directory;
+use anneal_tfconfig::origin::{LOCAL_STATE, LOCAL_STATE_HINT, Origin, Premise};
+use anneal_tfconfig::run::origin_of_plan;
 use anneal_tofu::text::Applied;
 
 use super::change::{Change, has_setting};
 use super::{compatible, print, running};
 use crate::cli::OutputFormat;
-use crate::command::configuration::{self, PlanFlags};
+use crate::command::configuration::{self, PlanFlags, Variables, refused};
 use crate::command::plan::apply::{
     Execution, MAX_ATTEMPTS, REPLANNING_NOTE, check_cluster, check_stack,
 };
@@ -56,6 +59,7 @@ pub(in crate::command::plan) async fn apply(
         if compatible::has_nothing_to_destroy(ctx, &change)? {
             return compatible::report_nothing_to_destroy();
         }
+        change.refuse_other_place()?;
         if args.destroy {
             return Err(no_stack(&change));
         }
@@ -117,7 +121,12 @@ pub(in crate::command::plan) async fn apply_saved(
     };
     configuration::warn_about_unused_variables(ctx, &usage);
     configuration::warn_about_local_effects(ctx, &usage);
-    if let Some(local) = settings.filter(|it| !it.local_directory.is_empty()) {
+    let mut premise = Premise::from_json(&saved.premise).map_err(Failure::new)?;
+    premise.depends_on_backend &= premise.imported.is_some() || !args.state.start_empty;
+    let origin = find_origin(ctx, &request, &premise, path)?;
+    // A compatible command must not use the `.anneal` of another directory.
+    let may_leave = ctx.compatible.is_none() || state_directory().is_some();
+    if let Some(local) = settings.filter(|it| may_leave && !it.local_directory.is_empty()) {
         configuration::enter(ctx, &Path::new(&local.local_directory).join(&local.root))?;
     }
     let session = ctx.open(Purpose::ChangeThenExecute).await?;
@@ -128,7 +137,8 @@ pub(in crate::command::plan) async fn apply_saved(
             return compatible::report_nothing_to_destroy();
         }
         applier.review(&request, &plan).await?;
-        match applier.submit(&request, &plan).await? {
+        let source = origin.as_ref().map(|origin| (origin, &premise));
+        match applier.submit(&request, &plan, source).await? {
             Submitted::Applied => applier.apply_deferred(&mut request, plan).await?,
             Submitted::Stale(failure) => return Err(failure),
         }
@@ -137,6 +147,33 @@ pub(in crate::command::plan) async fn apply_saved(
     .await;
     session.close().await;
     outcome
+}
+
+/// Finds the directory of the saved plan at `path`. A compatible command requires the working
+/// directory to select the plan's stack, whereas `anneal apply FILE` may run anywhere.
+fn find_origin(
+    ctx: &CliContext,
+    request: &ConfigurationRequest,
+    premise: &Premise,
+    path: &Path,
+) -> Outcome<Option<Origin>> {
+    let find = |directory: &str| {
+        let (variables, limits) = (Variables::default(), ctx.template_limits());
+        let invocation = configuration::invocation(ctx, Path::new(directory), &variables, limits);
+        let find = || origin_of_plan(&invocation, ctx.endpoints(), &request.header, path);
+        tokio::task::block_in_place(find).map_err(refused)
+    };
+    if ctx.compatible.is_some() {
+        return find(".").map(Some);
+    }
+    match find(&premise.directory).or_else(|_| find(".")) {
+        Err(failure) if premise.needs_directory => Err(failure),
+        found => Ok(found.ok()),
+    }
+}
+
+pub(super) fn note(text: Option<String>) {
+    text.iter().for_each(|text| output::note(text));
 }
 
 /// Fails if `TF_WORKSPACE` selects another workspace than that of the saved plan at `path`.
@@ -167,8 +204,12 @@ pub(in crate::command::plan) fn refuse_duplicates(unused_state: Option<&str>) ->
             "the stack does not exist yet, so applying would duplicate any objects that are \
              already recorded in {state}; nothing was changed"
         ),
-        "to import the objects, pass --import-state, which reads the backend, or --import-state FILE, \
-         with a file from `terraform state pull` or `anneal stack export --tfstate`\n  to create new objects instead, pass --start-empty",
+        if state.starts_with(LOCAL_STATE) {
+            LOCAL_STATE_HINT
+        } else {
+            "to import the objects, pass --import-state, which reads the backend, or --import-state FILE, \
+         with a file from `terraform state pull` or `anneal stack export --tfstate`\n  to create new objects instead, pass --start-empty"
+        },
     ))
 }
 
@@ -239,6 +280,7 @@ impl<'a> Applier<'a> {
             if compatible::has_nothing_to_destroy(self.ctx, change)? {
                 return Ok(None);
             }
+            change.refuse_other_place()?;
             if !change.stack_exists && has_setting(&change.request, |it| it.destroy) {
                 return Err(no_stack(change));
             }
@@ -253,7 +295,8 @@ impl<'a> Applier<'a> {
                 result => result.map_err(print::rejection)?,
             };
             self.review(&change.request, &plan).await?;
-            match self.submit(&change.request, &plan).await? {
+            let source = Some((&change.origin, &change.premise()));
+            match self.submit(&change.request, &plan, source).await? {
                 Submitted::Applied => return Ok(Some(plan)),
                 Submitted::Stale(failure) if attempt >= attempts => return Err(failure),
                 Submitted::Stale(_) => attempt += 1,
@@ -299,7 +342,7 @@ impl<'a> Applier<'a> {
             output::note("\nPlanning the deferred blocks.\n");
             let plan = running::plan(self.session, request).await?;
             self.review_deferred(request, &plan).await?;
-            if let Submitted::Stale(_) = self.submit(request, &plan).await? {
+            if let Submitted::Stale(_) = self.submit(request, &plan, None).await? {
                 return Err(incomplete(
                     "the remaining (deferred) changes were not applied, because the stack was \
                      modified after they were planned",
@@ -376,13 +419,18 @@ impl<'a> Applier<'a> {
     /// Submits `plan` and waits for the result.
     ///
     /// Even a plan without changes is submitted. The stack also stores source files, credentials
-    /// and lifecycle settings, which may need updating.
+    /// and lifecycle settings, which may need updating. `source` is `None` for a follow-up plan.
     async fn submit(
         &self,
         request: &ConfigurationRequest,
         plan: &ConfigurationPlan,
+        source: Option<(&Origin, &Premise)>,
     ) -> Outcome<Submitted> {
         let (ctx, session, stack) = (self.ctx, self.session, &request.stack());
+        if let Some((origin, premise)) = source {
+            let checked = session.unless_interrupted(Box::pin(origin.check_premise(premise)));
+            checked.await?.map_err(refused)?;
+        }
         let wait_mode = self.execution.wait.mode();
         let watch = if destroys_stack(request) {
             watch_before_delete(&session.client, stack, wait_mode).await?
@@ -400,6 +448,7 @@ impl<'a> Applier<'a> {
                 return stale.ok_or_else(|| print::rejection(error));
             }
         };
+        note(source.and_then(|(origin, premise)| origin.record(&request.header, premise)));
         let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
         // After waiting for a change, the CLI normally re-reads the stack's external objects, which
         // the stack uses but does not manage. Skip that step here, because finding drift could
@@ -421,6 +470,13 @@ impl<'a> Applier<'a> {
             // single JSON object, so wait silently and print only the last plan's result.
             session.start_executing();
             wait_quietly(ctx, session, change, goal, wait_mode).await?;
+        }
+        match source {
+            Some((origin, _)) if destroys_stack(request) => {
+                note(Box::pin(origin.forget(&request.header)).await);
+            }
+            Some((origin, premise)) => note(origin.import_note(&request.header, premise)),
+            None => {}
         }
         self.total
             .set(compatible::count(self.total.get(), &plan.summary));

@@ -10,6 +10,7 @@ use anneal_tfconfig::identity::{
     Choice, INCOMPLETE_BACKEND, Related, StackIdentity, conflicting_workspace, is_link_tag,
     state_directory,
 };
+use anneal_tfconfig::origin::{LOCAL_STATE, Origin};
 use anneal_tfconfig::publishing;
 use anneal_tfconfig::run::{RequestOptions, StorableVariables};
 
@@ -44,6 +45,7 @@ pub(super) struct Change {
     /// Whether a state is imported, or the user passed `--start-empty`.
     is_start_decided: bool,
     start: Start,
+    pub(super) origin: Origin,
     /// Set if the existing local state must not receive a new stack.
     creation_refusal: Option<Failure>,
     pub(super) stack_exists: bool,
@@ -102,7 +104,14 @@ impl Change {
         }
         configuration::warn_about_unused_variables(ctx, &prepared.usage);
         let identity = prepared.stack;
-        let lasting_state = configuration::require_lasting_state(ctx, &identity);
+        let (location, is_compatible) = (prepared.state_location, ctx.compatible.is_some());
+        let is_checked = is_compatible && location.is_supported();
+        let origin = Origin::new(&identity, location, ctx.endpoints(), is_compatible);
+        let is_start_decided = state_file.is_some() || args.state.start_empty;
+        let elsewhere = origin.check_place(args.selection.stack.as_ref()).err();
+        let elsewhere = elsewhere.filter(|_| !is_start_decided);
+        let lasting_state = configuration::require_lasting_state(ctx, &identity)
+            .map_err(|refusal| elsewhere.clone().map_or(refusal, configuration::refused));
         let creation_refusal = match lasting_state {
             Err(refusal) if !Embedded::exists() => return Err(refusal),
             result => result.err(),
@@ -136,9 +145,7 @@ impl Change {
         } else {
             state_directory().is_some() && Embedded::exists_in(Path::new("."))
         };
-        let local_state = has_local_state.then(|| "the local state in .anneal".to_owned());
-        let is_start_decided = state_file.is_some() || args.state.start_empty;
-        let is_checked = ctx.compatible.is_some() && prepared.state_location.is_supported();
+        let local_state = has_local_state.then(|| LOCAL_STATE.to_owned());
         let purpose = match args.state.import_state {
             Some(None) => BackendUse::Import,
             _ if is_checked && !is_start_decided => BackendUse::Check,
@@ -154,11 +161,13 @@ impl Change {
             other_state: local_state.clone().or(prepared.terraform_state),
             is_start_decided,
             start: Start {
-                location: prepared.state_location,
+                is_compatible,
+                elsewhere,
                 purpose,
                 local_state,
                 has_objects: None,
             },
+            origin,
             creation_refusal,
             stack_exists: false,
             usage: prepared.usage,
@@ -192,7 +201,7 @@ impl Change {
         settings.moves_identity = matches!(self.choice, Choice::Move(_));
         // A stack that already publishes its state follows changes of the backend's settings.
         let (location, stack) = (
-            &self.start.location,
+            &self.origin.location,
             StackName::within(&header.namespace, &found.name),
         );
         if settings.publishing.is_none()
@@ -246,6 +255,7 @@ impl Change {
 
     /// Fails if creating the stack could duplicate existing objects.
     pub(super) fn refuse_duplicates(&self) -> Outcome {
+        self.refuse_other_place()?;
         refuse_duplicates(self.unused_state().as_deref()).map_err(|failure| self.add_hint(failure))
     }
 
@@ -266,6 +276,7 @@ impl Change {
     pub(super) fn saved(&self, cluster_id: String, plan: &ConfigurationPlan) -> SavedPlan {
         let mut saved = SavedPlan::of_configuration(cluster_id, &self.request, plan);
         saved.unused_state = self.unused_state();
+        saved.premise = self.premise().to_json();
         saved.providers.clone_from(&self.usage.providers);
         saved.has_local_effects = self.usage.has_local_effects;
         // A plan in Terraform's JSON format contains secrets, and `anneal apply FILE` would print

@@ -1,6 +1,7 @@
 //! Ends an apply of the OpenTofu-compatible command line with the lines that wrappers parse.
 
 use anneal_client::{ConfigurationRequest, v1};
+use anneal_tfconfig::origin::{LOCAL_STATE, LOCAL_STATE_HINT};
 use anneal_tfconfig::outputs;
 use anneal_tofu::text::{Applied, NOTHING_TO_DESTROY};
 
@@ -32,15 +33,16 @@ pub(super) fn has_nothing_to_destroy(ctx: &CliContext, change: &Change) -> Outco
         return Ok(false);
     };
     change.unused_state().map_or(Ok(true), |state| {
-        Err(change.add_hint(Failure::with_hint(
-            format!(
-                "nothing was destroyed: the stack does not exist, but {state} may have objects"
-            ),
-            format!(
-                "to import Terraform's objects first, run: {} apply -import-state",
-                mode.program
-            ),
-        )))
+        let message = format!(
+            "nothing was destroyed: the stack does not exist, but {state} may have objects"
+        );
+        let hint = if state.starts_with(LOCAL_STATE) {
+            LOCAL_STATE_HINT.to_owned()
+        } else {
+            let program = mode.program;
+            format!("to import Terraform's objects first, run: {program} apply -import-state")
+        };
+        Err(change.add_hint(Failure::with_hint(message, hint)))
     })
 }
 

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anneal_client::{ConfigurationRequest, Goal, RequestId, v1};
 
-use super::apply::staleness;
+use super::apply::{note, staleness};
 use super::change::Change;
 use super::{Plan, print, running};
 use crate::cli::WaitMode;
@@ -43,6 +43,7 @@ impl Plan {
         }
         if !ctx.has_endpoints() && !Embedded::exists() {
             if !imports {
+                change.refuse_other_place()?;
                 return Ok(Edited::NoStack);
             }
             change.consult_backend().await?;
@@ -61,6 +62,13 @@ impl Plan {
                 let is_last = attempt == MAX_ATTEMPTS;
                 let edited = try_edit(ctx, &session, &change.request, is_dry_run, is_last);
                 if let Some(resources) = edited.await? {
+                    if !is_dry_run {
+                        note(
+                            change
+                                .origin
+                                .record(&change.request.header, &change.premise()),
+                        );
+                    }
                     return Ok(Edited::Resources(resources));
                 }
             }

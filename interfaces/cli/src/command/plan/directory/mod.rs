@@ -105,6 +105,7 @@ async fn plan_on_member(
     let session = ctx.open_or_create(Purpose::ReadObjects).await?;
     let outcome = async {
         change.select_stack(&session, destination.is_some()).await?;
+        destination.map_or(Ok(()), |_| change.refuse_other_place())?;
         let plan = change.plan(&session).await?;
         if let Some(path) = destination {
             print::require_applicable(&plan)?;

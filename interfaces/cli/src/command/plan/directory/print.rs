@@ -25,6 +25,9 @@ pub(super) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) 
     let advice = format!("{UNUSED_STATE}{}", hint.unwrap_or_default());
     let note = |state| format!("the plan does not use {state}.\n{advice}");
     let mut note = change.unused_state().map(note);
+    if let Err(Failure::General { message, hint, .. }) = change.refuse_other_place() {
+        note = Some(format!("{message}\n  {hint}"));
+    }
     match ctx.output_choice() {
         OutputChoice::TerraformJson => out.bytes(&plan.document)?,
         OutputChoice::Json => {

@@ -1,9 +1,11 @@
 //! Consults Terraform's backend about the objects with which a new stack starts.
 
 use anneal_client::Text;
-use anneal_tfconfig::backend::StateLocation;
+use anneal_tfconfig::identity::Refusal;
+use anneal_tfconfig::origin::{Premise, Version};
 
 use super::{Change, has_setting};
+use crate::command::configuration::refused;
 use crate::exit::{Failure, Outcome};
 use crate::output;
 
@@ -21,7 +23,9 @@ pub(super) enum BackendUse {
 }
 
 pub(super) struct Start {
-    pub(super) location: StateLocation,
+    pub(super) is_compatible: bool,
+    /// Set if a stack that does not exist here was last applied in another place.
+    pub(super) elsewhere: Option<Refusal>,
     pub(super) purpose: BackendUse,
     /// Describes local state that a cluster does not use.
     pub(super) local_state: Option<String>,
@@ -33,7 +37,23 @@ impl Change {
     /// Imports the backend's state into a new stack, or lets the stack start empty if the backend
     /// has no objects. Call this method once `stack_exists` is known.
     pub(in crate::command::plan::directory) async fn consult_backend(&mut self) -> Outcome {
-        if self.stack_exists && self.start.purpose == BackendUse::Import {
+        let imports = self.start.purpose == BackendUse::Import;
+        let is_strict = imports || self.start.is_compatible;
+        if is_strict {
+            self.refuse_other_place()?;
+        }
+        // The member checks the backend of a stack that publishes its state.
+        if self.stack_exists
+            && (imports || !self.origin.location.is_remote())
+            && !has_setting(&self.request, |settings| settings.publishing.is_some())
+            && let Err(refusal) = self.origin.check_frozen(&self.request.header).await
+        {
+            if is_strict {
+                return Err(refused(refusal));
+            }
+            output::note(&format!("warning: {}\n  {}", refusal.message, refusal.hint));
+        }
+        if self.stack_exists && imports {
             self.skip_import(EXISTS_NOTE);
             self.start.purpose = BackendUse::None;
         }
@@ -43,9 +63,9 @@ impl Change {
         }
         if is_destroy {
             // Any doubt leaves `other_state` set, so that the destroy does not count as a success.
-            let start = &self.start;
-            if start.location.read_objects().await == Ok(None) {
-                self.other_state = start.local_state.clone().or(start.location.leftover());
+            let (start, location) = (&self.start, &self.origin.location);
+            if location.read_objects().await == Ok(None) {
+                self.other_state = start.local_state.clone().or(location.leftover());
                 self.related.take_if(|stack| stack.is_distinct);
             }
             return Ok(());
@@ -54,16 +74,38 @@ impl Change {
             self.start.has_objects = Some(self.read_backend().await?);
         }
         // A remote backend identifies its state completely, so a similar name proves nothing.
-        if self.start.has_objects == Some(false) && self.start.location.is_remote() {
+        if self.start.has_objects == Some(false) && self.origin.location.is_remote() {
             self.related.take_if(|stack| stack.is_distinct);
         }
         Ok(())
     }
 
+    /// Fails if the stack does not exist here, but was last applied in another place.
+    pub(in crate::command::plan::directory) fn refuse_other_place(&self) -> Outcome {
+        let refusal = self.start.elsewhere.clone().filter(|_| !self.stack_exists);
+        refusal.map_or(Ok(()), |refusal| Err(refused(refusal)))
+    }
+
+    /// Returns what a plan of this change assumes about Terraform's state.
+    pub(in crate::command::plan::directory) fn premise(&self) -> Premise {
+        let creates_stack =
+            !self.stack_exists && !has_setting(&self.request, |settings| settings.destroy);
+        let was_read = creates_stack && self.start.has_objects.is_some();
+        let has_no_state = creates_stack && !self.is_start_decided && self.other_state.is_none();
+        let state = self.request.terraform_state.as_ref();
+        Premise {
+            directory: self.origin.location.directory().display().to_string(),
+            creates_stack,
+            depends_on_backend: was_read || has_no_state,
+            needs_directory: was_read,
+            imported: state.and_then(|state| Version::of_file(&state.data)),
+        }
+    }
+
     /// Returns whether the backend has objects.
     async fn read_backend(&mut self) -> Outcome<bool> {
         let imports = self.start.purpose == BackendUse::Import;
-        let state = self.start.location.read_objects().await.map_err(|reason| {
+        let state = self.origin.location.read_objects().await.map_err(|reason| {
             let hint = if imports {
                 "to import a file from `terraform state pull` instead, pass --import-state=FILE"
             } else {
@@ -78,7 +120,7 @@ impl Change {
             if imports {
                 self.skip_import(EMPTY_NOTE);
             }
-            self.other_state = (self.start.local_state.take()).or(self.start.location.leftover());
+            self.other_state = (self.start.local_state.take()).or(self.origin.location.leftover());
             return Ok(false);
         };
         if !imports {

@@ -1,0 +1,342 @@
+//! Guards against objects that Terraform, or a stack in another place, already manages.
+//!
+//! The data directory records where the configuration was last applied. A fresh checkout has no
+//! such record, so a missing record proves nothing and refuses nothing.
+
+use std::path::PathBuf;
+use std::{fmt, fs, io};
+
+use anneal_atomic_file::Durability;
+use anneal_backend::State;
+use anneal_proto::v1::{SubmitHeader, publishing::Mode};
+use serde::{Deserialize, Serialize};
+
+use crate::backend::StateLocation;
+use crate::identity::{Refusal, StackIdentity, data_dir, state_directory};
+
+/// The directory of the records, within the data directory.
+pub(crate) const RECORDS: &str = "anneal-applied";
+
+/// Describes `./.anneal` in messages.
+pub const LOCAL_STATE: &str = "the local state in .anneal";
+
+/// How to continue with a stack that is in `./.anneal`.
+pub const LOCAL_STATE_HINT: &str = "to use that state, unset ANNEAL_ENDPOINTS and ANNEAL_STATE_DIR\n  \
+    to move the stack, export it from there with `anneal stack export --tfstate`, and apply with \
+    --import-state=FILE\n  to create new objects instead, pass --start-empty";
+
+/// Where stacks are stored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Place {
+    Cluster(Vec<String>),
+    StateDirectory(PathBuf),
+    Local,
+}
+
+/// Identifies one snapshot of a Terraform state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Version {
+    lineage: String,
+    serial: u64,
+}
+
+/// What a plan assumes about Terraform's state. A saved plan stores this value as JSON.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Premise {
+    /// The root module's directory at the time of the plan.
+    pub directory: String,
+    pub creates_stack: bool,
+    /// Whether the plan is valid only while the backend's objects are those of `imported`.
+    pub depends_on_backend: bool,
+    /// Whether the plan must not be applied without the configuration's directory.
+    pub needs_directory: bool,
+    /// The state that the plan imports.
+    pub imported: Option<Version>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Record {
+    place: Place,
+    stack: String,
+    /// The imported state, unless the stack has published a later state.
+    imported: Option<Version>,
+    is_imported_from_backend: bool,
+}
+
+/// A configuration's directory, its backend, and the place in which a command looks for its stack.
+#[derive(Clone, Debug)]
+pub struct Origin {
+    pub location: StateLocation,
+    record: PathBuf,
+    place: Place,
+    is_compatible: bool,
+}
+
+impl Place {
+    fn is_same(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Cluster(ours), Self::Cluster(theirs)) => {
+                ours.iter().any(|member| theirs.contains(member))
+            }
+            _ => self == other,
+        }
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Cluster(members) => write!(f, "ANNEAL_ENDPOINTS={}", members.join(",")),
+            Self::StateDirectory(path) => write!(f, "ANNEAL_STATE_DIR={}", path.display()),
+            Self::Local => f.write_str(LOCAL_STATE),
+        }
+    }
+}
+
+impl Version {
+    /// Returns `None` if `bytes` is not a state file.
+    pub fn of_file(bytes: &[u8]) -> Option<Self> {
+        State::parse(bytes.to_vec()).ok().map(Self::of)
+    }
+
+    fn of(state: State) -> Self {
+        Self {
+            lineage: state.lineage,
+            serial: state.serial,
+        }
+    }
+}
+
+impl Origin {
+    /// `endpoints` is empty if the command uses local state.
+    pub fn new(
+        identity: &StackIdentity,
+        location: StateLocation,
+        endpoints: &[String],
+        is_compatible: bool,
+    ) -> Self {
+        let place = if endpoints.is_empty() {
+            let directory = state_directory().map(|path| path.canonicalize().unwrap_or(path));
+            directory.map_or(Place::Local, Place::StateDirectory)
+        } else {
+            let members = endpoints.iter().flat_map(|list| list.split(','));
+            Place::Cluster(members.map(|member| member.trim().to_owned()).collect())
+        };
+        let directory = location.directory();
+        let name = identity.record_name(directory);
+        Self {
+            record: directory.join(data_dir()).join(RECORDS).join(name),
+            location,
+            place,
+            is_compatible,
+        }
+    }
+
+    fn read(&self) -> Result<Option<Record>, Refusal> {
+        let record = match fs::read(&self.record) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            result => result.and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)),
+        };
+        record.map(Some).map_err(|error| Refusal {
+            message: format!("cannot read {}: {error}", self.record.display()),
+            hint: "the file records where the stack was last applied; check ANNEAL_ENDPOINTS and \
+                   ANNEAL_STATE_DIR, and then delete the file"
+                .into(),
+        })
+    }
+
+    /// Returns the record of the stack in `header`.
+    fn own_record(&self, header: &SubmitHeader) -> Result<Option<Record>, Refusal> {
+        let is_own =
+            |record: &Record| record.stack == header.name && record.place.is_same(&self.place);
+        Ok(self.read()?.filter(is_own))
+    }
+
+    /// Checks that a missing stack is not in another place. `name` is the value of `--stack`.
+    ///
+    /// # Errors
+    ///
+    /// Refuses if the configuration was last applied in another place.
+    pub fn check_place(&self, name: Option<&String>) -> Result<(), Refusal> {
+        let record = self.read()?;
+        let record = record.filter(|record| name.is_none_or(|name| *name == record.stack));
+        let Some(Record { place, stack, .. }) = record else {
+            return Ok(());
+        };
+        // Anneal's own commands may apply one directory to several clusters.
+        let is_deliberate = !self.is_compatible
+            && matches!(self.place, Place::Cluster(_))
+            && !matches!(place, Place::StateDirectory(_));
+        if is_deliberate || place.is_same(&self.place) {
+            return Ok(());
+        }
+        let hint = if place == Place::Local {
+            LOCAL_STATE_HINT.to_owned()
+        } else {
+            format!(
+                "to use that stack, set only {place}\n  to create another stack here, apply with \
+                 --import-state=FILE or --start-empty"
+            )
+        };
+        Err(Refusal {
+            message: format!(
+                "the stack was not found with {}, but this configuration was last applied to stack \
+                 {stack} with {place}; nothing was changed",
+                self.place
+            ),
+            hint,
+        })
+    }
+
+    /// Reads the backend again, just before a plan is applied.
+    ///
+    /// # Errors
+    ///
+    /// Refuses if the backend is locked or unreadable, or no longer matches `premise`.
+    pub async fn check_premise(&self, premise: &Premise) -> Result<(), Refusal> {
+        if !premise.depends_on_backend {
+            return Ok(());
+        }
+        let objects = |state: Option<State>| state.filter(|state| state.has_objects);
+        let state = self.location.read().await;
+        let reason = match state.map(|state| objects(state).map(Version::of)) {
+            Ok(version) if version == premise.imported => return Ok(()),
+            Ok(_) => "Terraform's state has changed since the plan".to_owned(),
+            Err(reason) => format!("cannot read Terraform's state again: {reason}"),
+        };
+        Err(Refusal {
+            message: format!("the plan is stale: {reason}"),
+            hint: "nothing was changed; create and review a new plan".into(),
+        })
+    }
+
+    /// Checks that the state which an existing stack imported is still frozen.
+    ///
+    /// # Errors
+    ///
+    /// Refuses if that state has been written since the import, or cannot be read.
+    pub async fn check_frozen(&self, header: &SubmitHeader) -> Result<(), Refusal> {
+        let record = self.own_record(header)?;
+        let Some(record) = record.filter(|_| self.location.is_supported()) else {
+            return Ok(());
+        };
+        let Some(imported) = record.imported else {
+            return Ok(());
+        };
+        let is_later = |now: &Version| {
+            if now.lineage == imported.lineage {
+                now.serial > imported.serial
+            } else {
+                record.is_imported_from_backend
+            }
+        };
+        let stack = record.stack;
+        let message = match self.location.read().await {
+            Err(reason) => format!("cannot read the state that stack {stack} imported: {reason}"),
+            Ok(state) => match state.map(Version::of).filter(is_later) {
+                None => return Ok(()),
+                Some(now) => format!(
+                    "Terraform's state was written after stack {stack} imported it (serial {}, now \
+                     {}), so the stack may be out of date",
+                    imported.serial, now.serial
+                ),
+            },
+        };
+        let ignore = if self.location.is_remote() {
+            "omit --import-state"
+        } else {
+            "move the state file away"
+        };
+        Err(Refusal {
+            message,
+            hint: format!(
+                "if Terraform's state is the current one, run `anneal stack abandon {stack} \
+                 --wait`, which keeps the objects, and apply with --import-state\n  if the stack \
+                 is the current one, {ignore}"
+            ),
+        })
+    }
+
+    /// Records that the plan for `header` was accepted. Returns a warning if that fails.
+    pub fn record(&self, header: &SubmitHeader, premise: &Premise) -> Option<String> {
+        let mut record = Record {
+            place: self.place.clone(),
+            stack: header.name.clone(),
+            imported: premise.imported.clone(),
+            is_imported_from_backend: premise.depends_on_backend,
+        };
+        if let (false, Ok(Some(previous))) = (premise.creates_stack, self.own_record(header)) {
+            record.imported = previous.imported;
+            record.is_imported_from_backend = previous.is_imported_from_backend;
+        }
+        record.imported.take_if(|_| publishes(header));
+        let write = || -> io::Result<()> {
+            self.record.parent().map_or(Ok(()), fs::create_dir_all)?;
+            let bytes = serde_json::to_vec(&record)?;
+            anneal_atomic_file::write(&self.record, &bytes, Durability::Content)
+        };
+        let (error, path) = (write().err()?, self.record.display());
+        Some(format!("warning: cannot write {path}: {error}"))
+    }
+
+    /// Returns what the user must know about Terraform's state after a successful apply.
+    pub fn import_note(&self, header: &SubmitHeader, premise: &Premise) -> Option<String> {
+        let advice = if self.location.is_remote() {
+            "\n  to keep that state current for its readers, apply with --publish-state"
+        } else {
+            ""
+        };
+        (premise.imported.is_some() && !publishes(header)).then(|| {
+            format!(
+                "note: the imported state is now frozen, and Terraform must no longer run on \
+                 it{advice}"
+            )
+        })
+    }
+
+    /// Drops the record of a destroyed stack. Returns a warning if Terraform's state still lists
+    /// objects.
+    pub async fn forget(&self, header: &SubmitHeader) -> Option<String> {
+        // A record that remains can only cause a refusal, which says how to continue.
+        let _ = fs::remove_file(&self.record);
+        // Anneal's own commands contact a backend only on request.
+        let may_read = self.is_compatible || !self.location.is_remote();
+        if publishes(header) || !may_read || !self.location.is_supported() {
+            return None;
+        }
+        let finding = match self.location.read_objects().await {
+            Ok(state) => state.map(|_| "still lists objects".to_owned())?,
+            Err(reason) => format!("may still list objects ({reason})"),
+        };
+        Some(format!(
+            "warning: Terraform's state {finding}, because the destroy did not update that \
+             state\n  do not import destroyed objects; to create the stack again, pass --start-empty"
+        ))
+    }
+}
+
+fn publishes(header: &SubmitHeader) -> bool {
+    let settings = header.configuration.as_ref();
+    let publishing = settings.and_then(|settings| settings.publishing.as_ref());
+    publishing.is_some_and(|publishing| publishing.mode() != Mode::Off)
+}
+
+impl Premise {
+    /// Encodes the premise for a plan file.
+    pub fn to_json(&self) -> String {
+        serde_json::json!(self).to_string()
+    }
+
+    /// Decodes the premise of a plan file. The text is empty in a plan of an earlier release.
+    ///
+    /// # Errors
+    ///
+    /// Returns a message if the text is not understood.
+    pub fn from_json(text: &str) -> Result<Self, String> {
+        if text.is_empty() {
+            return Ok(Self::default());
+        }
+        serde_json::from_str(text).map_err(|error| format!("the plan file is invalid: {error}"))
+    }
+}

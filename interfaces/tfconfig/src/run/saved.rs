@@ -1,0 +1,79 @@
+//! Finds the directory to which a saved plan belongs.
+
+use std::env;
+use std::path::Path;
+
+use anneal_hcl_config::{InputSource, resolve_inputs};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source};
+use anneal_proto::v1::{Configuration, SubmitHeader, VariableSource, variable_source::Kind};
+
+use super::{Invocation, enter, evaluate};
+use crate::identity::Refusal;
+use crate::origin::Origin;
+
+/// Returns the origin of the plan for `header`. The backend is evaluated with the plan's variables.
+///
+/// Blocks, and changes the working directory of the process until the function returns.
+///
+/// # Errors
+///
+/// Refuses if the invocation's directory now selects another workspace, backend or stack.
+pub fn origin_of_plan(
+    invocation: &Invocation,
+    endpoints: &[String],
+    header: &SubmitHeader,
+    path: &Path,
+) -> Result<Origin, Refusal> {
+    let absent = Configuration::default();
+    let settings = header.configuration.as_ref().unwrap_or(&absent);
+    let find = || -> Result<Origin, Diagnostics> {
+        let session = enter(invocation)?;
+        let (planned, selected) = (&settings.workspace, &session.identity.workspace);
+        if planned != selected {
+            let reason = format!("its workspace is {planned}, but {selected} is selected");
+            return Err(Diagnostic::error(reason).into());
+        }
+        let root = session.root_module()?;
+        let sources = Vec::from_iter(settings.variables.iter().map(decode));
+        let inputs = resolve_inputs(&root, &sources, &mut Diagnostics::new());
+        let identity = session.stack_identity(&root, &inputs, endpoints.is_empty())?;
+        if !identity.owns(&header.name, &settings.identity) {
+            let reason = "the backend or the directory selects another stack";
+            return Err(Diagnostic::error(reason).into());
+        }
+        let location = session.state_location(&root, &inputs);
+        let is_compatible = invocation.is_compatible;
+        Ok(Origin::new(&identity, location, endpoints, is_compatible))
+    };
+    let work = || {
+        let (original, origin) = (env::current_dir(), find());
+        original.and_then(env::set_current_dir).map_err(|error| {
+            Diagnostic::error(format!("cannot return to the working directory: {error}"))
+        })?;
+        origin
+    };
+    let origin = evaluate(invocation, || Some(work())).unwrap_or(Err(Diagnostics::new()));
+    origin.map_err(|errors| {
+        let reasons = Vec::from_iter(errors.iter().map(|error| &*error.summary)).join("; ");
+        Refusal {
+            message: format!(
+                "{} is a plan for stack {}, and does not match this configuration: {reasons}",
+                path.display(),
+                header.name
+            ),
+            hint: "nothing was changed; apply the plan in its configuration's directory, with the \
+                   same workspace, -backend-config arguments and ANNEAL_ENDPOINTS or \
+                   ANNEAL_STATE_DIR"
+                .into(),
+        }
+    })
+}
+
+fn decode(source: &VariableSource) -> InputSource {
+    let (name, text) = (source.name.clone(), source.text.clone());
+    match source.kind() {
+        Kind::Environment => InputSource::Environment { name, text },
+        Kind::File => InputSource::File(Source::new(name, text)),
+        _ => InputSource::Flag { name, text },
+    }
+}
