@@ -182,7 +182,7 @@ fn local_state_is_published_until_someone_else_writes() {
     backend.stored().state["serial"] = 41.into();
     assert!(
         project
-            .fails(&["apply", "saved"])
+            .fails(&["apply", "--yes", "saved"])
             .contains("backend has changed")
     );
     project.ok(&resume);
@@ -192,7 +192,7 @@ fn local_state_is_published_until_someone_else_writes() {
     project.write("b.tf", "resource \"terraform_data\" \"b\" {}\n");
     project.ok(&["plan", "-out=saved"]);
     backend.stored().lock = Some(json!({ "ID": "foreign", "Who": "alice" }));
-    refused(&["apply", "saved"], "locked by alice");
+    refused(&["apply", "--yes", "saved"], "locked by alice");
     project.ok(&["apply", "--yes", "--publish-state=false"]);
     backend.stored().lock = None;
     assert_eq!(backend.summary(), json!([42, ["a"], 2]));
