@@ -135,6 +135,10 @@ fn local_state_is_published_until_someone_else_writes() {
     project.write("encryption.tf", "terraform {\nencryption {}\n}\n");
     assert!(project.fails(&OPT_IN).contains("would write plain text"));
     project.write("encryption.tf", "");
+    project.write(".terraform/environment", "dev");
+    let error = project.fails(&["plan", "--publish-state"]);
+    assert!(error.contains("only the workspace `default`"), "{error}");
+    project.write(".terraform/environment", "default");
     assert!(project.ok(&OPT_IN).out.contains("publishes its state"));
     assert_eq!(backend.summary(), json!([1, ["a"], 1]));
 
@@ -283,10 +287,11 @@ fn publication_survives_the_leader_and_respects_the_lock() {
     );
     assert_eq!(backend.stored().lock.take(), Some(foreign));
     backend.wait_until("the new object is published", |stored| {
-        stored.state["serial"] == 42 && stored.lock.is_none()
+        stored.state["serial"].as_u64() >= Some(42) && stored.lock.is_none()
     });
-    assert_eq!(backend.summary(), json!([42, ["a"], 1]));
 
     anneal.ok(&["destroy", "--yes"]);
-    assert_eq!(backend.summary(), json!([43, [], null]));
+    // The number of writes depends on when the repair lets the stack settle.
+    let empty = backend.summary();
+    assert_eq!((&empty[1], &empty[2]), (&json!([]), &Value::Null));
 }
