@@ -31,7 +31,7 @@ const MAX_NAMED_OBJECTS: usize = 20;
 /// An object's resource name, and its id as JSON.
 type Object = (String, String);
 
-/// What a read of the backend has found.
+/// The result of reading the backend.
 struct Found {
     /// Someone else's lock. Only an apply looks for one.
     holder: Option<LockHolder>,
