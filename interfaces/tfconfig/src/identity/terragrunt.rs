@@ -25,7 +25,7 @@ pub(super) fn unit(directory: &Path) -> Option<&Path> {
     ancestors.find(|path| path.ends_with(CACHE))?.parent()
 }
 
-/// Returns whether `directory` is a copy for the [`unit`] itself. Other units may use the same cache
+/// Returns whether `directory` is a copy for the [`unit()`] itself. Other units may use the same cache
 /// through `download_dir`. Terragrunt copies a unit's files together with the module.
 pub(super) fn belongs_to_unit(directory: &Path) -> bool {
     let is_copy = |unit: &Path, name| match fs::read(unit.join(name)) {
