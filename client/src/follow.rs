@@ -161,6 +161,8 @@ impl Follow {
             match next {
                 Ok(Step::Ended(ended)) => return Ok(ended),
                 Ok(_) | Err(Error::Unavailable(_)) => {}
+                // A quick deletion erases the events that this method would skip anyway.
+                Err(Error::HistoryGone(_)) if self.goal == Goal::Deleted => self.watch.restart(),
                 Err(error) => return Err(error),
             }
         }

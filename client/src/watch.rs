@@ -100,6 +100,12 @@ impl Watch {
         }
     }
 
+    /// Continues with the stack's current state, and skips the events before that state.
+    pub(crate) fn restart(&mut self) {
+        let (client, stack) = (self.client.clone(), self.stack.clone());
+        *self = Self::new(client, stack, From::Now, self.snapshots);
+    }
+
     /// Opens the stream immediately instead of on the first call to [`Self::next`]. Events are
     /// buffered from then on.
     ///

@@ -116,7 +116,8 @@ async fn watch_reports_expired_history() {
         "the retained history starts at index 900",
         prost::Message::encode_to_vec(&detail).into(),
     );
-    let member = member(vec![vec![WatchStep::Fail(gone)]]).await;
+    let expired = || vec![WatchStep::Fail(gone.clone())];
+    let member = member(vec![expired(), expired(), vec![snapshot(9, "deleted")]]).await;
     let client = Client::connect(&member.address).unwrap();
     let mut watch = client.watch(&web(), From::After(Cursor::through(3)), false);
     assert!(matches!(watch.next().await, Err(Error::HistoryGone(_))));
@@ -125,6 +126,10 @@ async fn watch_reports_expired_history() {
         Ok(None),
         "the watch should end after the error"
     );
+
+    // A caller that only waits for a deletion does not need the lost events.
+    let ended = client.follow(&web(), Goal::Deleted, 7).to_end(None).await;
+    assert!(matches!(ended, Ok(Ended::Reached(_))), "{ended:?}");
 }
 
 #[tokio::test]
