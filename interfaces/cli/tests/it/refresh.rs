@@ -218,7 +218,10 @@ fn no_look_skips_refresh_even_with_external_resources() {
     fs::write(dir.join("note"), "manual edit").expect("the file can be written");
     add_external_file(dir, STACK);
     let up = anneal_in(dir, &["up", "-f", "shop.yaml", "--no-look"]);
-    assert_eq!((up.code, up.stderr.as_str()), (0, ""), "{}", up.stdout);
+    assert_eq!(up.code, 0, "{}{}", up.stdout, up.stderr);
+    // A background drift check may still be running when the command ends.
+    let is_expected = |line: &str| line.starts_with("waiting for running actions");
+    assert!(up.stderr.lines().all(is_expected), "{}", up.stderr);
     let note = fs::read_to_string(dir.join("note")).expect("the path exists");
     assert_eq!(note, "manual edit");
 }

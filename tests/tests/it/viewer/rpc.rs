@@ -128,7 +128,7 @@ fn flags(message: &MessageDescriptor) -> Vec<String> {
 }
 
 /// Returns variants of `request`: with no boolean flags set, with each flag set on its own, and
-/// with all flags set except `show_secrets`.
+/// with all flags set except those that ask for secrets.
 fn with_flags(method: &MethodDescriptor, request: &Value) -> Vec<Value> {
     let with = |flags: &[String]| {
         let mut request = request.clone();
@@ -141,13 +141,18 @@ fn with_flags(method: &MethodDescriptor, request: &Value) -> Vec<Value> {
     let mut flags = flags(&method.input());
     let mut requests = vec![with(&[])];
     requests.extend(flags.chunks(1).map(with));
-    flags.retain(|flag| !flag.ends_with("show_secrets"));
+    flags.retain(|flag| !flag.ends_with("show_secrets") && flag != "/terraform_json");
     requests.push(with(&flags));
     requests
 }
 
 fn asks_for_secrets(request: &Value) -> bool {
     request["show_secrets"] == true || request["stack"]["show_secrets"] == true
+}
+
+/// The JSON form of a review's plan always contains secrets.
+fn asks_for_json_plan(request: &Value) -> bool {
+    request["terraform_json"] == true
 }
 
 /// Returns an almost empty request for `method`. The `header` and `stack` fields, where the request
@@ -209,11 +214,12 @@ pub(super) async fn call_all_as_viewer(
         // create another session.
         let is_denied = is_browser && method.name() == "SignIn";
         for request in requests.iter().flat_map(|it| with_flags(&method, it)) {
-            let expected = if is_denied || asks_for_secrets(&request) {
-                Code::PermissionDenied
-            } else {
-                Code::Ok
-            };
+            let expected =
+                if is_denied || asks_for_secrets(&request) || asks_for_json_plan(&request) {
+                    Code::PermissionDenied
+                } else {
+                    Code::Ok
+                };
             transport
                 .expect(&method, &request, expected, transcript)
                 .await;
