@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use anneal_client::{Goal, RequestId};
+use anneal_client::{Client, Goal, RequestId};
 use clap::Args;
 
 use super::change::BaseRevision;
-use super::configuration::{check_deletion_by_name, find_stack};
+use super::configuration::{Variables, check_deletion_by_name, existing_stack, find_stack, locate};
 use super::guess::confirm_only_stack;
 use super::target::{self, DEFAULT_TEMPLATE, Target, default_stack_name, only_stack_name};
 use crate::cli::{RequestTimeout, WaitLimitArgs};
@@ -67,10 +67,11 @@ impl Down {
         let outcome = async {
             let name = self.stack_name(ctx, &session).await?;
             let stack = ctx.stack(&name);
-            // Neither a default nor a word that is also a path may select a `.tf` stack.
+            // Neither a default nor a word that also means another stack may select a `.tf` stack.
             if !is_named
                 && let Some(found) = find_stack(&session.client, &stack).await?
                 && !found.language.is_empty()
+                && !self.names_own_directory(ctx, &session.client).await
             {
                 return Err(Failure::with_hint(
                     format!("stack {stack} is declared in .tf files; nothing was deleted"),
@@ -92,6 +93,19 @@ impl Down {
         .await;
         session.close().await;
         outcome
+    }
+
+    /// Returns whether the argument is both a directory and the name of that directory's stack on
+    /// the cluster.
+    async fn names_own_directory(&self, ctx: &CliContext, client: &Client) -> bool {
+        if let Some(name) = self.name.as_deref().filter(|_| ctx.has_endpoints())
+            && let Some(Target::Directory(path)) = Target::of_path(name)
+            && let Ok(identity) = locate(ctx, &path, &Variables::default())
+        {
+            let selected = existing_stack(ctx, client, &identity, false).await;
+            return selected.is_ok_and(|selected| selected == name);
+        }
+        false
     }
 
     async fn stack_name(&self, ctx: &CliContext, session: &Session) -> Outcome<String> {
