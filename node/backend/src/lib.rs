@@ -24,5 +24,5 @@ mod write;
 pub use crate::connection::{Backend, Connection, block_on};
 pub use crate::environment::Environment;
 pub use crate::error::Error;
-pub use crate::state::{LockHolder, State};
+pub use crate::state::{LockHolder, Publisher, State};
 pub use crate::write::{Content, Lock, Locking};

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use serde::Deserialize;
 use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use crate::error::Error;
@@ -19,6 +19,19 @@ pub struct State {
     pub serial: u64,
     /// Whether the state has an instance of a managed resource.
     pub has_objects: bool,
+    /// `None` unless Anneal published this version of the state.
+    pub publisher: Option<Publisher>,
+}
+
+/// The writer that a published state names.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Publisher {
+    pub cluster: String,
+    pub namespace: String,
+    pub stack: String,
+    /// Tells apart stacks of the same name. Unlike `cluster`, survives a restore from a backup.
+    pub created_ms: u64,
 }
 
 #[derive(Deserialize)]
@@ -30,6 +43,7 @@ struct Head {
     #[serde(default)]
     serial: u64,
     resources: Option<Vec<Resource>>,
+    anneal_publisher: Option<Publisher>,
 }
 
 #[derive(Deserialize)]
@@ -64,6 +78,7 @@ impl State {
             lineage: head.lineage,
             serial: head.serial,
             has_objects,
+            publisher: head.anneal_publisher,
         })
     }
 }

@@ -47,6 +47,9 @@ pub struct StateFile {
     pub resources: Vec<Resource>,
     #[serde(default)]
     check_results: Option<Json>,
+    /// The stack that published this version. Terraform ignores the key, and drops it when writing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anneal_publisher: Option<Json>,
 }
 
 /// An output of the root module.

@@ -179,7 +179,8 @@ pub enum Feature {
     HeatTenants,
     /// Events store their message as a code and arguments instead of as a sentence.
     CodedEvents,
-    /// Enables `StackOptions::publishes_state` and `RecordKind::Publication`.
+    /// Enables `StackOptions::publishes_state`, `RecordKind::Publication` and
+    /// `DeletedStackRow::abandoned`.
     StatePublishing,
 }
 

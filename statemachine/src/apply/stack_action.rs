@@ -225,6 +225,7 @@ impl ApplyContext<'_> {
             tags: row.options.tags.clone(),
             created_wall_ms: row.created_wall_ms,
             deleted_wall_ms: self.stamp.wall_ms,
+            abandoned: row.abandoning && self.state.has(Feature::StatePublishing),
         };
         self.put(
             RowKey::DeletedStack(id),

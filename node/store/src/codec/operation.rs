@@ -113,6 +113,7 @@ pub(super) fn deleted_stack(row: &DeletedStackRow) -> proto::GoneRow {
         name: parts::text(&row.name),
         revision: row.revision.0,
         tags: parts::texts(&row.tags),
+        abandoned: row.abandoned,
         created_wall_ms: row.created_wall_ms,
         deleted_wall_ms: row.deleted_wall_ms,
     }
@@ -124,6 +125,7 @@ pub(super) fn read_deleted_stack(row: proto::GoneRow) -> DeletedStackRow {
         name: row.name.into(),
         revision: Revision(row.revision),
         tags: parts::read_texts(row.tags),
+        abandoned: row.abandoned,
         created_wall_ms: row.created_wall_ms,
         deleted_wall_ms: row.deleted_wall_ms,
     }

@@ -37,6 +37,7 @@ pub(crate) fn all() -> Vec<Sample<Row>> {
         tags: ["blue".into()].into(),
         created_wall_ms: 1_700_000_000_000,
         deleted_wall_ms: 1_700_000_000_003,
+        abandoned: false,
     };
     let gone = (
         RowKey::DeletedStack(STACK),

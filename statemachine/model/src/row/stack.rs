@@ -123,6 +123,8 @@ pub struct DeletedStackRow {
     pub created_wall_ms: u64,
     /// When the deletion finished, in milliseconds since the Unix epoch.
     pub deleted_wall_ms: u64,
+    /// Whether the stack's objects were kept. Always `false` before feature level 3.
+    pub abandoned: bool,
 }
 
 impl StackRow {
