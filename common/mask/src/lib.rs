@@ -18,6 +18,8 @@ mod stream;
 #[cfg(test)]
 mod tests;
 
+use serde_json::Value;
+
 pub use self::{set::SecretSet, stream::StreamMask};
 
 /// The placeholder for a secret.
@@ -37,4 +39,26 @@ const MIN_LINE_BYTES: usize = 6;
 /// Returns whether `secret` is long enough to be found inside other text.
 pub fn can_mask(secret: &str) -> bool {
     secret.trim().len() >= MIN_BYTES
+}
+
+/// Replaces the value at each JSON pointer with [`MASK`]. The empty pointer selects the whole
+/// value.
+pub fn mask_pointers(value: &mut Value, pointers: &[impl AsRef<str>]) {
+    for pointer in pointers {
+        if let Some(secret) = value.pointer_mut(pointer.as_ref()) {
+            *secret = MASK.into();
+        }
+    }
+}
+
+/// Formats a valid URL for messages, without the credentials, query and fragment, which may be
+/// secret.
+pub fn redacted_url(url: impl AsRef<str>) -> String {
+    let address = url.as_ref().split(['?', '#']).next().unwrap_or_default();
+    let Some((scheme, rest)) = address.split_once("://") else {
+        return address.to_owned();
+    };
+    let authority = rest.split('/').next().unwrap_or_default();
+    let host_start = authority.rfind('@').map_or(0, |at| at + 1);
+    format!("{scheme}://{}", &rest[host_start..])
 }

@@ -1,4 +1,5 @@
 use proptest::{collection::vec, prelude::*, sample::Index};
+use serde_json::json;
 
 use super::*;
 
@@ -91,4 +92,20 @@ fn a_stream_withholds_only_the_possible_start_of_a_secret() {
     assert_eq!(stream.push(b"a swordfish"), b"a ******");
     assert_eq!(stream.push(b"\xff sword"), b"\xff ");
     assert_eq!(stream.push(b"s\n"), b"swords\n");
+}
+
+#[test]
+fn pointers_mask_only_the_selected_values() {
+    let mut value = json!({"a": ["x", "y"], "b/c": 1});
+    mask_pointers(&mut value, &["/a/1", "/b~1c", "/gone"]);
+    assert_eq!(value, json!({"a": ["x", MASK], "b/c": MASK}));
+    mask_pointers(&mut value, &[""]);
+    assert_eq!(value, json!(MASK));
+}
+
+#[test]
+fn redacted_url_omits_credentials_query_and_fragment() {
+    for url in ["http://me:p@w@h:81/a@b?t=s#s", "http://h:81/a@b#s"] {
+        assert_eq!(redacted_url(url), "http://h:81/a@b");
+    }
 }

@@ -42,6 +42,7 @@ pub mod sandbox;
 mod sandboxed;
 pub mod schema;
 pub mod script;
+pub mod scrub;
 mod shell;
 pub mod signal_token;
 mod simple;

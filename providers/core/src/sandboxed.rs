@@ -4,7 +4,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anneal_mask::SecretSet;
 use async_trait::async_trait;
 use serde_json::Value;
 
@@ -22,6 +21,7 @@ use crate::request::{
 };
 use crate::sandbox::Sandbox;
 use crate::schema::TypeSchema;
+use crate::scrub;
 
 impl Sandbox {
     /// Returns a provider whose calls run in this sandbox, and whose messages do not contain the
@@ -39,16 +39,6 @@ impl Sandbox {
 struct SandboxedProvider {
     sandbox: Sandbox,
     inner: Arc<dyn Provider>,
-}
-
-fn mask_value(secrets: &SecretSet, value: &mut Value) {
-    let mask = |item| mask_value(secrets, item);
-    match value {
-        Value::String(text) => *text = secrets.mask(text),
-        Value::Array(items) => items.iter_mut().for_each(mask),
-        Value::Object(entries) => entries.values_mut().for_each(mask),
-        Value::Null | Value::Bool(_) | Value::Number(_) => {}
-    }
 }
 
 impl SandboxedProvider {
@@ -74,8 +64,8 @@ impl SandboxedProvider {
             Observed::Present(found) => {
                 let secrets = self.sandbox.secret_set();
                 for difference in &mut found.differences {
-                    mask_value(&secrets, &mut difference.desired);
-                    mask_value(&secrets, &mut difference.found);
+                    scrub::json(&secrets, &mut difference.desired);
+                    scrub::json(&secrets, &mut difference.found);
                 }
             }
         }

@@ -5,6 +5,7 @@
 
 use std::fmt;
 
+use anneal_mask::redacted_url;
 use reqwest::Url;
 
 /// The module registry to use if a module's source address names no host.
@@ -70,15 +71,12 @@ impl ModuleSource {
     /// Returns the address without the credentials that a URL may hold.
     pub(super) fn redacted(&self) -> String {
         let text = self.to_string();
-        let (address, query) = text.split_once('?').unwrap_or((&text, ""));
-        let mut shown = address.to_owned();
-        if let Some((scheme, rest)) = address.split_once("://")
-            && let Some((user, _)) = rest.split('/').next().unwrap_or(rest).rsplit_once('@')
-            && user != "git"
+        let shown = redacted_url(&text);
+        let query = text.split_once('?').map_or("", |(_, query)| query);
+        match query
+            .split(['&', '#'])
+            .find(|pair| pair.starts_with("ref="))
         {
-            shown = format!("{scheme}://{}", &rest[user.len() + 1..]);
-        }
-        match query.split('&').find(|pair| pair.starts_with("ref=")) {
             Some(reference) => format!("{shown}?{reference}"),
             None => shown,
         }

@@ -1,5 +1,6 @@
 //! Lists the actions that are held for approval, and releases them.
 
+use anneal_mask::MASK;
 use anneal_planner::submitter::SubmitOutcome;
 use anneal_proto::v1;
 use anneal_provider_core::shown_id;
@@ -14,8 +15,7 @@ use anneal_telemetry::alarms::{APPROVAL_REQUIRED, STATE_NOT_PUBLISHED};
 use tonic::Status;
 
 use super::{
-    Api, coded::coded, mask::MASK, page_token, resource::is_secret_id, reviews::Unplanned,
-    stacks::parse_target,
+    Api, coded::coded, page_token, resource::is_secret_id, reviews::Unplanned, stacks::parse_target,
 };
 use crate::{
     access::{disclosure::Disclosure, permit::Permit},

@@ -3,10 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use anneal_mask::MASK;
 use anneal_proto::v1;
 use anneal_statemachine::message::{Message, decode_differences};
-
-use super::mask::MASK;
 
 /// Separates a resource's wait reason from its causes.
 const CAUSE_SEPARATOR: &str = ": ";

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use anneal_mask::MASK;
 use anneal_proto::v1::{self, events_server::Events};
 use anneal_provider_core::shown_id;
 use anneal_statemachine::{
@@ -16,9 +17,8 @@ use anneal_submission::{is_by_cluster, values::has_hidden_parameters};
 use tonic::{Code, Request, Response, Status};
 
 use super::{
-    Api, coded::coded, external_reference, in_progress::in_progress_events, mask::MASK, operations,
-    page_token, redact::redact_watch, resource::is_secret_id, stack::action_status_str,
-    stacks::Replies, watch,
+    Api, coded::coded, external_reference, in_progress::in_progress_events, operations, page_token,
+    redact::redact_watch, resource::is_secret_id, stack::action_status_str, stacks::Replies, watch,
 };
 use crate::{
     access::disclosure::authorize_read,

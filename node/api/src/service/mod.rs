@@ -31,7 +31,6 @@ mod in_progress;
 mod level;
 mod list;
 mod logs;
-mod mask;
 mod namespaces;
 mod nested_mark;
 mod nested_template;

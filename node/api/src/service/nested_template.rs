@@ -1,12 +1,13 @@
 //! Presents a nested template as a stack with its own description, parameters and outputs.
 
+use anneal_mask::MASK;
 use anneal_proto::v1;
 use anneal_statemachine::id::StackId;
 use anneal_submission::{StackReader as _, SubmitError};
 use serde_json::Value;
 use tonic::Status;
 
-use super::{Api, mask::MASK, outputs::OutputRenderer};
+use super::{Api, outputs::OutputRenderer};
 use crate::{access::disclosure::Disclosure, status::to_status};
 
 impl Api {

@@ -1,6 +1,7 @@
 //! Evaluates stack outputs on demand from the resources' current attributes.
 
 use anneal_definition::{EvaluatedOutput, Evaluator, nested::NestedView};
+use anneal_mask::mask_pointers;
 use anneal_policy::Policy;
 use anneal_proto::{stored::v1 as stored, v1};
 use anneal_provider_core::Registry;
@@ -9,10 +10,7 @@ use anneal_statemachine::id::StackId;
 use anneal_store::replica::Replica;
 use anneal_submission::values::{SecretScope, StackValues, present_instance};
 
-use super::{
-    mask::mask,
-    redact::{MarkingLookup, Redactor},
-};
+use super::redact::{MarkingLookup, Redactor};
 use crate::access::disclosure::Disclosure;
 
 /// Evaluates the outputs of a stack or nested template, masking the secrets that the caller may not
@@ -111,7 +109,7 @@ impl OutputRenderer<'_> {
         let sensitive = !evaluated.sensitive.is_empty();
         if let Some(redactor) = &self.redactor {
             let mut value = evaluated.value;
-            mask(&mut value, &evaluated.sensitive);
+            mask_pointers(&mut value, &evaluated.sensitive);
             let is_masked = redactor.value(&mut value) || sensitive;
             return v1::Output {
                 json: value.to_string(),
@@ -131,7 +129,7 @@ impl OutputRenderer<'_> {
         let mut value = evaluated.value;
         let is_masked = !hidden.is_empty() && !self.disclosure.shows_derived();
         if is_masked {
-            mask(&mut value, &hidden);
+            mask_pointers(&mut value, &hidden);
         }
         v1::Output {
             json: value.to_string(),

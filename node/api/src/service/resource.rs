@@ -7,6 +7,7 @@ mod secret_ids;
 use std::collections::BTreeSet;
 
 use anneal_definition::body::external_id;
+use anneal_mask::MASK;
 use anneal_proto::v1;
 use anneal_provider_core::{Registry, shown_id};
 use anneal_statemachine::{
@@ -26,7 +27,6 @@ use self::last_action::last_action;
 pub(crate) use self::secret_ids::is_secret_id;
 use super::{
     coded::{add_cause, coded, differences, resource_reason, set_failure},
-    mask::MASK,
     stack_action::{during_stack_action, inherited_action},
     wait::{format_resource_wait, instance_wait, replaced_instance, resource_wait, wait_message},
 };

@@ -3,6 +3,7 @@
 
 pub(super) mod reason;
 
+use anneal_mask::MASK;
 use anneal_planner::configuration::publication;
 use anneal_proto::v1;
 use anneal_statemachine::{
@@ -16,7 +17,7 @@ use anneal_statemachine::{
 use anneal_submission::{Language, StackReader as _, SubmitError, read_parameters, stored_head};
 
 use self::reason::status_reason;
-use super::{coded::stack_reason, mask::MASK, outputs::OutputRenderer};
+use super::{coded::stack_reason, outputs::OutputRenderer};
 use crate::overview::counts_to_proto;
 
 /// A `v1::Stack` whose outputs are not filled in yet. The output definitions are in the blob with

@@ -4,7 +4,7 @@
 use std::{cell::Cell, collections::BTreeSet};
 
 use anneal_definition::PartlyEvaluated;
-use anneal_plan::MASK;
+use anneal_mask::{MASK, mask_pointers};
 use anneal_proto::v1;
 use anneal_provider_core::{TypeSchema, Values};
 use anneal_resource::{
@@ -35,9 +35,7 @@ impl SecretMask<'_> {
                 continue;
             };
             hidden = true;
-            if let Some(secret) = value.pointer_mut(within) {
-                *secret = MASK.into();
-            }
+            mask_pointers(&mut value, &[within]);
         }
         (value, hidden)
     }

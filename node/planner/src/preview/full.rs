@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use anneal_definition::Evaluator;
-use anneal_plan::MASK;
+use anneal_mask::{MASK, mask_pointers};
 use anneal_proto::v1;
 use anneal_provider_core::{PropertySchema, TypeSchema, Values};
 use anneal_statemachine::{
@@ -269,11 +269,7 @@ pub fn given_properties(
         SubmitError::Internal(format!("failed to evaluate a resource definition: {error}"))
     })?;
     let mut properties = Json::Object(found.properties);
-    for pointer in &found.sensitive {
-        if let Some(secret) = properties.pointer_mut(pointer) {
-            *secret = MASK.into();
-        }
-    }
+    mask_pointers(&mut properties, &found.sensitive);
     let mut given = match properties {
         Json::Object(given) => Values::from_iter(given),
         _ => Values::new(),

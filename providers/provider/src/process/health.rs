@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use anneal_mask::redacted_url;
 use reqwest::Url;
 use reqwest::header::HeaderMap;
 use serde::{Deserialize, Serialize};
@@ -185,21 +186,6 @@ fn address(text: &str) -> String {
     }
 }
 
-/// Returns `url` without the credentials, query and fragment, which may contain secrets.
-fn redacted_url(url: &str) -> String {
-    let Ok(mut parsed) = Url::parse(url) else {
-        return "the health check URL".to_owned();
-    };
-    // Ignore errors. These setters fail only for a URL that cannot contain credentials in the first
-    // place.
-    let _ = parsed
-        .set_username("")
-        .and_then(|()| parsed.set_password(None));
-    parsed.set_query(None);
-    parsed.set_fragment(None);
-    parsed.to_string()
-}
-
 impl HealthProbe {
     async fn run(
         &self,
@@ -213,19 +199,20 @@ impl HealthProbe {
                 Err(error) => Err(format!("cannot connect to {address}: {error}").into()),
             },
             Self::Http(url) => {
+                let shown = Url::parse(url).map_or("the health check URL".into(), redacted_url);
                 let mut headers = HeaderMap::new();
                 Sandbox::current().mark_request(&mut headers);
                 let request = HEALTH_CHECK_CLIENT.get(url).headers(headers);
                 let response = request
                     .send()
                     .await
-                    .map_err(|error| format!("{}: {}", redacted_url(url), error_chain(&error)))?;
+                    .map_err(|error| format!("{shown}: {}", error_chain(&error)))?;
                 let status = response.status();
                 if status.is_success() {
                     Ok(response.remote_addr())
                 } else {
                     Err(HealthCheckFailure {
-                        reason: format!("{} returned {status}", redacted_url(url)),
+                        reason: format!("{shown} returned {status}"),
                         from_gateway: status.is_server_error(),
                     })
                 }
@@ -256,18 +243,5 @@ impl HealthProbe {
                 }
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::redacted_url;
-
-    #[test]
-    fn redacted_url_omits_credentials_and_query() {
-        let redacted =
-            redacted_url("http://me:swordfish@example.org:81/health?token=swordfish#swordfish");
-        assert_eq!(redacted, "http://example.org:81/health");
-        assert_eq!(redacted_url("swordfish"), "the health check URL");
     }
 }

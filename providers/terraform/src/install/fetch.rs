@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
+use anneal_mask::redacted_url;
 use reqwest::header::{AUTHORIZATION, HeaderMap, LOCATION, RETRY_AFTER};
 use reqwest::{Response, Url};
 use ring::digest::{Context, SHA256};
@@ -277,14 +278,6 @@ fn transport_error(url: &Url, error: reqwest::Error) -> AttemptError {
 fn too_long(url: &Url, max_bytes: u64) -> Error {
     let message = format!("{} is larger than {max_bytes} bytes", redacted_url(url));
     Error::permanent(message, DOWNLOAD_HINT)
-}
-
-/// Formats a URL for messages, without the query string and credentials, which may be secret.
-pub(super) fn redacted_url(url: &Url) -> String {
-    let mut url = url.clone();
-    url.set_query(None);
-    let _ = (url.set_password(None), url.set_username(""));
-    url.to_string()
 }
 
 #[cfg(test)]

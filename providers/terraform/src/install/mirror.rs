@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use anneal_mask::redacted_url;
 use reqwest::Url;
 use semver::Version;
 use serde::Deserialize;
 
 use super::address::Address;
 use super::error::Error;
-use super::fetch::{document, null_as_default, redacted_url};
+use super::fetch::{document, null_as_default};
 use super::platform::Platform;
 use super::server::{Archive, ExpectedDigests, Offer};
 use super::settings::{Services, Token};

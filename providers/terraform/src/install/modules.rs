@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 
+use anneal_mask::redacted_url;
 use reqwest::Url;
 use serde::Deserialize;
 
 use super::address::parse_host;
 use super::error::Error;
-use super::fetch::{self, Document, document, null_as_default, parse_secure_url, redacted_url};
+use super::fetch::{self, Document, document, null_as_default, parse_secure_url};
 use super::registry::service_url;
 use super::settings::{MODULES_SERVICE, Services, Settings};
 

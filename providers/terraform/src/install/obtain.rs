@@ -3,13 +3,14 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
+use anneal_mask::redacted_url;
 use reqwest::Url;
 use semver::Version;
 
 use super::address::Address;
 use super::constraint::Constraint;
 use super::error::Error;
-use super::fetch::{download, parse_secure_url, redacted_url};
+use super::fetch::{download, parse_secure_url};
 use super::folder::{self, Package, PackageFormat};
 use super::no_match::{no_matching_version, not_in_directory, to_offers};
 use super::provenance::Provenance;

@@ -1,12 +1,13 @@
 //! A client for Terraform's provider registry protocol.
 
+use anneal_mask::redacted_url;
 use reqwest::Url;
 use semver::Version;
 use serde::Deserialize;
 
 use super::address::Address;
 use super::error::Error;
-use super::fetch::{Document, document, null_as_default, parse_secure_url, redacted_url};
+use super::fetch::{Document, document, null_as_default, parse_secure_url};
 use super::platform::Platform;
 use super::server::{Archive, ExpectedDigests, Offer};
 use super::settings::{PROVIDERS_SERVICE, SIGNATURE_VARIABLE, Services, Token};

@@ -1,5 +1,6 @@
 //! Redacts templates, environments and files.
 
+use anneal_mask::MASK;
 use anneal_proto::stored::v1::Head;
 use anneal_provider_core::is_hosted;
 use anneal_statemachine::row::DesiredRow;
@@ -15,7 +16,6 @@ use super::{
     external_types::ExternalTypes,
     source::{Masking, parse_template, scrub_document},
 };
-use crate::service::mask::MASK;
 
 /// Parses a stored document. An empty string means that the stack has no such document.
 fn parse(json: &str) -> Result<Value, SubmitError> {

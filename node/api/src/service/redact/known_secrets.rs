@@ -1,7 +1,7 @@
-//! Masks the secrets of a stack in JSON values and MIME messages, as well as in plain text.
+//! The secrets of a stack that a redactor masks.
 
-use anneal_mask::{MASK, SecretSet};
-use anneal_provider_core::mime::decoded_parts;
+use anneal_mask::SecretSet;
+use anneal_provider_core::scrub;
 use anneal_resource::secrets::texts_of;
 use serde_json::Value;
 
@@ -24,52 +24,21 @@ impl KnownSecrets {
     }
 
     pub(super) fn occurs_in(&self, text: &str) -> bool {
-        self.0.occurs_in(text) || self.occurs_encoded_in(text)
+        scrub::finds(&self.0, text)
     }
 
-    /// Returns whether `text` is a MIME message with a secret inside a base64-encoded part. This
-    /// check is needed because earlier releases stored such messages without marking them as
-    /// sensitive.
-    fn occurs_encoded_in(&self, text: &str) -> bool {
-        !self.0.is_empty() && decoded_parts(text).any(|part| self.0.occurs_in(&part))
-    }
-
-    /// Masks every secret in `text`. Returns `true` if any were found.
     pub(super) fn scrub(&self, text: &mut String) -> bool {
-        if self.occurs_encoded_in(text) {
-            MASK.clone_into(text);
-            return true;
-        }
-        let has_secret = self.0.occurs_in(text);
-        if has_secret {
-            *text = self.0.mask(text);
-        }
-        has_secret
+        scrub::text(&self.0, text)
     }
 
-    /// Masks every secret in the strings, numbers and keys of `value`. Returns `true` if any were
-    /// found.
     pub(super) fn scrub_value(&self, value: &mut Value) -> bool {
-        let scrub = |found: bool, item: &mut Value| self.scrub_value(item) || found;
-        let is_secret = match value {
-            Value::Null | Value::Bool(_) => return false,
-            Value::String(text) => return self.scrub(text),
-            Value::Array(items) => return items.iter_mut().fold(false, scrub),
-            Value::Object(entries) if !entries.keys().any(|key| self.occurs_in(key)) => {
-                return entries.values_mut().fold(false, scrub);
-            }
-            Value::Object(_) => true,
-            Value::Number(number) => self.occurs_in(&number.to_string()),
-        };
-        if is_secret {
-            *value = MASK.into();
-        }
-        is_secret
+        scrub::json(&self.0, value)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use anneal_mask::MASK;
     use serde_json::json;
 
     use super::*;

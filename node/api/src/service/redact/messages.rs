@@ -1,10 +1,11 @@
 //! Redacts a `CodedMessage`, which consists of a message code, arguments and rendered text. The
 //! arguments are masked, and the text is rendered again from them.
 
+use anneal_mask::MASK;
 use anneal_proto::v1;
 use anneal_statemachine::message::{Message, PHYSICAL_ID};
 
-use crate::service::{coded::coded, mask::MASK};
+use crate::service::coded::coded;
 
 /// Applies `scrub` to every string argument and to the text.
 ///

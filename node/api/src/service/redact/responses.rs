@@ -1,6 +1,7 @@
 //! Redacts resources, events, explanations and outputs.
 
 use anneal_definition::{KnownValue, Lookup};
+use anneal_mask::MASK;
 use anneal_proto::v1::{self, watch_reply::Reply};
 use anneal_provider_core::shown_id;
 use anneal_statemachine::id::{InstanceId, StackId};
@@ -15,7 +16,6 @@ use crate::{
     service::{
         Api,
         coded::{explained_reason, resource_reason},
-        mask::MASK,
         resource::is_secret_id,
     },
 };

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
+use anneal_mask::MASK;
 use anneal_provider_core::{Nested, PropertySchema, Registry, is_hosted};
 use anneal_template::{Limits, document, folder_of, functions, is_composite_type, resolve_path};
 use serde_json::{Map, Value};
@@ -14,7 +15,6 @@ use super::{
     external_types::{ExternalTypes, is_terraform_type},
     known_secrets::KnownSecrets,
 };
-use crate::service::mask::MASK;
 
 /// Functions whose argument is a name rather than a value.
 const REFERENCES: [&str; 5] = ["get_param", "get_attr", "get_resource", "Ref", "Fn::GetAtt"];

@@ -1,11 +1,12 @@
 //! Masks the physical ids that contain a secret.
 
+use anneal_mask::MASK;
 use anneal_provider_core::Registry;
 use anneal_statemachine::{id::InstanceId, row::AttributeRow};
 use anneal_store::replica::{Replica, Rows};
 use anneal_submission::values::{has_hidden_parameters, is_secret_by_type};
 
-use super::{super::mask::MASK, ResourceSnapshot};
+use super::ResourceSnapshot;
 
 impl ResourceSnapshot {
     pub(super) fn stack_hides_values(&mut self, replica: &Replica) -> bool {
