@@ -18,8 +18,7 @@ pub(super) fn mistaken_path(argument: &str, intent: Intent) -> Option<Failure> {
     let (path, is_name) = (Path::new(argument), could_be_stack_name(argument));
     if intent == Intent::Submit && has_template_extension(argument) {
         let hint = did_you_mean(argument, |other| other.to_str().is_some_and(is_template));
-        let other =
-            "if you meant the argument as a stack name, also pass the template with -f FILE";
+        let other = "if you meant the argument as a stack name, use `anneal plan --stack NAME`";
         let hint = hint.as_deref().unwrap_or(other);
         let message = format!("template file {argument} does not exist\n  {hint}");
         return Some(Failure::Usage(message));

@@ -25,17 +25,12 @@ pub(crate) fn default_stack_name(file: &Path) -> Outcome<String> {
         file.file_stem().map(|stem| stem.to_os_string())
     };
     let file = file.display();
+    let hint = "pass --stack NAME to `anneal plan`, `apply` or `destroy`";
     let name = stem
         .and_then(|stem| stem.into_string().ok())
         .filter(|stem| !stem.is_empty())
-        .ok_or_else(|| {
-            Failure::Usage(format!(
-                "cannot derive a stack name from {file}; specify a name with `-f '{file}' NAME`"
-            ))
-        })?;
-    check_name("stack name", &name).map_err(|error| {
-        Failure::Usage(format!("{error}; specify a name with `-f '{file}' NAME`"))
-    })?;
+        .ok_or_else(|| Failure::Usage(format!("cannot derive a stack name from {file}; {hint}")))?;
+    check_name("stack name", &name).map_err(|error| Failure::Usage(format!("{error}; {hint}")))?;
     Ok(name)
 }
 
@@ -79,10 +74,7 @@ mod tests {
         let error =
             default_stack_name(Path::new("my shop.yaml")).expect_err("no name with a space");
         assert_eq!(error.code(), 2);
-        assert!(
-            format!("{error:?}").contains("-f 'my shop.yaml' NAME"),
-            "{error:?}"
-        );
+        assert!(format!("{error:?}").contains("--stack NAME"), "{error:?}");
     }
 
     #[test]

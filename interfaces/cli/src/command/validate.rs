@@ -26,27 +26,25 @@ use crate::submission::TemplateBundle;
 /// Arguments of `anneal validate`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Exits with code 1 if the template or configuration has errors. Warnings do not affect the exit code."
+    after_help = "Exits with code 1 if the template or configuration has errors. Warnings do not affect the exit code. For a directory, -o json prints Terraform's format."
 )]
 pub(crate) struct Validate {
-    /// Template file, or `-` for standard input. Included files are resolved relative to the
-    /// template
     #[arg(
         short,
         long,
         value_name = "FILE",
         short_alias = 't',
-        alias = "template"
+        alias = "template",
+        hide = true
     )]
     file: Option<PathBuf>,
 
-    /// Template file, as an alternative to -f, or directory of .tf files [default: anneal.yaml, or
+    /// Template file, `-` for standard input, or directory of .tf files [default: anneal.yaml, or
     /// else the .tf files in this directory]
     #[arg(value_name = "FILE|DIR", conflicts_with = "file")]
     path: Option<PathBuf>,
 
-    /// Print JSON, like --output json. For a directory, the format is Terraform's
-    #[arg(long)]
+    #[arg(long, hide = true)]
     pub(super) json: bool,
 
     // This flag has no effect, because Anneal reads no Terraform test files.
@@ -70,8 +68,7 @@ impl Validate {
             (Some(path), _)
             | (None, Target::Directory(path) | Target::Template { file: path, .. }) => path,
             (None, _) => {
-                let problem = "no template or directory specified; pass a template with -f FILE, \
-                               or a directory of .tf files such as `.`";
+                let problem = "no template or directory specified; pass its path, such as `.`";
                 return Err(Failure::Usage(problem.into()));
             }
         };

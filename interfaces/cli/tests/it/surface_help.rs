@@ -3,7 +3,7 @@
 //!
 //! Run `BLESS=1 make test CRATE=anneal ONLY=surface_help::` to update the golden file.
 
-use crate::program::commands::{HIDDEN, help, subcommands, tree};
+use crate::program::commands::{HIDDEN, HIDDEN_FLAGS, help, subcommands, tree};
 use crate::program::{anneal, compare_with_golden};
 
 /// Formats a block as `tests/released/` records it.
@@ -23,6 +23,17 @@ fn help_matches_golden_file() {
         text += &block(&format!("{command} --help"), &help);
     }
     compare_with_golden("help.txt", &text);
+}
+
+#[test]
+fn hidden_flags_are_accepted_but_not_listed() {
+    for [command, flag, _] in HIDDEN_FLAGS {
+        let line = format!("{command} {flag} --help");
+        let help = anneal(&Vec::from_iter(line.split(' ')));
+        assert_eq!(help.code, 0, "{line}: {}", help.stderr);
+        let name = flag.split(' ').next().unwrap();
+        assert!(!help.stdout.contains(name), "{line}: {}", help.stdout);
+    }
 }
 
 #[test]
@@ -57,10 +68,7 @@ fn all_expected_subcommands_exist() {
              graph explain pause resume suspend cancel signal rollback snapshot",
         ),
         (Some("heat"), "import export"),
-        (
-            Some("review"),
-            "request rollback list show approve reject apply",
-        ),
+        (Some("review"), "rollback list show approve reject apply"),
         (
             Some("resource"),
             "show explain logs retry restart resolve signal metadata clear-hook mark",

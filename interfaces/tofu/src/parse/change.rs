@@ -107,10 +107,7 @@ pub(super) fn apply(flags: &mut Flags, mode: Mode) -> Outcome<Apply> {
         is_approved = true;
         if request_review {
             let message = "-request-review does not take a saved plan";
-            return Err(Failure::with_hint(
-                message,
-                "run: anneal review request FILE",
-            ));
+            return Err(Failure::with_hint(message, "pass the flag to `plan`"));
         }
         // Wrappers pass these flags to both commands. A saved plan has already read the objects, and
         // holds its own parallelism.

@@ -207,7 +207,8 @@ impl<'a> Check<'a> {
     fn conflict(&self, reason: &str) -> Diagnostic {
         self.refusal(reason).with_detail(format!(
             "{}\nTo keep the stack and overwrite that state, run `anneal apply \
-             --publish-state=resume`, with --destroy for a destroy.\n{OPT_OUT}",
+             --publish-state=resume`. For a destroy, save a plan with that flag and --destroy, \
+             and apply the plan.\n{OPT_OUT}",
             self.keep_terraform()
         ))
     }

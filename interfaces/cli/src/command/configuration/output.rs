@@ -20,7 +20,7 @@ use crate::output::{self, Out};
 #[command(
     after_help = "With --stack, or in a directory with .tf files or anneal.yaml, a single word is the \
         NAME of an output.\n\nAs in Terraform, sensitive values are masked when all outputs are listed. They \
-        are printed in clear text if you pass an output name, --json or --raw."
+        are printed in clear text if you pass an output name, -o json or --raw."
 )]
 pub(crate) struct Output {
     /// Template file, directory of .tf files or name of the stack [default: as for `anneal destroy`]
@@ -35,8 +35,7 @@ pub(crate) struct Output {
     #[arg(long, value_name = "NAME")]
     stack: Option<String>,
 
-    /// Print JSON, like --output json
-    #[arg(long)]
+    #[arg(long, hide = true)]
     pub(crate) json: bool,
 
     /// Print a string, number or boolean without quotes or a newline

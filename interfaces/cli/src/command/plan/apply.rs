@@ -50,7 +50,8 @@ pub(super) struct Execution {
      and changes nothing. Invalid arguments exit with code 1.\n\nWith only the name of a stack, the \
      stack keeps its template and every input that is not specified.\n\nPress Ctrl-C once to stop \
      after the running actions finish, or twice to exit immediately. In a cluster, the change \
-     continues, as it does after --wait=0."
+     continues, as it does after --wait=0.",
+    mut_arg("destroy", |flag| flag.hide(true))
 )]
 pub(crate) struct Apply {
     /// Template file, directory of .tf files, name of a stack, or file written by `anneal plan

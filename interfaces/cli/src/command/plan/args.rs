@@ -18,8 +18,8 @@ use crate::exit::{Failure, Outcome};
 /// Flags that select the stack and its template.
 #[derive(Debug, Args)]
 pub(crate) struct Selection {
-    /// Template file, or `-` for standard input [default: anneal.yaml]. Included files are resolved
-    /// relative to the template
+    /// Read the template from standard input (`-`), or from a file whose name does not end in
+    /// .yaml, .yml or .json
     #[arg(
         short,
         long,
@@ -33,8 +33,7 @@ pub(crate) struct Selection {
     #[arg(long, value_name = "NAME")]
     pub(super) stack: Option<String>,
 
-    /// Print JSON, like --output json
-    #[arg(long)]
+    #[arg(long, hide = true)]
     pub(crate) json: bool,
 
     #[command(flatten)]

@@ -31,7 +31,8 @@ const MAX_REVIEW_BYTES: usize = 16 << 20;
 /// Subcommands of `anneal review`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Review {
-    /// Request a review of a saved plan, like `anneal plan --request-review`
+    /// Request a review of a saved plan. Use `anneal plan --request-review` instead
+    #[command(hide = true)]
     Request {
         /// File written by `anneal plan --out`. The cluster plans its inputs again
         plan: PathBuf,

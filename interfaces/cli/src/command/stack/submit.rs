@@ -8,7 +8,7 @@ use clap::Args;
 use super::StackArgs;
 use super::preview::preview_submission;
 use crate::cli::TemplateInputs;
-use crate::cli::{RequestTimeout, WaitArgs};
+use crate::cli::{Parameters, RequestTimeout, WaitArgs};
 use crate::client_error::with_sources;
 use crate::command::change::{
     BaseRevision, Imports, KeptInputs, Plan, StackOptions, TemplateArgs, check_cleared_parameters,
@@ -187,13 +187,14 @@ impl Adopt {
 #[command(
     after_help = "A patch document may contain `resources` (complete definitions by name), `remove` \
      (resource names), `parameters` and `outputs`. The cost of a patch does not depend on \
-     the size of the stack."
+     the size of the stack.",
+    mut_arg(Parameters::ID, |flag| flag.hide(true))
 )]
 pub(crate) struct Patch {
     #[command(flatten)]
     pub(super) target: StackArgs,
 
-    /// Patch document, or `-` for standard input. Optional if only parameters change
+    /// Patch document, or `-` for standard input
     #[arg(
         short,
         long,

@@ -11,7 +11,7 @@ use anneal_template::ProblemCode;
 use anneal_test_support::{Daemon, TEST_TIMEOUT, eventually, isolated_command};
 
 use super::{BINARY, assert_reference_page, stdout_of, table};
-use crate::program::commands::{HIDDEN, help, tree};
+use crate::program::commands::{HIDDEN, HIDDEN_FLAGS, help, tree};
 
 /// Returns the indented lines that follow `heading` in a help text.
 fn help_section<'a>(help: &'a str, heading: &str) -> impl Iterator<Item = &'a str> {
@@ -54,8 +54,11 @@ fn command_reference_is_current() {
         |(command, help): (String, String)| command_section(&command, &help, &global_entries);
     let visible: String = tree("").into_iter().map(section).collect();
     let hidden: String = HIDDEN.into_iter().flat_map(tree).map(section).collect();
+    let flags = HIDDEN_FLAGS.map(|row| row.map(|cell| format!("`{cell}`")));
+    let flags = table(["Command", "Flag", "Use instead"], flags);
     let page = format!(
         "# Commands\n\nThe options of `anneal` are global: every subcommand accepts them.\n{visible}\n\
+         ## Hidden flags\n\nThese flags still work, but the help does not list them.\n\n{flags}\n\
          ## Hidden commands\n\nThese commands still work, but the help does not list them. Each names \
          the command to use instead.\n{hidden}"
     );

@@ -97,3 +97,14 @@ fn ambiguous_argument_never_removes_another_stack() {
         &["1 to destroy"],
     );
 }
+
+#[test]
+fn down_accepts_the_name_of_a_directorys_own_stack() {
+    let (_directory, member) = member();
+    let project = Project::on(&member, SHOP);
+    write_configuration(&project, "net");
+    project.run("apply net --yes", 0);
+    assert_eq!(project.json("stack show ./net -o json")["name"], "net");
+    project.run("down net", 0);
+    project.run("stack show net", 1);
+}

@@ -109,7 +109,7 @@ fn plan_and_apply_warn_about_a_template_of_another_project() {
             &result.stdout,
             &["Changes to shop (at revision 1, named after other/shop.yaml):"],
         );
-        let advice = "anneal apply --stack NAME -f other/shop.yaml";
+        let advice = "anneal apply other/shop.yaml --stack NAME";
         assert_contains(&result.stderr, &["may belong to another project", advice]);
     }
     let result = project.run("plan --stack shop -f other/shop.yaml", 0);

@@ -3,7 +3,7 @@
 use super::anneal;
 
 /// The commands of earlier releases that still work, but that the help does not list.
-pub(crate) const HIDDEN: [&str; 8] = [
+pub(crate) const HIDDEN: [&str; 9] = [
     "up",
     "down",
     "stack create",
@@ -12,6 +12,20 @@ pub(crate) const HIDDEN: [&str; 8] = [
     "stack import",
     "stack delete",
     "stack outputs",
+    "review request",
+];
+
+/// The flags that still work, but that the help does not list: the command, the flag, and what to
+/// use instead.
+pub(crate) const HIDDEN_FLAGS: [[&str; 3]; 8] = [
+    ["plan", "--json", "-o json"],
+    ["apply", "--json", "-o json"],
+    ["apply", "--destroy", "anneal destroy"],
+    ["destroy", "--json", "-o json"],
+    ["output", "--json", "-o json"],
+    ["validate", "--json", "-o json"],
+    ["validate", "--file FILE", "anneal validate FILE"],
+    ["stack patch", "--parameter NAME=VALUE", "anneal apply -p"],
 ];
 
 /// Returns the complete help of `command`, such as `stack show`, or of `anneal` if it is empty.

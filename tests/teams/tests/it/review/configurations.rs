@@ -109,7 +109,7 @@ async fn planner_needs_an_isolated_namespace_and_receives_no_stored_secret() {
     let json: serde_json::Value = serde_json::from_str(&team.ben.ok(&show)).unwrap();
     assert_eq!(json["output_changes"]["copy"]["after"], "PLANTED-password");
     team.ann
-        .fails("apply app.plan --yes", "anneal review request app.plan");
+        .fails("apply app.plan --yes", "plan again with --request-review");
     team.approve_and_apply(&team.ci.review_id("review request app.plan"));
 
     let client = Client::builder(&team.cluster.endpoints()).unwrap();

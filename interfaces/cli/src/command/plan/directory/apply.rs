@@ -93,7 +93,7 @@ pub(in crate::command::plan) async fn apply_saved(
         return Err(Failure::with_hint(
             "the plan was saved by a user with the planner role, so an operator must approve it \
              in a review before it can be applied",
-            format!("run: anneal review request {}", path.display()),
+            "plan again with --request-review instead of --out",
         ));
     }
     if let Some(settings) = &mut request.header.configuration {
