@@ -303,7 +303,14 @@ impl<'a> Attempt<'a> {
         if let Some(name) = importing.filter(|_| self.progress.digest.is_empty()) {
             return Err(format!("the import of {name} has not finished"));
         }
-        Objects::read(&(self.context.export)(self.stack)?, self.is_destroyed)
+        let mut objects = Objects::read(&(self.context.export)(self.stack)?, self.is_destroyed)?;
+        objects.publisher = Some(anneal_backend::Publisher {
+            cluster: self.context.replica.addressee().cluster_id.to_string(),
+            namespace: self.row.namespace.to_string(),
+            stack: self.row.name.to_string(),
+            created_ms: self.row.created_wall_ms,
+        });
+        Ok(objects)
     }
 
     fn destination(&self) -> Result<Destination, Problem> {

@@ -9,6 +9,8 @@ use anneal_terraform::state_file::StateFile;
 pub(crate) struct Objects {
     exported: ExportedConfiguration,
     is_destroyed: bool,
+    /// Lets another cluster see that the published objects already belong to a stack.
+    pub(crate) publisher: Option<anneal_backend::Publisher>,
 }
 
 impl Objects {
@@ -17,6 +19,7 @@ impl Objects {
         Ok(Self {
             exported,
             is_destroyed,
+            publisher: None,
         })
     }
 }
@@ -37,6 +40,7 @@ pub(crate) fn compute(
     let Objects {
         exported,
         is_destroyed,
+        publisher,
     } = objects;
     let mut previous = previous_state(before, progress, destination)?;
     let mut outputs = previous
@@ -50,6 +54,7 @@ pub(crate) fn compute(
         .iter_mut()
         .for_each(|state| state.resources.clear());
     let mut state = exported.into_state(previous);
+    state.anneal_publisher = publisher.map(|publisher| serde_json::json!(publisher));
     state.outputs.append(&mut outputs);
     if is_destroyed {
         state.outputs.clear();

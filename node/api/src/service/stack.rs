@@ -72,6 +72,7 @@ pub(crate) fn snapshot_stack(
         verified_ms: view.row.verification.verified_ms,
         unreadable: view.row.verification.unreadable,
         publication: None,
+        abandoned: false,
     };
     Some(StackSnapshot {
         stack,
@@ -166,6 +167,7 @@ pub(crate) fn deleted_stack_to_proto(id: StackId, row: &DeletedStackRow) -> v1::
         action_status: action_status_str(Some(StackActionResult::Complete)).to_owned(),
         created_ms: row.created_wall_ms,
         deleted_ms: row.deleted_wall_ms,
+        abandoned: row.abandoned,
         tags: row.tags.iter().map(Text::to_string).collect(),
         ..deleted_stack_stub(&row.namespace, &row.name, id.0)
     }
