@@ -5,7 +5,6 @@
 //! stacks are taken in other crates.
 
 mod author;
-mod certificates;
 mod cli;
 mod client_error;
 mod command;

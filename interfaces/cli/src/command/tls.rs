@@ -5,16 +5,16 @@ mod show;
 
 use std::path::{Path, PathBuf};
 
+use anneal_certificates::authority::{self, Authority, IssuedCertificate};
+use anneal_certificates::host::Host;
+use anneal_certificates::pair::CertificateFiles;
+use anneal_certificates::subject::{self, CA_FILE_STEM, CertificateSubject, ROLES};
+use anneal_certificates::{describe, now, pem};
 use anneal_node::submit;
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, Args, Subcommand, value_parser};
 use serde::Serialize;
 
-use crate::certificates::authority::{self, Authority, IssuedCertificate};
-use crate::certificates::host::Host;
-use crate::certificates::pair::CertificateFiles;
-use crate::certificates::subject::{self, CA_FILE_STEM, CertificateSubject, ROLES};
-use crate::certificates::{describe, now, pem};
 use crate::cli::{GlobalArgs, OutputFormat};
 use crate::command::namespaces::Namespaces;
 use crate::context::CliContext;

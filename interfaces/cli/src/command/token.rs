@@ -2,12 +2,12 @@
 
 use std::time::{Duration, SystemTime};
 
+use anneal_certificates::subject::ROLES;
 use anneal_client::{NewToken, RequestId, v1};
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 
 use super::namespaces::Namespaces;
-use crate::certificates::subject::ROLES;
 use crate::cli::{OutputFormat, RequestTimeout};
 use crate::client_error::failure;
 use crate::context::CliContext;

@@ -398,9 +398,14 @@ const RULES: &[Rule] = &[
         ],
     ),
     (
+        "anneal-certificates",
+        &["anneal-atomic-file", "anneal-output", "anneal-store"],
+    ),
+    (
         "anneal",
         &[
             "anneal-atomic-file",
+            "anneal-certificates",
             "anneal-client",
             "anneal-hcl-config",
             "anneal-mask",

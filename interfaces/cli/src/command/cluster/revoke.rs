@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
+use anneal_certificates::pem;
 use anneal_client::{Client, RequestId, v1};
 use clap::Args;
 
-use crate::certificates::pem;
 use crate::cli::{OutputFormat, RequestTimeout};
 use crate::client_error::failure;
 use crate::context::CliContext;

@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use anneal_certificates::pem::{self, Certificate, KeyStatus};
+use anneal_certificates::{describe, now};
 use clap::Args;
 use serde::Serialize;
 
 use super::DEFAULT_DIRECTORY;
-use crate::certificates::pem::{self, Certificate, KeyStatus};
-use crate::certificates::{describe, now};
 use crate::cli::OutputFormat;
 use crate::context::CliContext;
 use crate::exit::{FAILURE, Failure, Outcome};

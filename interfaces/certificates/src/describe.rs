@@ -2,16 +2,16 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use anneal_node::access::certificate::Identity;
+use anneal_output::text;
+use anneal_store::network::certificate::Identity;
 
-use super::subject::{MEMBER_URI, ROLES};
-use crate::output::text;
+use crate::subject::{MEMBER_URI, ROLES};
 
 const DAY: u64 = 86_400;
 const TWO_DAYS: u64 = 2 * DAY;
 
 /// Describes the usages that the certificate permits.
-pub(crate) fn purpose(identity: &Identity) -> &'static str {
+pub fn purpose(identity: &Identity) -> &'static str {
     match (identity.for_servers, identity.for_clients) {
         _ if identity.is_authority => "a certificate authority",
         (true, true) => "for members (server and client authentication)",
@@ -25,7 +25,7 @@ pub(crate) fn purpose(identity: &Identity) -> &'static str {
 }
 
 /// Describes the cluster roles that the certificate grants. Returns an empty string for a CA.
-pub(crate) fn role(identity: &Identity) -> String {
+pub fn role(identity: &Identity) -> String {
     let anneal_uris = identity
         .uris
         .iter()
@@ -53,7 +53,7 @@ fn describe_role_uri(uri: &str) -> String {
 }
 
 /// Returns the certificate's DNS names and IP addresses as a comma-separated list.
-pub(crate) fn hosts(identity: &Identity) -> String {
+pub fn hosts(identity: &Identity) -> String {
     let addresses = identity.addresses.iter().map(ToString::to_string);
     let hosts: Vec<String> = identity
         .dns_names
@@ -66,7 +66,7 @@ pub(crate) fn hosts(identity: &Identity) -> String {
 
 /// Describes the validity period relative to `now`, such as `expires in 364 days` or `expired 3
 /// days ago`.
-pub(crate) fn validity(identity: &Identity, now: i64) -> String {
+pub fn validity(identity: &Identity, now: i64) -> String {
     if now < identity.not_before {
         return format!(
             "becomes valid in {}",
@@ -89,7 +89,7 @@ fn span(seconds: u64) -> String {
 }
 
 /// Formats a certificate timestamp as RFC 3339 in UTC.
-pub(crate) fn time(seconds: i64) -> String {
+pub fn time(seconds: i64) -> String {
     /// Last second of the year 9999, the latest time that X.509 can represent.
     const MAX_TIMESTAMP: u64 = 253_402_300_799;
     let seconds = u64::try_from(seconds).unwrap_or(0).min(MAX_TIMESTAMP);

@@ -3,22 +3,21 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
-use anneal_node::access::certificate::Identity;
+use anneal_output::exit::{Failure, Outcome};
+use anneal_store::network::certificate::Identity;
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use crate::exit::{Failure, Outcome};
-
 /// A certificate and its parsed identity.
-pub(crate) struct Certificate {
-    pub(crate) der: CertificateDer<'static>,
-    pub(crate) identity: Identity,
+pub struct Certificate {
+    pub der: CertificateDer<'static>,
+    pub identity: Identity,
 }
 
 /// Result of loading the private key that accompanies a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum KeyStatus {
+pub enum KeyStatus {
     /// The key file does not exist.
     Missing,
     /// The file exists but contains no usable key. Holds the reason.
@@ -28,7 +27,7 @@ pub(crate) enum KeyStatus {
 }
 
 /// Reads all certificates from a PEM or DER file. The result is never empty.
-pub(crate) fn read_certificates(path: &Path) -> Outcome<Vec<Certificate>> {
+pub fn read_certificates(path: &Path) -> Outcome<Vec<Certificate>> {
     let display_path = path.display();
     let bytes = std::fs::read(path)
         .map_err(|error| Failure::new(format!("cannot read {display_path}: {error}")))?;
@@ -52,7 +51,7 @@ pub(crate) fn read_certificates(path: &Path) -> Outcome<Vec<Certificate>> {
 }
 
 /// Loads a private key in the same way as the TLS library does.
-pub(crate) fn read_key(path: &Path) -> KeyStatus {
+pub fn read_key(path: &Path) -> KeyStatus {
     let bytes = match std::fs::read(path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == ErrorKind::NotFound => return KeyStatus::Missing,

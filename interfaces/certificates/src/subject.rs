@@ -1,37 +1,37 @@
 //! The subject of a certificate, which is a member or a client, and the names that identify it.
 
+use anneal_output::exit::{Failure, Outcome};
 use rcgen::{ExtendedKeyUsagePurpose, SanType, string::Ia5String};
 
-use super::host::Host;
-use crate::exit::{Failure, Outcome};
+use crate::host::Host;
 
 /// File stem of the CA's certificate and key.
-pub(crate) const CA_FILE_STEM: &str = "ca";
+pub const CA_FILE_STEM: &str = "ca";
 
 /// Identity URI that marks a member certificate.
-pub(crate) const MEMBER_URI: &str = "anneal:member";
+pub const MEMBER_URI: &str = "anneal:member";
 
 /// Roles that a client certificate can grant.
-pub(crate) const ROLES: [&str; 4] = ["viewer", "planner", "operator", "admin"];
+pub const ROLES: [&str; 4] = ["viewer", "planner", "operator", "admin"];
 
 /// Maximum length of an X.509 common name.
 const NAME_LIMIT: usize = 64;
 
 /// The member or client to which a certificate is issued.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct CertificateSubject {
+pub struct CertificateSubject {
     /// Common name, also used as the file stem.
-    pub(crate) name: String,
+    pub name: String,
     /// Host names and IP addresses of a member. Empty for a client.
-    pub(crate) hosts: Vec<Host>,
+    pub hosts: Vec<Host>,
     /// Identity URIs, such as `anneal:member` or `anneal:viewer/shop`.
-    pub(crate) uris: Vec<String>,
+    pub uris: Vec<String>,
 }
 
 impl CertificateSubject {
     /// Creates the subject of a cluster member's certificate. The subject lists the given hosts,
     /// followed by the loopback name and addresses.
-    pub(crate) fn member(given: Vec<Host>) -> Outcome<Self> {
+    pub fn member(given: Vec<Host>) -> Outcome<Self> {
         let mut hosts: Vec<Host> = Vec::new();
         for host in given.into_iter().chain(Host::loopback()) {
             if !hosts.contains(&host) {
@@ -54,7 +54,7 @@ impl CertificateSubject {
 
     /// Creates a client subject with `role` in each of `namespaces`, or cluster-wide if
     /// `namespaces` is empty.
-    pub(crate) fn client(name: String, role: &str, namespaces: &[String]) -> Self {
+    pub fn client(name: String, role: &str, namespaces: &[String]) -> Self {
         let uris = match namespaces {
             [] => vec![format!("anneal:{role}")],
             namespaces_given => namespaces_given
@@ -69,7 +69,7 @@ impl CertificateSubject {
         }
     }
 
-    pub(crate) fn is_member(&self) -> bool {
+    pub fn is_member(&self) -> bool {
         !self.hosts.is_empty()
     }
 
@@ -98,7 +98,7 @@ impl CertificateSubject {
 }
 
 /// Validates a client name, which is also used as a file name.
-pub(crate) fn parse_client_name(text: &str) -> Result<String, String> {
+pub fn parse_client_name(text: &str) -> Result<String, String> {
     let has_valid_start = text.chars().next().is_some_and(char::is_alphanumeric);
     let has_valid_chars = text
         .chars()
@@ -119,7 +119,7 @@ pub(crate) fn parse_client_name(text: &str) -> Result<String, String> {
 }
 
 /// Validates a CA name, which may be any single line of text within the length limit.
-pub(crate) fn parse_ca_name(text: &str) -> Result<String, String> {
+pub fn parse_ca_name(text: &str) -> Result<String, String> {
     let text = text.trim();
     if text.is_empty() || text.chars().count() > NAME_LIMIT || text.contains(char::is_control) {
         return Err(format!(

@@ -7,7 +7,7 @@ use rustls::pki_types::DnsName;
 
 /// A host name or an IP address, without a port.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Host {
+pub enum Host {
     /// A name that resolves through DNS or `/etc/hosts`.
     Name(String),
     Address(IpAddr),
@@ -15,7 +15,7 @@ pub(crate) enum Host {
 
 impl Host {
     /// Parses a host name or IP address. Brackets around an IPv6 address are optional.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim();
         if let Some(host) = without_port(text) {
             return Err(format!(
@@ -52,7 +52,7 @@ impl Host {
     }
 
     /// Returns the loopback name and addresses, which every member certificate includes.
-    pub(crate) fn loopback() -> [Self; 3] {
+    pub fn loopback() -> [Self; 3] {
         [
             Self::Name("localhost".into()),
             Self::Address(Ipv4Addr::LOCALHOST.into()),
@@ -61,7 +61,7 @@ impl Host {
     }
 
     /// Formats the host as `HOST:PORT`.
-    pub(crate) fn with_port(&self, port: u16) -> String {
+    pub fn with_port(&self, port: u16) -> String {
         match self {
             Self::Name(name) => format!("{name}:{port}"),
             Self::Address(address) => SocketAddr::new(*address, port).to_string(),

@@ -7,9 +7,9 @@ use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use anneal_atomic_file::{AtomicFile, Durability, Options};
+use anneal_output::exit::{Failure, Outcome};
 
-use super::authority::IssuedCertificate;
-use crate::exit::{Failure, Outcome};
+use crate::authority::IssuedCertificate;
 
 /// Owner-only permissions, because read access to a private key is enough to impersonate its
 /// subject.
@@ -19,14 +19,14 @@ const DIRECTORY_MODE: u32 = 0o700;
 
 /// Paths of a certificate and its private key. The files may not exist yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct CertificateFiles {
-    pub(crate) certificate: PathBuf,
-    pub(crate) key: PathBuf,
+pub struct CertificateFiles {
+    pub certificate: PathBuf,
+    pub key: PathBuf,
 }
 
 impl CertificateFiles {
     /// Returns the paths `NAME.crt` and `NAME.key` in `directory`.
-    pub(crate) fn in_directory(directory: &Path, name: &str) -> Self {
+    pub fn in_directory(directory: &Path, name: &str) -> Self {
         Self {
             certificate: directory.join(format!("{name}.crt")),
             key: directory.join(format!("{name}.key")),
@@ -35,7 +35,7 @@ impl CertificateFiles {
 
     /// Returns the certificate path and the key path, omitting any path that does not exist. A
     /// directory or symlink counts as existing.
-    pub(crate) fn existing(&self) -> Vec<&Path> {
+    pub fn existing(&self) -> Vec<&Path> {
         let paths = [self.certificate.as_path(), self.key.as_path()];
         let exists = |path: &&Path| path.symlink_metadata().is_ok();
         paths.into_iter().filter(exists).collect()
@@ -43,7 +43,7 @@ impl CertificateFiles {
 
     /// Writes both files without overwriting. If either file cannot be created, neither is left
     /// behind.
-    pub(crate) fn create(&self, issued: &IssuedCertificate) -> Outcome {
+    pub fn create(&self, issued: &IssuedCertificate) -> Outcome {
         let (key, certificate) = self.prepare(issued)?;
         key.commit_new()
             .map_err(|error| write_error(&self.key, &error))?;
@@ -59,7 +59,7 @@ impl CertificateFiles {
     /// A reader that reloads when the certificate changes therefore finds the matching key. A
     /// reader that runs between the two renames sees the old certificate with the new key and must
     /// retry.
-    pub(crate) fn replace(&self, issued: &IssuedCertificate) -> Outcome {
+    pub fn replace(&self, issued: &IssuedCertificate) -> Outcome {
         let (key, certificate) = self.prepare(issued)?;
         let previous_key = fs::read(&self.key).ok();
         key.commit()
@@ -134,7 +134,7 @@ fn write_error(path: &Path, error: &io::Error) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::certificates::authority::create_ca;
+    use crate::authority::create_ca;
 
     #[test]
     fn failed_certificate_write_rolls_back_the_key() {

@@ -4,7 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anneal_node::access::certificate::Identity;
+use anneal_output::exit::{Failure, Outcome};
+use anneal_store::network::certificate::Identity;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData as _, SerialNumber, date_time_ymd,
@@ -14,27 +15,26 @@ use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 
-use super::pair::CertificateFiles;
-use super::subject::CertificateSubject;
-use super::{describe, now, pem};
-use crate::exit::{Failure, Outcome};
+use crate::pair::CertificateFiles;
+use crate::subject::CertificateSubject;
+use crate::{describe, now, pem};
 
 /// Seconds by which the start of the validity period is backdated, to tolerate clock skew.
 const BACKDATE_SECONDS: i64 = 5 * 60;
 const DAY: i64 = 86_400;
 
 /// A newly issued certificate and its private key.
-pub(crate) struct IssuedCertificate {
+pub struct IssuedCertificate {
     /// PEM-encoded certificate.
-    pub(crate) certificate: String,
+    pub certificate: String,
     /// PEM-encoded private key (PKCS #8).
-    pub(crate) key: String,
+    pub key: String,
     /// Names, identity URIs and validity period parsed from the certificate.
-    pub(crate) identity: Identity,
+    pub identity: Identity,
 }
 
 /// Creates a self-signed CA certificate that is valid for `days` days.
-pub(crate) fn create_ca(name: &str, days: u32) -> Outcome<IssuedCertificate> {
+pub fn create_ca(name: &str, days: u32) -> Outcome<IssuedCertificate> {
     let key = new_key()?;
     let mut parameters = parameters(name, now() + i64::from(days) * DAY);
     // Path length 0: the CA may sign member and client certificates, but no intermediate CAs.
@@ -45,16 +45,16 @@ pub(crate) fn create_ca(name: &str, days: u32) -> Outcome<IssuedCertificate> {
 }
 
 /// An existing CA, loaded together with its private key.
-pub(crate) struct Authority {
+pub struct Authority {
     certificate: CertificateDer<'static>,
     issuer: Issuer<'static, KeyPair>,
     /// Expiry of the CA certificate, in seconds since the Unix epoch.
-    pub(crate) not_after: i64,
+    pub not_after: i64,
 }
 
 impl Authority {
     /// Loads the CA from `files` and verifies that the CA can sign certificates.
-    pub(crate) fn read(files: &CertificateFiles) -> Outcome<Self> {
+    pub fn read(files: &CertificateFiles) -> Outcome<Self> {
         let (path, key_path) = (files.certificate.display(), files.key.display());
         let key = std::fs::read_to_string(&files.key)
             .map_err(|error| Failure::new(format!("cannot read {key_path}: {error}")))?;
@@ -97,11 +97,7 @@ impl Authority {
 
     /// Issues a certificate that is valid for `days` days, or until the CA expires if that is
     /// sooner.
-    pub(crate) fn sign(
-        &self,
-        holder: &CertificateSubject,
-        days: u32,
-    ) -> Outcome<IssuedCertificate> {
+    pub fn sign(&self, holder: &CertificateSubject, days: u32) -> Outcome<IssuedCertificate> {
         let key = new_key()?;
         let not_after = self.not_after.min(now() + i64::from(days) * DAY);
         let mut parameters = parameters(&holder.name, not_after);
