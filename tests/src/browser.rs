@@ -232,6 +232,13 @@ impl Browser {
             .await;
     }
 
+    /// Follows a link in the header. The link's text is not fixed: it can include a count, such as
+    /// that of the alarms which a host's low disk space raises.
+    pub async fn open_section(&self, page: &str) {
+        self.click(&format!("//header//a[@data-page={}]", quoted(page)))
+            .await;
+    }
+
     /// Replaces the content of the field with the given label.
     pub async fn fill(&self, label: &str, text: &str) {
         let field = labelled(label);

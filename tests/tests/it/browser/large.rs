@@ -37,7 +37,7 @@ async fn follower_shows_failure_in_large_stack_and_past_activity() {
     let page = page.as_str().expect("a string");
     browser.navigate(&format!("{page}/resource/zz")).await;
     browser.wait_for_text("wanted-so").await;
-    browser.press("Cluster").await;
+    browser.open_section("cluster").await;
     browser.wait_for_text("1,200 objects created").await;
     browser.wait_for_text_in(".chart .scale", "/s").await;
     browser.wait_for_text_in(".chart .times", "min ago").await;

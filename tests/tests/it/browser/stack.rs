@@ -58,7 +58,7 @@ async fn waiting_resource_links_to_blocker_and_resumes_after_fix() {
     fixture.wait_for_status(1, "converged").await;
     browser.wait_for_texts(".box:not(.is-settled)", &[]).await;
     browser.wait_for_text_in(".events", "created").await;
-    browser.press("Cluster").await;
+    browser.open_section("cluster").await;
     browser
         .wait_for_text_in(".events", "retry shop / net")
         .await;

@@ -52,7 +52,7 @@ async fn plans_are_requested_approved_rejected_and_applied_in_the_browser() {
     browser.fill("Comment", "wrong name").await;
     browser.press("Reject plan").await;
     browser.wait_for_text_in(".facts", "wrong name").await;
-    browser.press("Reviews").await;
+    browser.open_section("reviews").await;
     browser.wait_for_text("Recently closed").await;
 
     // A configuration's review has the same view. The stack list and the stack's page lead to it.
