@@ -21,6 +21,10 @@ pub const APPROVAL_REQUIRED: &str = "approval_required";
 /// contains stack names too.
 pub const STATE_NOT_PUBLISHED: &str = "state_not_published";
 
+/// Name of the alarm for locks that may remain in a Terraform backend that a stack no longer uses.
+/// Its text contains the names of stacks and backends.
+pub const STATE_LOCK_LEFT: &str = "state_lock_left";
+
 /// A condition that needs an operator's attention.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Alarm {

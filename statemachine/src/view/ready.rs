@@ -318,6 +318,20 @@ impl StateMachine {
         due_ms
     }
 
+    /// Returns when a stack next retries a failed action that an engine can run, in milliseconds on
+    /// the state machine's clock. Such retries do not count as progress.
+    pub fn failed_retry_ms(&self, id: StackId) -> Option<u64> {
+        let stack = self.state.stacks.get(&id)?;
+        if stack.blocker().is_some() || stack.lanes.iter().all(|lane| lane.failed == 0) {
+            return None;
+        }
+        let is_reachable =
+            |view: WorkView| self.state.reachable(&view.type_name, view.host.as_deref());
+        let mut later = stack.later.iter();
+        let first = later.find(|(_, work)| self.work(*work).is_some_and(is_reachable));
+        first.map(|(from_ms, _)| *from_ms)
+    }
+
     /// Returns the instances that are waiting for a signal or a timeout.
     pub fn waiting_instances(&self) -> impl Iterator<Item = InstanceId> {
         // `signal_waiters` holds `(source, waiter)` pairs, so a waiter can appear several times.

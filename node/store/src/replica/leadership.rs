@@ -24,6 +24,8 @@ use crate::types::{LeadershipId, LogId, TypeConfig};
 pub struct Leadership {
     /// Unique identifier of this period of leadership.
     pub id: LeadershipId,
+    /// A random number other than 0. Unlike `id`, the number differs after a leader's restart.
+    pub nonce: u64,
     /// Local time at which the leadership began.
     pub since: Instant,
     /// The state machine's clock at the moment this member became leader, in milliseconds. Taken
@@ -183,6 +185,7 @@ impl ObservedLeader {
                     let base_ms = shared.read(|state| state.position.state_ms);
                     LeadershipView::Leading(Leadership {
                         id,
+                        nonce: rand::random_range(1..=u64::MAX),
                         since: Instant::now(),
                         base_ms: Arc::new(base_ms.into()),
                     })
