@@ -117,6 +117,7 @@ const RULES: &[Rule] = &[
             "anneal-hcl-plan",
             "anneal-hcl-syntax",
             "anneal-hcl-value",
+            "anneal-mask",
             "anneal-proto",
             "anneal-terraform",
             "anneal-tfplan",
@@ -310,6 +311,7 @@ const RULES: &[Rule] = &[
         "anneal-planner",
         &[
             "anneal-definition",
+            "anneal-mask",
             "anneal-memory",
             "anneal-plan",
             "anneal-policy",
