@@ -95,6 +95,8 @@ pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
     ("plan_unknown", "A provider failed while Anneal was checking that the approved plan is \
         still valid."),
     ("policy_violation", "The namespace's policy forbids the request."),
+    ("premise_unchecked", "The review applies only with `anneal review apply`, which reads \
+        Terraform's state again."),
     ("rejected", "The cluster rejected the request; the error message gives the reason."),
     ("request_too_old", "The request id is too old for the cluster to check whether the request \
         already ran."),

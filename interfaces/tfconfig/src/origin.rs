@@ -1,16 +1,20 @@
 //! Guards against objects that Terraform, or a stack in another place, already manages.
 //!
-//! The data directory records where the configuration was last applied. A fresh checkout has no
-//! such record, so a missing record proves nothing and refuses nothing.
+//! The data directory records where the configuration was last applied, which no other cluster can
+//! know. A fresh checkout has no such record, so a missing record proves nothing and refuses nothing.
+
+mod claim;
 
 use std::path::PathBuf;
 use std::{fmt, fs, io};
 
 use anneal_atomic_file::Durability;
 use anneal_backend::State;
-use anneal_proto::v1::{SubmitHeader, publishing::Mode};
+use anneal_proto::v1::{Stack, SubmitHeader, publishing::Mode};
 use serde::{Deserialize, Serialize};
 
+use self::claim::Imported;
+pub use self::claim::{Candidate, is_import_tag};
 use crate::backend::StateLocation;
 use crate::identity::{Refusal, StackIdentity, data_dir, state_directory};
 
@@ -24,6 +28,12 @@ pub const LOCAL_STATE: &str = "the local state in .anneal";
 pub const LOCAL_STATE_HINT: &str = "to use that state, unset ANNEAL_ENDPOINTS and ANNEAL_STATE_DIR\n  \
     to move the stack, export it from there with `anneal stack export --tfstate`, and apply with \
     --import-state=FILE\n  to create new objects instead, pass --start-empty";
+
+/// How to apply a review whose premise cannot be checked in the working directory.
+pub const REVIEW_HINT: &str = "nothing was changed; Terraform's state must be read again, so run this \
+    command in the configuration's directory, after `init` with the same workspace and \
+    -backend-config arguments\n  a review that is requested with --publish-state applies from \
+    anywhere, because the cluster then reads the backend";
 
 /// Where stacks are stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,7 +56,6 @@ pub struct Version {
 pub struct Premise {
     /// The root module's directory at the time of the plan.
     pub directory: String,
-    pub creates_stack: bool,
     /// Whether the plan is valid only while the backend's objects are those of `imported`.
     pub depends_on_backend: bool,
     /// Whether the plan must not be applied without the configuration's directory.
@@ -59,9 +68,6 @@ pub struct Premise {
 struct Record {
     place: Place,
     stack: String,
-    /// The imported state, unless the stack has published a later state.
-    imported: Option<Version>,
-    is_imported_from_backend: bool,
 }
 
 /// A configuration's directory, its backend, and the place in which a command looks for its stack.
@@ -74,6 +80,15 @@ pub struct Origin {
 }
 
 impl Place {
+    fn new(endpoints: &[String]) -> Self {
+        if endpoints.is_empty() {
+            let directory = state_directory().map(|path| path.canonicalize().unwrap_or(path));
+            return directory.map_or(Self::Local, Self::StateDirectory);
+        }
+        let members = endpoints.iter().flat_map(|list| list.split(','));
+        Self::Cluster(members.map(|member| member.trim().to_owned()).collect())
+    }
+
     fn is_same(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Cluster(ours), Self::Cluster(theirs)) => {
@@ -116,13 +131,7 @@ impl Origin {
         endpoints: &[String],
         is_compatible: bool,
     ) -> Self {
-        let place = if endpoints.is_empty() {
-            let directory = state_directory().map(|path| path.canonicalize().unwrap_or(path));
-            directory.map_or(Place::Local, Place::StateDirectory)
-        } else {
-            let members = endpoints.iter().flat_map(|list| list.split(','));
-            Place::Cluster(members.map(|member| member.trim().to_owned()).collect())
-        };
+        let place = Place::new(endpoints);
         let directory = location.directory();
         let name = identity.record_name(directory);
         Self {
@@ -144,13 +153,6 @@ impl Origin {
                    ANNEAL_STATE_DIR, and then delete the file"
                 .into(),
         })
-    }
-
-    /// Returns the record of the stack in `header`.
-    fn own_record(&self, header: &SubmitHeader) -> Result<Option<Record>, Refusal> {
-        let is_own =
-            |record: &Record| record.stack == header.name && record.place.is_same(&self.place);
-        Ok(self.read()?.filter(is_own))
     }
 
     /// Checks that a missing stack is not in another place. `name` is the value of `--stack`.
@@ -215,27 +217,29 @@ impl Origin {
     ///
     /// # Errors
     ///
-    /// Refuses if that state has been written since the import, or cannot be read.
-    pub async fn check_frozen(&self, header: &SubmitHeader) -> Result<(), Refusal> {
-        let record = self.own_record(header)?;
-        let Some(record) = record.filter(|_| self.location.is_supported()) else {
-            return Ok(());
+    /// Refuses if that state has been written since the import. An unreadable state is refused if
+    /// `must_read` is set, and otherwise yields a warning.
+    pub async fn check_frozen(
+        &self,
+        stack: &Stack,
+        must_read: bool,
+    ) -> Result<Option<String>, Refusal> {
+        let Some(imported) = Imported::of(stack).filter(|_| self.location.is_supported()) else {
+            return Ok(None);
         };
-        let Some(imported) = record.imported else {
-            return Ok(());
-        };
-        let is_later = |now: &Version| {
-            if now.lineage == imported.lineage {
-                now.serial > imported.serial
-            } else {
-                record.is_imported_from_backend
-            }
-        };
-        let stack = record.stack;
+        let is_later = |now: &State| imported.is_superseded(now, stack);
+        let stack = &stack.name;
         let message = match self.location.read().await {
+            // The old backend may have been retired, or be out of this user's reach.
+            Err(reason) if !must_read => {
+                return Ok(Some(format!(
+                    "warning: cannot check that Terraform no longer runs on the state that stack \
+                     {stack} imported: {reason}"
+                )));
+            }
             Err(reason) => format!("cannot read the state that stack {stack} imported: {reason}"),
-            Ok(state) => match state.map(Version::of).filter(is_later) {
-                None => return Ok(()),
+            Ok(state) => match state.filter(is_later) {
+                None => return Ok(None),
                 Some(now) => format!(
                     "Terraform's state was written after stack {stack} imported it (serial {}, now \
                      {}), so the stack may be out of date",
@@ -244,7 +248,7 @@ impl Origin {
             },
         };
         let ignore = if self.location.is_remote() {
-            "omit --import-state"
+            "delete Terraform's state, or apply with --publish-state=resume"
         } else {
             "move the state file away"
         };
@@ -259,18 +263,11 @@ impl Origin {
     }
 
     /// Records that the plan for `header` was accepted. Returns a warning if that fails.
-    pub fn record(&self, header: &SubmitHeader, premise: &Premise) -> Option<String> {
-        let mut record = Record {
+    pub fn record(&self, header: &SubmitHeader) -> Option<String> {
+        let record = Record {
             place: self.place.clone(),
             stack: header.name.clone(),
-            imported: premise.imported.clone(),
-            is_imported_from_backend: premise.depends_on_backend,
         };
-        if let (false, Ok(Some(previous))) = (premise.creates_stack, self.own_record(header)) {
-            record.imported = previous.imported;
-            record.is_imported_from_backend = previous.is_imported_from_backend;
-        }
-        record.imported.take_if(|_| publishes(header));
         let write = || -> io::Result<()> {
             self.record.parent().map_or(Ok(()), fs::create_dir_all)?;
             let bytes = serde_json::to_vec(&record)?;
@@ -316,13 +313,38 @@ impl Origin {
     }
 }
 
+/// Says where a plan creates its stack. For an empty backend and a fresh checkout, this is the only
+/// sign of a wrong cluster. Returns `None` for an existing stack, and for `./.anneal`.
+pub fn creation_note(
+    header: &SubmitHeader,
+    base_revision: u64,
+    endpoints: &[String],
+) -> Option<String> {
+    let is_destroy = (header.configuration.as_ref()).is_some_and(|settings| settings.destroy);
+    let (place, name) = (Place::new(endpoints), &header.name);
+    (base_revision == 0 && !is_destroy && place != Place::Local)
+        .then(|| format!("this plan creates the new stack {name} with {place}."))
+}
+
+fn publishing_mode(header: &SubmitHeader) -> Option<Mode> {
+    Some(header.configuration.as_ref()?.publishing.as_ref()?.mode())
+}
+
 fn publishes(header: &SubmitHeader) -> bool {
-    let settings = header.configuration.as_ref();
-    let publishing = settings.and_then(|settings| settings.publishing.as_ref());
-    publishing.is_some_and(|publishing| publishing.mode() != Mode::Off)
+    publishing_mode(header).is_some_and(|mode| mode != Mode::Off)
 }
 
 impl Premise {
+    /// Stores the premise of a plan file in `header`, if whoever applies the review must check it.
+    /// The member itself reads the backend of a stack that starts to publish.
+    pub fn attach_to_review(text: &str, header: &mut SubmitHeader) {
+        // A premise that is not understood stays attached, so that the apply is refused.
+        let is_needed = Self::from_json(text).map_or(true, |premise| premise.needs_directory);
+        if is_needed && publishing_mode(header) != Some(Mode::On) {
+            text.clone_into(&mut header.configuration.get_or_insert_default().premise);
+        }
+    }
+
     /// Encodes the premise for a plan file.
     pub fn to_json(&self) -> String {
         serde_json::json!(self).to_string()

@@ -259,7 +259,7 @@ fn a_state_that_terraform_wrote_or_a_stack_elsewhere_stops_a_command() {
     mistyped.env("ANNEAL_STATE_DIR", estate.0.path().join("typo"));
     expect(finish(mistyped.spawn().unwrap()), 1, "existing directory");
 
-    expect(run("plan -out=saved"), 0, "1 to add");
+    warns(run("plan -out=saved"), "creates the new stack");
     write(1);
     expect(run("apply saved"), 1, "has changed since the plan");
     expect(run("plan -import-state -out=saved"), 0, "");
@@ -281,9 +281,15 @@ fn a_state_that_terraform_wrote_or_a_stack_elsewhere_stops_a_command() {
     }
     expect(run("apply -auto-approve"), 0, "0 added");
     write(2);
+    fs::remove_dir_all(estate.0.path().join(".terraform")).unwrap();
     expect(run("plan"), 1, "serial 1, now 2");
     write(1);
+    expect(run("plan -import-state -stack=other"), 1, "already manages");
     warns(run("destroy -auto-approve"), "still lists objects");
+    for arguments in ["plan", "apply -auto-approve -import-state"] {
+        expect(run(arguments), 1, "which was destroyed");
+    }
+    expect(run("plan -start-empty"), 0, "1 to add");
 
     fs::remove_file(estate.0.path().join("terraform.tfstate")).unwrap();
     expect(estate.run("apply -auto-approve", ""), 0, "1 added");

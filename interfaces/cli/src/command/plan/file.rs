@@ -14,6 +14,7 @@ use anneal_client::{
     Text, v1,
 };
 use anneal_tfconfig::SAVED_PLAN_MAGIC as MAGIC;
+use anneal_tfconfig::origin::Premise;
 use bytes::Bytes;
 use prost::Message;
 
@@ -261,10 +262,14 @@ impl SavedPlan {
     pub(super) fn review_request(&self) -> v1::CreateReviewRequest {
         match self.template_request() {
             Some(request) => request.submission.review_request(&request.options),
-            None => v1::CreateReviewRequest {
-                ephemeral_variables: self.ephemeral_variables.clone(),
-                ..self.configuration().0.review_request()
-            },
+            None => {
+                let mut request = self.configuration().0;
+                Premise::attach_to_review(&self.premise, &mut request.header);
+                v1::CreateReviewRequest {
+                    ephemeral_variables: self.ephemeral_variables.clone(),
+                    ..request.review_request()
+                }
+            }
         }
     }
 

@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use prost::Message as _;
 
 use super::apply::check_cluster;
-use super::directory::{refuse_duplicates, rejection};
+use super::directory::{check_request, check_review, refuse_duplicates, rejection};
 use super::file;
 use crate::cli::{OutputChoice, OutputFormat, RequestTimeout, WaitLimitArgs};
 use crate::client_error::failure;
@@ -154,6 +154,7 @@ impl Review {
                 variables,
             } => {
                 let message = read_saved(session, &plan, &variables).await?;
+                check_request(ctx, &message).await?;
                 request(ctx, session, message, expiry, rejection)
                     .await
                     .map(drop)
@@ -320,6 +321,12 @@ async fn apply(
     let mut watch = None;
     if let Some(plan) = &details.plan {
         variables.add_ephemeral(&mut message.variables, &plan.ephemeral_variables)?;
+        if plan.has_premise {
+            let details = target.fetch(ctx, session, true).await?;
+            let check = check_review(ctx, details, &message.variables);
+            session.unless_interrupted(check).await??;
+            message.is_premise_checked = true;
+        }
         if reviewed.deletes_stack {
             watch = watch_before_delete(client, stack, wait.mode()).await?;
         }

@@ -8,10 +8,15 @@ use anneal_proto::v1::{self, ReviewState};
 use anneal_submission::{AUTHOR_LIMIT, ReceivedSubmission, request_id};
 use tonic::{Code, Status};
 
-use super::{create::add_variables, plan::is_stale, store::Entry, wrong_state};
+use super::{
+    create::add_variables,
+    plan::{has_premise, is_stale},
+    store::Entry,
+    wrong_state,
+};
 use crate::{
     service::{Api, submissions::submit_reply},
-    status::to_status,
+    status::{status, to_status},
 };
 
 impl Api {
@@ -33,6 +38,9 @@ impl Api {
             entry.stored.apply_request_id = uuid::Uuid::now_v7().to_string();
         }
         let mut received = self.reviewed_submission(&entry).await?;
+        if has_premise(&received.header) && !message.is_premise_checked {
+            return Err(unchecked_premise(&entry.review));
+        }
         add_variables(&mut received.header, message.variables);
         entry.stored.last_request_id = message.request_id;
         entry.review.set_state(ReviewState::Applying);
@@ -78,6 +86,16 @@ impl Api {
             .clone_from(&entry.stored.apply_request_id);
         Ok(received)
     }
+}
+
+fn unchecked_premise(review: &v1::Review) -> Status {
+    let v1::Review { id, namespace, .. } = review;
+    let message = format!(
+        "review {id} creates a stack, and Terraform's state may have changed since the plan: run \
+         `anneal review apply {id} --namespace {namespace}` in the configuration's directory, which \
+         reads that state again, or request a new review with --publish-state"
+    );
+    status(Code::FailedPrecondition, "premise_unchecked", &message)
 }
 
 /// Returns the review's new state after its plan was submitted. Returns `None` if the outcome is

@@ -55,6 +55,12 @@ pub(super) fn deletes_stack(header: &v1::SubmitHeader) -> bool {
         || configuration.is_some_and(v1::Configuration::destroys_stack)
 }
 
+/// Returns whether the plan holds only while Terraform's state is unchanged. Only a client can
+/// check that, because the member has neither the backend's settings nor its credentials.
+pub(super) fn has_premise(header: &v1::SubmitHeader) -> bool {
+    (header.configuration.as_ref()).is_some_and(|settings| !settings.premise.is_empty())
+}
+
 /// Returns whether the plan may destroy an object or stop managing an object. Removing an object's
 /// deletion protection counts too, because a later action could then destroy the object.
 pub(super) fn is_destructive(header: &v1::SubmitHeader, plan: &v1::ReviewedPlan) -> bool {
@@ -103,6 +109,10 @@ pub(super) fn settings(header: &v1::SubmitHeader) -> Vec<String> {
     });
     let named = [
         ("roll back to", rollback),
+        (
+            "apply only in",
+            has_premise(header).then(|| "the configuration's directory".to_owned()),
+        ),
         ("on failure", variant(options.on_failure().as_str_name())),
         ("drift", variant(options.drift().as_str_name())),
         ("timeout", options.timeout_ms.map(duration)),

@@ -235,6 +235,32 @@ fn local_state_is_published_until_someone_else_writes() {
 }
 
 #[test]
+fn published_state_is_imported_only_after_its_stack_was_abandoned() {
+    let backend = Backend::start();
+    let project = backend.project("resource \"terraform_data\" \"a\" {}\n");
+    let import = ["apply", "--yes", "--import-state"];
+    let abandon = ["stack", "abandon", ROOT, "--wait"];
+    project.ok(&OPT_IN);
+    let error = backend.project("").fails(&import);
+    assert!(error.contains("published by stack default/app"), "{error}");
+
+    for _ in 0..2 {
+        project.ok(&abandon);
+        project.ok(&import);
+    }
+    // `--tag` keeps the record of the import, and the stack's own write is not Terraform's.
+    project.ok(&["apply", "--yes", "--tag", "blue"]);
+    backend.stored().state["serial"] = 2.into();
+    assert!(project.fails(&["tofu", "plan"]).contains("serial 1, now 2"));
+    backend.stored().state["serial"] = 1.into();
+    project.ok(&["apply", "--yes", "--publish-state"]);
+    project.ok(&["apply", "--yes", "--publish-state=false"]);
+    project.ok(&import);
+    project.destroy();
+    assert!(project.fails(&import).contains("which was destroyed"));
+}
+
+#[test]
 fn publication_survives_the_leader_and_respects_the_lock() {
     let backend = Backend::start();
     let mut cluster = Cluster::start(backend.project(&source()));

@@ -1,7 +1,7 @@
 //! Tests the review workflow for Terraform configurations, in which a plan must be approved before
 //! it is applied.
 
-use anneal_client::{Client, ConfigurationRequest, StackName, Text, v1};
+use anneal_client::{Client, ConfigurationRequest, RequestId, StackName, Text, v1};
 
 use super::{HINT, Team};
 
@@ -119,6 +119,56 @@ async fn planner_needs_an_isolated_namespace_and_receives_no_stored_secret() {
     request.files.push(Text::new("main.tf", MAIN));
     let plan = client.plan_configuration(&request).await.unwrap();
     assert!(plan.summary.create == 1 && plan.record.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn review_that_creates_a_stack_reads_terraforms_state_again() {
+    let team = Team::start(1);
+    let (ann, ben) = (&team.ann, &team.ben);
+    team.write("main.tf", "resource \"terraform_data\" \"a\" {}\n");
+    let write = |serial: u32| {
+        let state = r#"{"version": 4, "serial": @, "lineage": "l", "terraform_version": "1.11.0",
+            "resources": [{"mode": "managed", "type": "terraform_data", "name": "a",
+                "provider": "provider[\"terraform.io/builtin/terraform\"]",
+                "instances": [{"schema_version": 0, "attributes": {"id": "1"}}]}]}"#;
+        team.write(
+            "terraform.tfstate",
+            &state.replace('@', &serial.to_string()),
+        );
+    };
+    let approved = |id: String| {
+        ben.ok(&format!("review approve {id} --yes"));
+        (format!("review apply {id}"), id)
+    };
+    let stale = "has changed since the plan";
+    ann.ok("tofu plan -out=empty.plan");
+    let (create, _) = approved(ann.review_id("review request empty.plan"));
+    write(1);
+    ann.fails(&create, stale);
+    ann.fails("review request empty.plan", stale);
+
+    let (import, id) = approved(ann.request("--import-state"));
+    write(2);
+    ann.fails(&import, stale);
+    write(1);
+    team.write(".terraform/environment", "other");
+    ann.fails(&import, "in the configuration's directory");
+    team.write(".terraform/environment", "default");
+    let client = Client::builder(&team.cluster.endpoints()).unwrap();
+    let client = client.token(&ann.token).unwrap().build().unwrap();
+    let request = v1::ApplyReviewRequest {
+        id,
+        ..Default::default()
+    };
+    let error = client
+        .apply_review(&RequestId::fresh(), request)
+        .await
+        .unwrap_err();
+    assert_eq!(error.refusal().unwrap().reason, "premise_unchecked");
+    ann.ok(&import);
+
+    write(2);
+    ann.fails("tofu plan", "serial 1, now 2");
 }
 
 #[test]

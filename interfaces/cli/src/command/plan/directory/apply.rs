@@ -55,7 +55,7 @@ pub(in crate::command::plan) async fn apply(
     let mut change = Change::load(ctx, directory, args, flags)?;
     configuration::warn_about_local_effects(ctx, &change.usage);
     if !ctx.has_endpoints() && !Embedded::exists() {
-        change.consult_backend().await?;
+        change.consult_backend(None).await?;
         if compatible::has_nothing_to_destroy(ctx, &change)? {
             return compatible::report_nothing_to_destroy();
         }
@@ -381,6 +381,7 @@ impl<'a> Applier<'a> {
         print::require_applicable(plan)?;
         let stack = request.stack();
         self.show(plan)?;
+        print::creation(self.ctx, request, plan.summary.base_revision);
         let question = if destroys_stack(request) {
             format!("Destroy stack {stack} and all its resources?")
         } else if plan.summary.has_changes {
@@ -448,7 +449,7 @@ impl<'a> Applier<'a> {
                 return stale.ok_or_else(|| print::rejection(error));
             }
         };
-        note(source.and_then(|(origin, premise)| origin.record(&request.header, premise)));
+        note(source.and_then(|(origin, _)| origin.record(&request.header)));
         let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
         // After waiting for a change, the CLI normally re-reads the stack's external objects, which
         // the stack uses but does not manage. Skip that step here, because finding drift could

@@ -10,7 +10,7 @@ use anneal_tfconfig::identity::{
     Choice, INCOMPLETE_BACKEND, Related, StackIdentity, conflicting_workspace, is_link_tag,
     state_directory,
 };
-use anneal_tfconfig::origin::{LOCAL_STATE, Origin};
+use anneal_tfconfig::origin::{LOCAL_STATE, Origin, is_import_tag};
 use anneal_tfconfig::publishing;
 use anneal_tfconfig::run::{RequestOptions, StorableVariables};
 
@@ -221,10 +221,16 @@ impl Change {
                 found.name
             ));
         }
-        header.tags = (links || self.tags.is_some()).then(|| {
+        let import_tag = found
+            .user_tags
+            .iter()
+            .find(|tag| is_import_tag(tag))
+            .cloned();
+        let imports = self.request.terraform_state.is_some();
+        header.tags = (links || imports || self.tags.is_some()).then(|| {
             let mut tags = self.tags.clone().unwrap_or(found.user_tags);
-            tags.retain(|tag| !is_link_tag(tag));
-            tags.extend(found.link_tags);
+            tags.retain(|tag| !is_link_tag(tag) && !is_import_tag(tag));
+            tags.extend(found.link_tags.into_iter().chain(import_tag));
             v1::Tags { tags }
         });
         header.name = found.name;
@@ -233,7 +239,7 @@ impl Change {
             .related
             .into_iter()
             .min_by_key(|stack| (!stack.is_selectable, stack.is_distinct));
-        self.consult_backend().await
+        self.consult_backend(Some(client)).await
     }
 
     /// Returns a description of a Terraform state, local Anneal state or related stack that the

@@ -46,7 +46,7 @@ impl Plan {
                 change.refuse_other_place()?;
                 return Ok(Edited::NoStack);
             }
-            change.consult_backend().await?;
+            change.consult_backend(None).await?;
             change.refuse_duplicates()?;
         }
         let session = ctx.open_or_create(Purpose::ChangeThenExecute).await?;
@@ -63,11 +63,7 @@ impl Plan {
                 let edited = try_edit(ctx, &session, &change.request, is_dry_run, is_last);
                 if let Some(resources) = edited.await? {
                     if !is_dry_run {
-                        note(
-                            change
-                                .origin
-                                .record(&change.request.header, &change.premise()),
-                        );
+                        note(change.origin.record(&change.request.header));
                     }
                     return Ok(Edited::Resources(resources));
                 }

@@ -5,6 +5,7 @@ mod change;
 mod compatible;
 mod edit;
 mod print;
+mod reviewed;
 mod running;
 
 use std::path::{self, Path, PathBuf};
@@ -17,6 +18,7 @@ pub(super) use self::apply::{apply, apply_saved, refuse_duplicates};
 use self::change::Change;
 pub(crate) use self::edit::Edited;
 pub(super) use self::print::{rejection, write_text};
+pub(super) use self::reviewed::{check_request, check_review};
 use super::{Plan, cluster_id, file};
 use crate::cli::OutputChoice;
 use crate::context::CliContext;
@@ -45,6 +47,8 @@ impl Plan {
             change.refuse_duplicates()?;
             let saved = change.saved(String::new(), &ConfigurationPlan::default());
             let mut message = saved.review_request();
+            let base_revision = change.stack_exists.into();
+            print::creation(ctx, &change.request, base_revision);
             if !saved.ephemeral_variables.is_empty() {
                 let settings = change.request.header.configuration.take();
                 message.unstored_variables = settings.unwrap_or_default().variables;
@@ -75,7 +79,7 @@ impl Plan {
         let plan = if ctx.has_endpoints() || Embedded::exists() || destination.is_some() {
             plan_on_member(ctx, &mut change, destination.as_deref()).await?
         } else {
-            change.consult_backend().await?;
+            change.consult_backend(None).await?;
             let plan = plan_without_stack(ctx, &change)?;
             if change.request.terraform_state.is_none() && ctx.compatible.is_none() {
                 crate::output::note(NO_STATE_NOTE);

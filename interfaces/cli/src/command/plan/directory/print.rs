@@ -1,6 +1,7 @@
 //! Prints the plans and diagnostics of a configuration, which may come from a remote member.
 
-use anneal_client::{ConfigurationPlan, Error, v1};
+use anneal_client::{ConfigurationPlan, ConfigurationRequest, Error, v1};
+use anneal_tfconfig::origin::creation_note;
 
 use super::change::{Change, has_setting};
 use crate::cli::OutputChoice;
@@ -50,8 +51,16 @@ pub(super) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) 
         output::note(&format!("warning: {note}"));
     }
     out.finish()?;
+    creation(ctx, &change.request, plan.summary.base_revision);
     warnings(plan);
     Ok(())
+}
+
+/// Says where the plan creates its stack, if `base_revision` is 0.
+pub(super) fn creation(ctx: &CliContext, request: &ConfigurationRequest, base_revision: u64) {
+    if let Some(note) = creation_note(&request.header, base_revision, ctx.endpoints()) {
+        output::note(&format!("note: {note}"));
+    }
 }
 
 /// Writes a rendered plan. The ANSI color codes in `document` are kept if `has_color` is set, and

@@ -1,11 +1,12 @@
 //! Consults Terraform's backend about the objects with which a new stack starts.
 
-use anneal_client::Text;
+use anneal_client::{Client, Text};
 use anneal_tfconfig::identity::Refusal;
-use anneal_tfconfig::origin::{Premise, Version};
+use anneal_tfconfig::origin::{Candidate, Premise, Version, is_import_tag};
 
 use super::{Change, has_setting};
-use crate::command::configuration::refused;
+use crate::client_error::failure;
+use crate::command::configuration::{find_stack, refused};
 use crate::exit::{Failure, Outcome};
 use crate::output;
 
@@ -35,23 +36,45 @@ pub(super) struct Start {
 
 impl Change {
     /// Imports the backend's state into a new stack, or lets the stack start empty if the backend
-    /// has no objects. Call this method once `stack_exists` is known.
-    pub(in crate::command::plan::directory) async fn consult_backend(&mut self) -> Outcome {
+    /// has no objects. Call this method once `stack_exists` is known. `client` is `None` if no
+    /// stack exists at all.
+    pub(in crate::command::plan::directory) async fn consult_backend(
+        &mut self,
+        client: Option<&Client>,
+    ) -> Outcome {
+        self.decide_start(client).await?;
+        let state = self.request.terraform_state.as_ref();
+        if let Some(state) = state.and_then(|state| Candidate::parse(&state.data))
+            && let Some(tags) = &mut self.request.header.tags
+        {
+            tags.tags.retain(|tag| !is_import_tag(tag));
+            tags.tags.push(state.tag(self.start.has_objects.is_some()));
+        }
+        Ok(())
+    }
+
+    async fn decide_start(&mut self, client: Option<&Client>) -> Outcome {
         let imports = self.start.purpose == BackendUse::Import;
         let is_strict = imports || self.start.is_compatible;
         if is_strict {
             self.refuse_other_place()?;
         }
-        // The member checks the backend of a stack that publishes its state.
+        // Anneal's own commands contact a remote backend only on request, and the member checks
+        // the backend of a stack that publishes its state.
+        let must_read = imports || !self.origin.location.is_remote();
         if self.stack_exists
-            && (imports || !self.origin.location.is_remote())
+            && (must_read || is_strict)
             && !has_setting(&self.request, |settings| settings.publishing.is_some())
-            && let Err(refusal) = self.origin.check_frozen(&self.request.header).await
+            && let Some(client) = client
+            && let Some(stack) = find_stack(client, &self.request.stack()).await?
         {
-            if is_strict {
-                return Err(refused(refusal));
+            match self.origin.check_frozen(&stack, must_read).await {
+                Ok(warning) => warning.iter().for_each(|text| output::note(text)),
+                Err(refusal) if is_strict => return Err(refused(refusal)),
+                Err(refusal) => {
+                    output::note(&format!("warning: {}\n  {}", refusal.message, refusal.hint));
+                }
             }
-            output::note(&format!("warning: {}\n  {}", refusal.message, refusal.hint));
         }
         if self.stack_exists && imports {
             self.skip_import(EXISTS_NOTE);
@@ -71,7 +94,7 @@ impl Change {
             return Ok(());
         }
         if self.start.has_objects.is_none() {
-            self.start.has_objects = Some(self.read_backend().await?);
+            self.start.has_objects = Some(self.read_backend(client).await?);
         }
         // A remote backend identifies its state completely, so a similar name proves nothing.
         if self.start.has_objects == Some(false) && self.origin.location.is_remote() {
@@ -95,7 +118,6 @@ impl Change {
         let state = self.request.terraform_state.as_ref();
         Premise {
             directory: self.origin.location.directory().display().to_string(),
-            creates_stack,
             depends_on_backend: was_read || has_no_state,
             needs_directory: was_read,
             imported: state.and_then(|state| Version::of_file(&state.data)),
@@ -103,7 +125,7 @@ impl Change {
     }
 
     /// Returns whether the backend has objects.
-    async fn read_backend(&mut self) -> Outcome<bool> {
+    async fn read_backend(&mut self, client: Option<&Client>) -> Outcome<bool> {
         let imports = self.start.purpose == BackendUse::Import;
         let state = self.origin.location.read_objects().await.map_err(|reason| {
             let hint = if imports {
@@ -123,12 +145,22 @@ impl Change {
             self.other_state = (self.start.local_state.take()).or(self.origin.location.leftover());
             return Ok(false);
         };
+        if let Some(state) = Candidate::parse(&bytes) {
+            let mut stacks = Vec::new();
+            if let Some(client) = client {
+                for query in state.queries(&self.request.header.namespace) {
+                    stacks.extend(client.find_stacks(query).all().await.map_err(failure)?);
+                }
+            }
+            state.check(&stacks).map_err(refused)?;
+        }
         if !imports {
             return Err(self.add_hint(Failure::with_hint(
                 "the stack does not exist yet, but Terraform's state has objects, which applying \
                  would duplicate; nothing was changed",
-                "to import the objects, pass -import-state\n  to create new objects instead, pass \
-                 -start-empty",
+                "if this directory has already moved to Anneal, check ANNEAL_ENDPOINTS, \
+                 ANNEAL_STATE_DIR and ANNEAL_NAMESPACE\n  otherwise, to import the objects, pass \
+                 -import-state\n  to create new objects instead, pass -start-empty",
             )));
         }
         self.request.terraform_state = Some(Text::new("Terraform's state", bytes));
