@@ -6,6 +6,7 @@
 
 mod complete;
 mod init;
+mod moved;
 mod repository;
 mod select;
 mod settings;

@@ -36,7 +36,8 @@ pub struct Selection {
     pub related: Vec<Related>,
 }
 
-/// A stack that has the same directory or default name as a configuration, but another identity.
+/// A stack that has the same directory or default name as a configuration, or whose directory is
+/// gone, but that has another identity.
 #[derive(Clone, Debug)]
 pub struct Related {
     pub name: String,
@@ -335,12 +336,12 @@ fn already_taken(holder: &Stack) -> Refusal {
     }
 }
 
-fn identity_of(stack: &Stack) -> Option<&str> {
+pub(super) fn identity_of(stack: &Stack) -> Option<&str> {
     let mut tags = stack.tags.iter().map(String::as_str);
     tags.find(|tag| tag.starts_with(IDENTITY_TAG))
 }
 
-fn value<'a>(stack: &'a Stack, prefix: &str) -> Option<&'a str> {
+pub(super) fn value<'a>(stack: &'a Stack, prefix: &str) -> Option<&'a str> {
     stack.tags.iter().find_map(|tag| tag.strip_prefix(prefix))
 }
 
@@ -357,7 +358,7 @@ pub(crate) fn workspace_of(stack: &Stack) -> Option<&str> {
     Some(workspace.unwrap_or(super::DEFAULT_WORKSPACE))
 }
 
-fn describe(stack: &Stack) -> String {
+pub(super) fn describe(stack: &Stack) -> String {
     let source = value(stack, SOURCE_TAG).unwrap_or("an unknown directory");
     match value(stack, BACKEND_TAG) {
         Some(backend) => format!("`{source}` with the state {backend}"),

@@ -9,6 +9,7 @@ use anneal_hcl_config::{InputValues, Module, backend_settings};
 use anneal_hcl_functions::Host;
 use anneal_hcl_syntax::Diagnostic;
 
+use super::repository::Remote;
 use super::settings::{self, Settings};
 use super::{
     BACKEND_TAG, DEFAULT_WORKSPACE, IDENTITY_TAG, Identity, SOURCE_TAG, Storage, digest, init,
@@ -16,7 +17,7 @@ use super::{
 };
 
 /// Maximum number of characters in a stack's tag.
-const MAX_TAG_CHARS: usize = 80;
+pub(super) const MAX_TAG_CHARS: usize = 80;
 
 /// Maximum number of characters that a backend's settings add to a stack's name.
 const MAX_LABEL_CHARS: usize = 40;
@@ -52,6 +53,7 @@ pub struct StackIdentity {
     /// The backend and the workspace.
     state: Vec<String>,
     pub(super) scope: Scope,
+    pub(super) module: Identity,
     /// The state that `terraform_remote_state` would name, or empty if settings are missing.
     pub reference: String,
     /// The state in the form for messages. `None` without a backend block.
@@ -82,6 +84,12 @@ pub(super) enum Scope {
     Directory(String),
 }
 
+impl Scope {
+    pub(super) fn repository(remote: &Remote, path: &Path) -> Self {
+        Self::Repository(format!("{}//{}", remote.address(), path.display()))
+    }
+}
+
 impl StackIdentity {
     pub(crate) fn new(request: &Request<'_>) -> Result<Self, Diagnostic> {
         let (module, block) = (request.module, request.root.backend.as_ref());
@@ -108,6 +116,7 @@ impl StackIdentity {
             backend: block.map(|_| state[0].clone()),
             state,
             scope: if is_global { Scope::Global } else { place },
+            module: module.clone(),
             reference,
             is_parameterized: !parameters.is_empty(),
             source: module.with_workspace(if request.is_local { "." } else { &location }, '@'),
@@ -354,7 +363,7 @@ fn place(request: &Request<'_>) -> Result<(Scope, String), Diagnostic> {
         let scope = Scope::Directory(home.display().to_string());
         return Ok((scope, name.unwrap_or_else(|| module.directory_name())));
     };
-    let scope = Scope::Repository(format!("{}//{}", remote.address(), path.display()));
+    let scope = Scope::repository(&remote, path);
     let name = path.file_name().map(|_| name(path, UNIT_NAME_DIRECTORIES));
     Ok((scope, name.unwrap_or_else(|| remote.name().to_owned())))
 }
@@ -383,9 +392,14 @@ fn label(kind: &str, settings: &Settings, name: &str) -> Option<String> {
         })
 }
 
-/// Builds a tag from the end of `text`. The tag is for people, and need not be unique.
+/// Replaces the characters that a tag cannot contain.
+pub(super) fn readable(text: &str) -> String {
+    text.replace(|c: char| c == ',' || !c.is_ascii_graphic(), "_")
+}
+
+/// Builds a tag from the end of `text`. The tag need not be unique.
 fn readable_tag(prefix: &str, text: &str) -> String {
-    let text = text.replace(|c: char| c == ',' || !c.is_ascii_graphic(), "_");
+    let text = readable(text);
     let excess = (prefix.len() + text.len()).saturating_sub(MAX_TAG_CHARS);
     format!("{prefix}{}", &text[excess..])
 }

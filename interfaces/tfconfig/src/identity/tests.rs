@@ -16,6 +16,7 @@ struct Checkout {
     top: TempDir,
     block: &'static str,
     workspace: &'static str,
+    directory: String,
     /// The value of `var.env`, `TF_HTTP_ADDRESS` and `PGDATABASE`.
     input: &'static str,
 }
@@ -26,6 +27,7 @@ impl Checkout {
             top: tempfile::tempdir().unwrap(),
             block,
             workspace: DEFAULT_WORKSPACE,
+            directory: "web".into(),
             input: "",
         };
         clone.write(
@@ -65,7 +67,7 @@ impl Checkout {
         let sources = &sources[..usize::from(!self.input.is_empty())];
         let identity = StackIdentity::new(&Request {
             module: &Identity {
-                directory: self.top.path().join("web"),
+                directory: self.top.path().join(&self.directory),
                 workspace: self.workspace.into(),
             },
             root: &root,
@@ -290,6 +292,40 @@ fn legacy_stack_is_adopted_only_if_its_environment_is_certain() {
             .apply(&mut stacks, &Choice::Move("web".into()))
             .is_err()
     );
+}
+
+#[test]
+fn stack_is_related_once_its_directory_is_gone() {
+    let long = "environments/production/europe-west/customer-facing/payments/database";
+    for remote in ["h:a/infra", ""] {
+        for old in ["old", "a/my café", "a/b@c", long] {
+            let mut clone = Checkout::new(remote, "");
+            if remote.is_empty() {
+                clone.write(".git/config", "");
+            }
+            let mut stacks = Vec::new();
+            clone.directory = old.into();
+            clone.write(&format!("{old}/main.tf"), "");
+            clone.apply(&mut stacks, &Choice::ByIdentity).unwrap();
+            let related = |clone: &Checkout| {
+                let (identity, mut selection) = (clone.identity().unwrap(), Selection::default());
+                assert!(identity.may_have_moved(&selection, &Choice::ByIdentity));
+                identity.relate_moved(&stacks, &mut selection);
+                selection.related.len()
+            };
+            clone.directory = format!("{old}-new");
+            assert_eq!(related(&clone), 0, "{remote} {old}");
+            fs::remove_file(clone.top.path().join(old).join("main.tf")).unwrap();
+            assert_eq!(related(&clone), 1, "{remote} {old}");
+            clone.block = r#"backend "local" { path = "../moved.tfstate" }"#;
+            assert!(old.contains('@') || related(&clone) == 1, "{remote} {old}");
+            clone.workspace = "prod";
+            assert_eq!(related(&clone), 0, "{remote} {old}");
+            if old == "old" {
+                assert_eq!(related(&Checkout::new("h:b/infra", "")), 0);
+            }
+        }
+    }
 }
 
 #[test]

@@ -127,6 +127,32 @@ fn clones_share_a_stack_and_other_repositories_do_not() {
 }
 
 #[test]
+fn renamed_directory_does_not_duplicate_its_stack_in_a_fresh_clone() {
+    let project = Project::new("").served();
+    for (clone, directory) in [("before", "network"), ("after", "core/vpc")] {
+        add_clone(&project, clone, "git@example.test:team/infra.git");
+        project.write(&format!("{clone}/{directory}/main.tf"), MAIN);
+    }
+    ok(&project, "apply ./before/network --yes");
+
+    let way_out = "--stack network --move-identity";
+    assert!(ok(&project, "plan ./after/core/vpc").contains(way_out));
+    for (line, expected) in [
+        ("apply ./after/core/vpc --yes", way_out),
+        ("apply ./after/core/vpc --yes --stack vpc", "--start-empty"),
+        ("-chdir=after/core/vpc tofu apply -auto-approve", way_out),
+    ] {
+        assert_fails(&project, line, expected);
+    }
+    ok(&project, &format!("apply ./after/core/vpc --yes {way_out}"));
+    assert!(ok(&project, "plan ./after/core/vpc").contains("No changes"));
+
+    // A new directory beside the stack's directory needs no flag.
+    project.write("after/web/main.tf", MAIN);
+    ok(&project, "apply ./after/web --yes");
+}
+
+#[test]
 fn arguments_in_the_environment_precede_the_command_line() {
     let project = Project::new(MAIN).served();
     project.write("../web.yaml", "heat_template_version: 2021-04-16");

@@ -89,7 +89,12 @@ pub(crate) async fn select_stack(
         stacks.extend(found.into_iter().map(|stack| (stack.name.clone(), stack)));
     }
     let selection = identity.select(&Vec::from_iter(stacks.into_values()), choice);
-    selection.map_err(refused)
+    let mut selection = selection.map_err(refused)?;
+    if identity.may_have_moved(&selection, choice) {
+        let stacks = client.list_stacks(Some(namespace), false).all().await;
+        identity.relate_moved(&stacks.map_err(failure)?, &mut selection);
+    }
+    Ok(selection)
 }
 
 pub(crate) fn refused(refusal: Refusal) -> Failure {
