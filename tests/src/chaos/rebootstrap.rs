@@ -82,7 +82,7 @@ impl Run {
             "the cluster changed an object before it was resumed",
             premature,
         );
-        self.command(&["cluster", "resume"]).await?;
+        self.command(&["cluster", "resume", "--yes"]).await?;
         for other in (0..self.cluster.members.len()).filter(|n| *n != first) {
             self.cluster.restart_as_new_member(other);
         }

@@ -123,7 +123,7 @@ fn restored_cluster_stays_paused_until_resumed() {
         ("", "by hand")
     );
 
-    cluster.anneal().ok(&["cluster", "resume"]);
+    cluster.anneal().ok(&["cluster", "resume", "--yes"]);
     assert!(!is_paused(&cluster));
     eventually("the drift is repaired", TEST_TIMEOUT, || {
         match (content("gone").as_str(), content("other").as_str()) {

@@ -152,7 +152,18 @@ fn objects_created_after_the_backup_are_adopted_or_announced() {
     anneal.ok(&["stack", "import", "shop", "keyed", "1"]);
     let file = write_template(&cluster, "new", &json!({"twin": tagged("twin")}));
     anneal.ok(&["stack", "create", "new", "-f", &file, "--adopt"]);
-    anneal.ok(&["cluster", "resume"]);
+    for (flags, expected) in [
+        (&[][..], "blind in stack shop"),
+        (&["--no-refresh"], "was recovered"),
+    ] {
+        let refused = anneal.run(&[&["cluster", "resume"], flags].concat());
+        assert!(
+            refused.code == 1 && refused.err.contains(expected),
+            "{refused:?}"
+        );
+        assert!(!refused.err.contains("keyed"), "{refused:?}");
+    }
+    anneal.ok(&["cluster", "resume", "--yes"]);
     wait_until_converged(&anneal, "shop");
     wait_until_converged(&anneal, "new");
     assert_eq!(

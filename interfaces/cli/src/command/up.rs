@@ -30,7 +30,8 @@ use crate::interrupt::Interrupts;
     after_help = "Submitting the same template again refreshes the existing resources and repairs \
         any drift.\n\nUnlike `anneal apply`, this command asks for confirmation only if the \
         template declares no resources or seems to belong to another project. If there is no \
-        terminal for the prompt, the command prints a warning and continues."
+        terminal for the prompt, the command prints a warning and continues. With --adopt, the \
+        command also asks before it creates a possible duplicate, and fails if it cannot ask."
 )]
 pub(crate) struct Up {
     /// Template file or name of the stack [default: anneal.yaml]
@@ -112,6 +113,9 @@ impl Up {
             if self.preview {
                 return preview(ctx, &session, &request).await.map(drop);
             }
+            request
+                .confirm_duplicates(ctx, &session, self.confirmation)
+                .await?;
             confirm_template(ctx, &session, self.confirmation, &mut request).await?;
             let submitted = session.client.apply(&request.submission, &request.options);
             let reply = session.unless_interrupted(submitted).await?;

@@ -81,6 +81,55 @@ resources:
 }
 
 #[test]
+fn adopt_creates_a_possible_duplicate_only_from_a_reviewed_plan() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let dir = directory.path();
+    let text = "heat_template_version: 2021-04-16
+resources:
+  notes: { type: Anneal::File, properties: { path: HOME/notes, content: x } }
+  blind: { type: Anneal::Command, depends_on: notes, properties: { create: echo >> HOME/runs } }
+  password: { type: OS::Heat::RandomString, depends_on: notes }
+";
+    let text = text.replace("HOME", &dir.display().to_string());
+    fs::write(dir.join("shop.yaml"), text).expect("a template");
+    let run = |line: &str, code| {
+        let result = anneal_in(dir, &Vec::from_iter(line.split(' ')));
+        assert_eq!(
+            result.code, code,
+            "{line}: {}{}",
+            result.stdout, result.stderr
+        );
+        result.stderr
+    };
+    let assert_refused = |line: &str| {
+        let error = run(&format!("{line} --adopt"), 1);
+        assert!(
+            error.contains("already exist for blind, so"),
+            "{line}: {error}"
+        );
+    };
+    let runs = || {
+        fs::read(dir.join("runs"))
+            .expect("the command has run")
+            .len()
+    };
+    run("up shop.yaml", 0);
+    fs::remove_dir_all(dir.join(".anneal")).expect("the cluster's data");
+    assert_refused("up shop.yaml");
+    assert_refused("stack create shop -f shop.yaml");
+
+    // The stack now exists, and `--adopt` changes no definition.
+    run("up shop.yaml", 3);
+    assert_refused("apply shop.yaml --yes");
+    assert_refused("stack update shop -f shop.yaml");
+    assert_eq!(runs(), 1);
+    assert!(!run("plan shop.yaml --adopt --import blind=1", 0).contains("creates blind"));
+    assert!(run("plan shop.yaml --adopt --out saved", 0).contains("creates blind"));
+    run("apply saved --yes", 0);
+    assert_eq!(runs(), 2);
+}
+
+#[test]
 fn up_adopt_recovers_objects_of_lost_cluster() {
     let directory = tempfile::tempdir().expect("a directory");
     let dir = directory.path();

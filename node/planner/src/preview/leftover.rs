@@ -39,6 +39,9 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 const MAX_SEARCH_TARGETS: usize = 10_000;
 const SEARCH_TIMED_OUT: &str = "the search timed out";
 
+/// Maximum number of names in the warning about duplicates. The plan marks every such resource.
+const MAX_LISTED_NAMES: usize = 20;
+
 /// A prepared search for objects that were created before a disaster recovery and are missing from
 /// the state. `targets` lists the resources to search for. `results` initially holds the outcomes
 /// that are known without searching.
@@ -111,9 +114,6 @@ impl LeftoverSearch {
             let Some(definition) = definitions.get(&import.resource) else {
                 continue;
             };
-            if !search.has_room_for(&import.resource) {
-                continue;
-            }
             let named = (&*import.resource, &*definition.type_name);
             let body = &definition.body;
             let configured = declared_config(registry.schema(named.1), body);
@@ -129,13 +129,15 @@ impl LeftoverSearch {
         Ok(search)
     }
 
-    /// Prepares a search for the already submitted resources of `stack` that are waiting to adopt a
-    /// leftover object. Such adoptions stay pending while the cluster is paused.
+    /// Prepares a search for the already submitted resources of `stack` that `select` accepts.
+    /// `select` receives a resource's name, and whether the resource is waiting to adopt a leftover
+    /// object. Such adoptions stay pending while the cluster is paused.
     pub(crate) fn for_stack(
         evaluator: &dyn Evaluator,
         registry: &Registry,
         replica: &Replica,
         stack: StackId,
+        select: &dyn Fn(&Text, bool) -> bool,
     ) -> Result<Self, SubmitError> {
         let values = StackValues {
             replica,
@@ -150,12 +152,10 @@ impl LeftoverSearch {
         let mut after = None;
         loop {
             let unsearched = &mut search.results.unsearched;
-            let (last, page) = replica
-                .read(|state| pending_adoptions_after(state, stack, after.as_ref(), unsearched));
+            let (last, page) = replica.read(|state| {
+                pending_adoptions_after(state, stack, after.as_ref(), select, unsearched)
+            });
             for (name, definition, host) in page {
-                if !search.has_room_for(&name) {
-                    continue;
-                }
                 let definition = replica.definition(definition)?;
                 let named = (&*name, &*definition.type_name);
                 let body = &definition.body;
@@ -196,7 +196,9 @@ impl LeftoverSearch {
         };
         let risk = risk.map(|reason| (name.to_owned(), reason));
         self.results.may_duplicate.extend(risk);
-        self.targets.extend(target);
+        if self.has_room_for(name) {
+            self.targets.extend(target);
+        }
     }
 
     /// Returns whether the resource `name` can be added without exceeding `MAX_SEARCH_TARGETS`. If
@@ -241,31 +243,58 @@ impl LeftoverSearch {
 
     /// Searches for objects that a lost cluster left behind, and adds the results to `resources`.
     /// If a resource's object is found, its action becomes `take_back`, which means that the object
-    /// is adopted instead of created.
+    /// is adopted instead of created. Returns a warning if the plan may create a duplicate.
     pub(crate) async fn annotate(
         self,
         replica: &Replica,
         stack: &str,
         resources: &mut [v1::PreviewResource],
-    ) {
+    ) -> Option<v1::Problem> {
         let found = self.run(replica, stack).await;
+        let mut at_risk = Vec::new();
         for resource in resources {
             if let Some(id) = found.physical_ids.get(&resource.name) {
                 resource.action = "take_back".to_owned();
                 resource.because =
                     format!("this resource adopts an object left by a lost cluster: {id}");
-            } else if let Some(reason) = found.inconclusive.get(&resource.name) {
-                resource.because = format!(
-                    "could not check whether the lost cluster already created this object: \
-                     {reason}"
-                );
-            } else if let Some(reason) = found.may_duplicate.get(&resource.name) {
-                resource.because = format!(
+                continue;
+            }
+            let risk = found.may_duplicate.get(&resource.name).map(|reason| {
+                at_risk.push(resource.name.clone());
+                format!(
                     "applying may create a duplicate if the lost cluster already created this \
                      object: {reason}"
-                );
+                )
+            });
+            let doubt = found.inconclusive.get(&resource.name).map(|reason| {
+                format!(
+                    "could not check whether the lost cluster already created this object: \
+                     {reason}"
+                )
+            });
+            let remarks = Vec::from_iter(risk.into_iter().chain(doubt));
+            if !remarks.is_empty() {
+                resource.because = remarks.join("; ");
             }
         }
+        (!at_risk.is_empty()).then(|| duplicate_warning(&at_risk))
+    }
+}
+
+fn duplicate_warning(names: &[String]) -> v1::Problem {
+    let mut listed = names[..names.len().min(MAX_LISTED_NAMES)].join(", ");
+    if names.len() > MAX_LISTED_NAMES {
+        listed += &format!(" and {} more", names.len() - MAX_LISTED_NAMES);
+    }
+    v1::Problem {
+        severity: "warning".to_owned(),
+        code: "possible_duplicate".to_owned(),
+        message: format!(
+            "this plan creates {listed} even if the lost cluster already did; to use an existing \
+             object, pass --import RESOURCE=ID"
+        ),
+        arguments: [("resources".to_owned(), listed)].into(),
+        ..Default::default()
     }
 }
 
@@ -279,13 +308,14 @@ type PendingAdoption = (Text, Digest, Option<Text>);
 
 /// Scans the page of resources that follows `after`.
 ///
-/// Returns the last name on the page (`None` if the page is empty), and the resources that will
-/// look for an existing object to adopt. Resources that will create an object without that check
-/// are added to `unsearched`.
+/// Returns the last name on the page (`None` if the page is empty), and the resources that `select`
+/// accepts. Resources that will create an object without looking for an existing object are added
+/// to `unsearched`.
 fn pending_adoptions_after(
     state: &StateMachine,
     stack: StackId,
     after: Option<&Text>,
+    select: &dyn Fn(&Text, bool) -> bool,
     unsearched: &mut Vec<String>,
 ) -> (Option<Text>, Vec<PendingAdoption>) {
     let mut last = None;
@@ -301,8 +331,9 @@ fn pending_adoptions_after(
         if definition.is_some() && has_object && is_absent && resource.import.is_none() {
             unsearched.push(resource.name.to_string());
         }
-        if let (Some(import), Some(definition)) = (resource.import, definition)
-            && import.is_leftover()
+        let is_pending = resource.import.is_some_and(|import| import.is_leftover());
+        if let Some(definition) = definition
+            && select(&resource.name, is_pending)
         {
             let policy = resource
                 .desired

@@ -288,13 +288,26 @@ impl PlanSources<'_> {
         let values = values.unwrap_or(&UnknownValues);
         let left =
             LeftoverSearch::for_change(frontend, registry, replica, &prepared.difference, values)?;
-        Ok(match &prepared.base {
-            // Also cover the resources of earlier submissions. A paused cluster runs no actions, so
-            // their adoptions are still pending.
-            Some(now) if replica.read(StateMachine::is_paused) => left.merge(
-                LeftoverSearch::for_stack(frontend, registry, replica, now.id)?,
-            ),
-            _ => left,
-        })
+        // Also cover the resources of earlier submissions: those that this change lets adopt an
+        // object without redefining them, and those whose adoption waits for a paused cluster.
+        let (difference, is_paused) = (&prepared.difference, replica.read(StateMachine::is_paused));
+        let needs_search = is_paused || !difference.imports.is_empty();
+        let Some(now) = prepared.base.as_ref().filter(|_| needs_search) else {
+            return Ok(left);
+        };
+        let imports = difference.imports.iter();
+        let mut adopts: std::collections::HashMap<_, _> = imports
+            .map(|import| (&import.resource, import.object.is_leftover()))
+            .collect();
+        for set in difference.set.iter().filter(|set| set.definition.is_some()) {
+            // `left` already has the new definition.
+            adopts.entry(&set.name).and_modify(|adopts| *adopts = false);
+        }
+        adopts.extend(difference.remove.iter().map(|name| (name, false)));
+        let earlier =
+            LeftoverSearch::for_stack(frontend, registry, replica, now.id, &|name, is_pending| {
+                adopts.get(name).copied().unwrap_or(is_pending && is_paused)
+            })?;
+        Ok(left.merge(earlier))
     }
 }

@@ -42,9 +42,8 @@ pub async fn preview(
             sources.draft(&owned)
         })
         .await?;
-    leftovers
-        .annotate(&submitter.replica, &header.name, &mut resources)
-        .await;
+    let duplicates = leftovers.annotate(&submitter.replica, &header.name, &mut resources);
+    summary.warnings.extend(duplicates.await);
     let count = |action: &str| resources.iter().filter(|it| it.action == action).count() as u64;
     summary.create = count("create");
     summary.update = count("update");
@@ -90,7 +89,10 @@ pub async fn find_leftovers(
     };
     let search = submitter
         .run_job(&namespace, move |compiler, replica| {
-            LeftoverSearch::for_stack(&*compiler.frontend, &compiler.registry, replica, stack)
+            let (frontend, registry) = (&*compiler.frontend, &compiler.registry);
+            LeftoverSearch::for_stack(frontend, registry, replica, stack, &|_, is_pending| {
+                is_pending
+            })
         })
         .await?;
     Ok(search.run(&submitter.replica, name).await)

@@ -10,7 +10,8 @@ use serde::Serialize;
 
 use crate::cli::{OutputFormat, RequestTimeout};
 use crate::client_error::failure;
-use crate::context::CliContext;
+use crate::confirm::Confirmation;
+use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
 use crate::follow::note_unfinished_stacks;
@@ -37,7 +38,8 @@ pub(crate) struct Pause {
 #[command(
     after_help = "Every stack is refreshed first, as with `anneal stack check`, so that the actual state \
      is known before any action starts. The command lists the pending actions and then \
-     resumes without asking for confirmation. To review the actions first, use --preview."
+     resumes. It asks for confirmation only if an action may duplicate an object of a lost \
+     cluster. To review the actions first, use --preview."
 )]
 pub(crate) struct Resume {
     /// Show the pending actions without resuming
@@ -47,6 +49,9 @@ pub(crate) struct Resume {
     /// Resume immediately, without refreshing the stacks
     #[arg(long, alias = "unread", conflicts_with = "preview")]
     no_refresh: bool,
+
+    #[command(flatten)]
+    confirmation: Confirmation,
 
     #[command(flatten)]
     pub(super) limit: RequestTimeout,
@@ -71,10 +76,6 @@ struct PendingAction {
     may_duplicate: bool,
 }
 
-/// Number of audit log pages to search, newest first, for an entry that records a restore from
-/// backup. A restored cluster starts paused and logs few requests, so a few pages are enough.
-const AUDIT_PAGES: usize = 10;
-
 const PENDING_COLUMNS: &[&str] = &["stack", "resource", "action", "reason"];
 
 pub(super) async fn pause(ctx: &CliContext, client: &Client) -> Outcome {
@@ -98,7 +99,7 @@ pub(super) async fn pause(ctx: &CliContext, client: &Client) -> Outcome {
 impl Resume {
     pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
         let session = ctx.open(Purpose::ReadObjects).await?;
-        let outcome = session.unless_interrupted(self.refresh_and_resume(ctx, &session.client));
+        let outcome = session.unless_interrupted(self.refresh_and_resume(ctx, &session));
         let outcome = outcome.await;
         if !self.preview && matches!(outcome, Ok(Ok(()))) {
             note_unfinished_stacks(&session, None).await;
@@ -107,11 +108,19 @@ impl Resume {
         outcome?
     }
 
-    async fn refresh_and_resume(&self, ctx: &CliContext, client: &Client) -> Outcome {
+    async fn refresh_and_resume(&self, ctx: &CliContext, session: &Session) -> Outcome {
+        let client = &session.client;
+        let restored = is_paused_since_restore(client).await?;
+        let mut may_duplicate = self.no_refresh && restored;
+        if may_duplicate {
+            note(
+                "warning: this cluster was recovered, and --no-refresh lists no possible duplicates",
+            );
+        }
         if !self.no_refresh {
             note("refreshing all stacks; this can take several seconds if a host is unreachable");
-            let restored = is_paused_since_restore(client).await;
             let due = pending_actions(client, restored).await?;
+            may_duplicate = due.iter().any(|due| due.may_duplicate);
             warnings(&due, restored).iter().for_each(|line| note(line));
             if self.preview {
                 let mut listing = Listing::open(ctx.format(), PENDING_COLUMNS);
@@ -124,6 +133,10 @@ impl Resume {
                 listing.close("")?;
             }
         }
+        if may_duplicate {
+            let question = "Resume, and create objects even if they already exist?";
+            self.confirmation.require(session, question).await?;
+        }
         let reply = client.resume_cluster(&RequestId::fresh()).await;
         print_pause_state(ctx, false, reply.map_err(failure)?.changed)
     }
@@ -131,35 +144,34 @@ impl Resume {
 
 /// Searches the audit log to find out whether the cluster is still paused from `anneal cluster
 /// restore` or `recover`.
-///
-/// Returns `false` if the log cannot be read. That is acceptable, because the result only selects
-/// warnings.
-async fn is_paused_since_restore(client: &Client) -> bool {
+async fn is_paused_since_restore(client: &Client) -> Outcome<bool> {
     let mut pages = client.audit(None, "");
-    for _ in 0..AUDIT_PAGES {
-        let Ok(Some(entries)) = pages.next().await else {
-            break;
-        };
+    while let Some(entries) = pages.next().await.map_err(failure)? {
         for entry in entries {
             match entry.action.as_str() {
-                "restore" | "recover" => return true,
-                "resume_cluster" => return false,
+                "restore" | "recover" => return Ok(true),
+                "resume_cluster" => return Ok(false),
                 _ => {}
             }
         }
     }
-    false
+    Ok(false)
 }
 
 fn warnings(due: &[PendingAction], restored: bool) -> Vec<String> {
     let mut warnings = Vec::new();
-    let at_risk = due.iter().filter(|due| due.may_duplicate).count() as u64;
-    if at_risk > 0 {
+    let at_risk = due.iter().filter(|due| due.may_duplicate);
+    let at_risk = Vec::from_iter(at_risk.map(|due| {
+        let stack = StackName::within(&due.namespace, &due.stack);
+        format!("\n  {} in stack {stack}", text::one_line(&due.resource))
+    }));
+    if !at_risk.is_empty() {
         warnings.push(format!(
             "warning: {} may be created a second time, because Anneal cannot find objects created \
              since the recovery point. Check for such objects before you resume, and import each \
-             with `anneal apply --stack STACK --import RESOURCE=ID`",
-            text::pluralize(at_risk, "resource")
+             with `anneal apply --stack STACK --import RESOURCE=ID`:{}",
+            text::pluralize(at_risk.len() as u64, "resource"),
+            at_risk.concat()
         ));
     }
     if restored {

@@ -168,7 +168,7 @@ impl Apply {
             let plan = recompute(&session, &request, saved.header.plan_id()).await?;
             match self
                 .execution
-                .review(ctx, &session, &mut request, plan)
+                .review(ctx, &session, &mut request, plan, None)
                 .await?
             {
                 Submitted::Applied => Ok(()),
@@ -328,7 +328,9 @@ impl Execution {
             let mut attempt = 1;
             loop {
                 let plan = request.compute(&session).await?;
-                match self.review(ctx, &session, &mut request, plan).await? {
+                let question = request.duplicates_question(&plan, self.confirmation)?;
+                let reviewed = self.review(ctx, &session, &mut request, plan, question);
+                match reviewed.await? {
                     Submitted::Applied => return Ok(()),
                     Submitted::Stale(failure) if attempt == self.max_attempts() => {
                         return Err(failure);
@@ -343,7 +345,8 @@ impl Execution {
         outcome
     }
 
-    /// Shows `plan`, and applies the plan if the operator confirms.
+    /// Shows `plan`, and applies the plan if the operator confirms. `question` replaces the usual
+    /// prompt.
     ///
     /// With local state, no resource action starts before the confirmation.
     async fn review(
@@ -352,6 +355,7 @@ impl Execution {
         session: &Session,
         request: &mut PlanRequest,
         plan: ComputedPlan,
+        question: Option<String>,
     ) -> Outcome<Submitted> {
         request.warn(&plan.summary.warnings);
         let stack = request.stack();
@@ -366,7 +370,9 @@ impl Execution {
             }
             return out.finish().map(|()| Submitted::Applied);
         }
-        let question = if request.destroys_stack() {
+        let question = if let Some(question) = question {
+            question
+        } else if request.destroys_stack() {
             format!("Destroy stack {stack} and all its resources?")
         } else {
             format!("Apply this plan to stack {stack}?")

@@ -3,6 +3,7 @@
 pub(crate) mod apply;
 mod args;
 mod directory;
+mod duplicates;
 mod file;
 mod protection;
 pub(crate) mod request;

@@ -13,6 +13,8 @@ use crate::client_error::with_sources;
 use crate::command::change::{
     BaseRevision, Imports, KeptInputs, Plan, StackOptions, TemplateArgs, check_cleared_parameters,
 };
+use crate::command::plan::request::PlanRequest;
+use crate::confirm::Confirmation;
 use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
@@ -283,9 +285,14 @@ impl SubmitCommand {
             _ => ctx.open_to_change(&self.wait).await?,
         };
         let outcome = async {
+            let mut request = PlanRequest::new(submission, self.extra);
+            let confirmation = Confirmation { yes: false };
+            request
+                .confirm_duplicates(ctx, &session, confirmation)
+                .await?;
             let reply = session
                 .client
-                .submit_with(&submission, &self.extra)
+                .apply(&request.submission, &request.options)
                 .await
                 .map_err(|error| with_sources(error, &sources))?;
             warn(&reply.warnings, &sources);

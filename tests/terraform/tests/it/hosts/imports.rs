@@ -110,7 +110,10 @@ fn orphaned_object_is_adopted_only_if_it_matches_template() {
         preview.contains(same.as_str().expect("missing physical ID")),
         "{preview}"
     );
-    anneal.ok(&["up", "stack.yaml", "--adopt"]);
+    let refused = anneal.run(&["up", "stack.yaml", "--adopt"]);
+    assert!(refused.err.contains("exist for other, so"), "{refused:?}");
+    anneal.ok(&["plan", "stack.yaml", "--adopt", "--out", "saved"]);
+    anneal.ok(&["apply", "saved", "--yes"]);
     let now = ids();
     assert_eq!(now[0], same);
     assert_ne!(

@@ -79,7 +79,20 @@ fn adopt_with_rejected_credentials(
     anneal.ok(UP);
     anneal.ok(&["stack", "abandon", "stack", "--wait=60s"]);
     fs::write(&mode, "reject_import").unwrap();
-    anneal.ok(&["stack", "create", "other", "-f", "stack.yaml", "--adopt"]);
+    let plan = anneal
+        .json(&["plan", "stack.yaml", "--stack", "other", "--adopt"])
+        .unwrap();
+    let id = plan["plan_id"].as_str().unwrap();
+    anneal.ok(&[
+        "stack",
+        "create",
+        "other",
+        "-f",
+        "stack.yaml",
+        "--adopt",
+        "--plan",
+        id,
+    ]);
     fixture.wait_for_output(&["stack", "events", "other"], &["ExpiredToken"]);
     (fixture, mode)
 }
