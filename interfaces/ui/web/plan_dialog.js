@@ -3,6 +3,7 @@
 
 import { confirmDialog } from "./dialog.js";
 import { el, render } from "./dom.js";
+import { prose } from "./format.js";
 import { errorView, notice } from "./notice.js";
 import { renderPlan } from "./plan.js";
 import { applyPlan, fetchPlan, isStale, REVIEW_MESSAGE, STALE_MESSAGE, withRefresh } from "./planning.js";
@@ -101,7 +102,10 @@ function planDialog({ namespace, name }, fields, { title, intro, verb, success, 
       const retry = el("button", { type: "button", click: () => load(request) }, "Plan again");
       return render(content, errorView(error), retry);
     }
-    render(content, ...renderPlan(plan, () => load(withRefresh(request))));
+    const warnings = plan.summary.warnings.map(({ message }) =>
+      el("p", { class: "problem" }, "Warning: ", prose(message)),
+    );
+    render(content, ...warnings, ...renderPlan(plan, () => load(withRefresh(request))));
     dialog.update({
       isEnabled: plan.summary.has_changes || fields.verb !== STORED_TEMPLATE.verb,
       isDestructive: type !== undefined || plan.destructive > 0,

@@ -103,6 +103,8 @@ problem_codes! {
     PreviewIncomplete = "preview_incomplete",
     /// The change removes a safeguard against data loss, such as `protect`.
     GuardRemoved = "guard_removed",
+    /// A deletion keeps the images and backups of a snapshot, which belong to a separate stack.
+    SnapshotDataKept = "snapshot_data_kept",
     /// Further problems are not listed. Arguments: `count`.
     ProblemsOmitted = "problems_omitted",
     /// A template lacks a property or attribute of the type that it overrides. Arguments: `name`.

@@ -12,6 +12,7 @@ mod ceilings;
 pub(crate) mod constraints;
 pub(crate) mod define;
 mod deployed;
+mod endpoints;
 pub(crate) mod import;
 mod keep_absent;
 mod nested;

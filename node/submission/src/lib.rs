@@ -20,6 +20,7 @@ mod reader;
 mod receive;
 mod replica;
 pub mod scaling;
+mod snapshot_data;
 pub mod stage;
 pub mod values;
 
@@ -54,9 +55,10 @@ pub use members::StackActivity;
 pub use memory::{Claim, Pool};
 pub use metadata::metadata;
 pub use plan::{plan_base, plan_id, predecessor, with_consent, with_effects};
-pub use reader::{CurrentStack, DesiredPage, PAGE, StackReader, each_desired};
+pub use reader::{AppliedObject, CurrentStack, DesiredPage, PAGE, StackReader, each_desired};
 pub use receive::{
     AUTHOR_LIMIT, ReceivedSubmission, SubmissionReceiver, SubmittedFile, author, check_name,
     cluster_author, is_by_cluster, is_revert, namespace, request_id,
 };
 pub use replica::current_stack;
+pub use snapshot_data::{kept_snapshot_data, snapshot_stack};

@@ -59,6 +59,17 @@ pub struct DesiredPage {
     pub last: Option<Text>,
 }
 
+/// An object that a resource manages, or may have created.
+#[derive(Debug, Clone)]
+pub struct AppliedObject {
+    /// The definition that was last applied, or is being created.
+    pub definition: Digest,
+    /// `None` while the result of the create is unknown.
+    pub physical_id: Option<Text>,
+    /// `false` if the object only awaits its deletion.
+    pub is_current: bool,
+}
+
 /// Reads the desired state of a stack's newest revision. Results are stable even while that
 /// revision is being applied incrementally.
 pub trait StackReader: Send + Sync {
@@ -98,6 +109,21 @@ pub trait StackReader: Send + Sync {
 
     /// Returns whether `resource` has, or may have, an object.
     fn may_exist(&self, stack: StackId, resource: &str) -> bool;
+
+    /// Returns the names of the stack's resources, including removed ones that still have objects.
+    fn resource_names(&self, _stack: StackId) -> Vec<Text> {
+        Vec::new()
+    }
+
+    /// Returns the current and deposed objects of `resource`, except for an `external_id`.
+    fn applied_objects(&self, _stack: StackId, _resource: &str) -> Vec<AppliedObject> {
+        Vec::new()
+    }
+
+    /// Returns the ids of the stack's snapshots that saved images or backups.
+    fn snapshots_with_data(&self, _stack: StackId) -> Vec<String> {
+        Vec::new()
+    }
 
     /// Returns the type of an intact object that `resource` still has although an earlier revision
     /// removed the resource.

@@ -21,7 +21,7 @@ use bytes::Bytes;
 
 use crate::{
     error::SubmitError,
-    reader::{CurrentStack, DesiredPage, PAGE, StackReader},
+    reader::{AppliedObject, CurrentStack, DesiredPage, PAGE, StackReader},
     values::{SecretScope, StackValues},
 };
 
@@ -91,6 +91,48 @@ impl StackReader for Replica {
             Some(resource.current?.row.may_exist())
         })
         .unwrap_or(false)
+    }
+
+    fn resource_names(&self, stack: StackId) -> Vec<Text> {
+        let mut names = Vec::new();
+        loop {
+            let page: Vec<Text> = self.read(|state| {
+                let page = state.resources_after(stack, names.last());
+                let page = page.filter_map(|id| Some(state.resource(id)?.name.clone()));
+                page.take(PAGE).collect()
+            });
+            if page.is_empty() {
+                return names;
+            }
+            names.extend(page);
+        }
+    }
+
+    fn applied_objects(&self, stack: StackId, resource: &str) -> Vec<AppliedObject> {
+        self.read(|state| {
+            let id = state.resource_named(stack, resource)?;
+            let current = state.resource(id)?.current.map(|found| (found.row, true));
+            let deposed = state.deposed(id).map(|found| (found.row, false));
+            let objects = (current.into_iter().chain(deposed))
+                .filter(|(row, _)| row.may_exist() && !row.traits.is_reference())
+                .map(|(row, is_current)| AppliedObject {
+                    definition: row.definition,
+                    physical_id: row.physical_id.clone(),
+                    is_current,
+                });
+            Some(objects.collect())
+        })
+        .unwrap_or_default()
+    }
+
+    fn snapshots_with_data(&self, stack: StackId) -> Vec<String> {
+        self.read(|state| {
+            let snapshots = state.stack(stack)?.row.snapshots.iter();
+            let ids = (snapshots.filter(|snapshot| snapshot.has_data))
+                .map(|snapshot| uuid::Uuid::from_bytes(snapshot.id.0).to_string());
+            Some(ids.collect())
+        })
+        .unwrap_or_default()
     }
 
     fn ids(&self, stack: StackId, resource: &str) -> Vec<String> {

@@ -8,6 +8,7 @@ use clap::Args;
 use super::change::BaseRevision;
 use super::configuration::{Variables, check_deletion_by_name, existing_stack, find_stack, locate};
 use super::guess::confirm_only_stack;
+use super::stack::snapshot::warn_of_kept_data;
 use super::target::{self, DEFAULT_TEMPLATE, Target, default_stack_name, only_stack_name};
 use crate::cli::{RequestTimeout, WaitLimitArgs};
 use crate::client_error::failure;
@@ -81,9 +82,9 @@ impl Down {
             check_deletion_by_name(&session.client, &stack).await?;
             let wait_mode = self.wait.mode();
             let watch = watch_before_delete(&session.client, &stack, wait_mode).await?;
-            let reply = session
-                .client
-                .delete_stack(&RequestId::fresh(), &stack, self.base.base_revision)
+            let (client, request) = (&session.client, RequestId::fresh());
+            let deletion = client.delete_stack(&request, &stack, self.base.base_revision);
+            let reply = warn_of_kept_data(client, &stack, None, deletion)
                 .await
                 .map_err(failure)?;
             let change =

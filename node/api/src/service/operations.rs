@@ -11,7 +11,8 @@ use anneal_statemachine::{
     view::Phase,
 };
 use anneal_submission::{
-    Operation, StackReader as _, SubmitError, namespace, request_id, require_operation,
+    Operation, StackReader as _, SubmitError, kept_snapshot_data, namespace, request_id,
+    require_operation,
 };
 use tonic::{Response, Status};
 use uuid::Uuid;
@@ -160,14 +161,39 @@ pub(super) async fn delete_snapshot(api: &Api, message: &v1::SnapshotRequest) ->
     let deletion = Unplanned::DeleteSnapshot(&message.snapshot);
     api.check_unplanned(&target, deletion).await?;
     let id = request_id(&message.snapshot).map_err(|_| invalid_argument(NO_SNAPSHOT))?;
+    let snapshot = Uuid::from_bytes(id.0).to_string();
+    let stack = (&*target.namespace, &*target.name);
+    let kept = kept_snapshot_data(&api.replica, stack, Some(&snapshot));
     let change = Change::DeleteSnapshot { id };
     let outcome = api.submitter.change(&target, change).await;
     let outcome = outcome.map_err(to_status)?;
     if outcome.changed {
-        Ok(change_reply(outcome))
+        Ok(with_warnings(change_reply(outcome), &kept))
     } else {
         Err(invalid_argument(NO_SNAPSHOT))
     }
+}
+
+/// Commits `change`, which deletes or abandons the stack, and reports the snapshot data that stays.
+pub(super) async fn remove_stack(
+    api: &Api,
+    target: &ChangeContext,
+    change: Change,
+) -> ChangeResult {
+    let kept = kept_snapshot_data(&api.replica, (&target.namespace, &target.name), None);
+    let outcome = api.submitter.change(target, change).await;
+    Ok(with_warnings(api.start_work(outcome)?, &kept))
+}
+
+/// Adds each warning to the response's metadata, as `CODE: MESSAGE`. `ChangeReply` cannot hold a
+/// list, because released clients rely on it being `Copy`.
+fn with_warnings<T>(mut response: Response<T>, warnings: &[v1::Problem]) -> Response<T> {
+    for warning in warnings {
+        if let Ok(value) = format!("{}: {}", warning.code, warning.message).parse() {
+            response.metadata_mut().append("anneal-warning", value);
+        }
+    }
+    response
 }
 
 /// Records the result of a check on the stack. Failures are only logged, because the caller

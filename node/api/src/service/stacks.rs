@@ -204,9 +204,7 @@ impl Stacks for Api {
         let mut target = with_author(&message.by, target)?;
         target.credentials = credentials;
         self.check_unplanned(&target, Unplanned::Delete).await?;
-        let change = Change::Delete { base: target.base };
-        let outcome = self.submitter.change(&target, change).await;
-        self.start_work(outcome)
+        operations::remove_stack(self, &target, Change::Delete { base: target.base }).await
     }
 
     async fn pause(
@@ -417,9 +415,7 @@ impl Stacks for Api {
         let target = parse_target(request, &message.namespace, name, message.base_revision)?;
         let target = with_author(&message.by, target)?;
         self.check_unplanned(&target, Unplanned::Abandon).await?;
-        let change = Change::Abandon { base: target.base };
-        let outcome = self.submitter.change(&target, change).await;
-        self.start_work(outcome)
+        operations::remove_stack(self, &target, Change::Abandon { base: target.base }).await
     }
 
     async fn export(

@@ -11,6 +11,7 @@ use anneal_provider_core::{
     OnChange, PlanRequest, PlannedAction, Prior, PropertyPath, TypeSchema, Values, is_hosted,
 };
 use anneal_resource::{
+    config::declared_config,
     secrets::{Secrets, masked},
     values::canonical,
 };
@@ -107,6 +108,20 @@ impl Planner<'_> {
                 .to_owned();
             return Ok(PlannedChange {
                 reason: because,
+                ..self.plan_replace(definition)
+            });
+        }
+        // The new configuration may reach another server, where a refresh would find the object
+        // missing. The object would then be forgotten instead of deleted.
+        let is_forced = (self.live.as_ref()).is_some_and(|live| live.forced.contains(name));
+        let provider_config = |body| declared_config(self.schema(type_name), body);
+        if is_forced
+            && is_hosted(type_name)
+            && provider_config(&applied_body) != provider_config(&definition.body)
+        {
+            return Ok(PlannedChange {
+                reason: "a replacement was requested, and the provider configuration changes"
+                    .to_owned(),
                 ..self.plan_replace(definition)
             });
         }

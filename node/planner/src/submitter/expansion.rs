@@ -285,6 +285,7 @@ fn compile_with_known(
 ) -> Result<PreparedChange, SubmitError> {
     let prepared = recompile(compiler, replica, current.clone(), with_known, header);
     let checked = prepared.and_then(|prepared| {
+        compiler.require_same_endpoints(replica, current, &prepared.difference, false)?;
         check_removals(replica, current, &prepared.difference).map(|()| prepared)
     });
     let error = match checked {

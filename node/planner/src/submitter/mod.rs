@@ -242,7 +242,9 @@ impl Submitter {
             (None, _) => ChangeKind::Create,
             (Some(current), v1::Verb::Delete) => {
                 let base = Some(current.revision);
-                return self.change(context, Change::Delete { base }).await;
+                let mut outcome = self.change(context, Change::Delete { base }).await?;
+                outcome.warnings = prepared.warnings;
+                return Ok(outcome);
             }
             (Some(current), v1::Verb::Rollback) => {
                 let to = rollback_target(&self.replica, current, header.to_revision.map(Revision))?;

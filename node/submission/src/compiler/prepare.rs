@@ -131,7 +131,10 @@ impl Compiler {
         // If memory ran out, report that error instead of the compiler's error, which only says
         // where compilation stopped.
         received.memory.check()?;
-        let prepared = prepared?;
+        let mut prepared = prepared?;
+        if !is_revert(&received.header) {
+            self.confirm_endpoints(&received.header, stored, &mut prepared)?;
+        }
         // Check the size here, so that previews report oversized changes too.
         stage::check(&prepared.difference)?;
         self.admit(&received.header, &prepared.difference)?;

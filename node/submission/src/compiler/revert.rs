@@ -16,6 +16,7 @@ use crate::{
     language::check_prevent_destroy,
     reader::{CurrentStack, StackReader, each_desired},
     receive::is_by_cluster,
+    snapshot_data::kept_snapshot_data,
 };
 
 impl Compiler {
@@ -37,11 +38,16 @@ impl Compiler {
         if to == Revision(0) {
             check_deletable(stored, &current, &header.name)?;
         }
+        let warnings = if header.verb() == v1::Verb::Delete {
+            kept_snapshot_data(stored, stack, None)
+        } else {
+            Vec::new()
+        };
         Ok(PreparedChange {
             difference: self.revert_to(stored, &current, to, false)?,
             base: Some(current),
             constraint_checks: ConstraintChecks::default(),
-            warnings: Vec::new(),
+            warnings,
         })
     }
 
@@ -72,6 +78,9 @@ impl Compiler {
             moved,
             &mut difference,
         )?;
+        if to != Revision(0) {
+            self.require_same_endpoints(stored, current, &difference, true)?;
+        }
         Ok(difference)
     }
 }

@@ -1,5 +1,7 @@
 //! Tests that snapshots taken through the Heat API save and restore volumes and servers.
 
+use anneal_client::RequestId;
+use anneal_client::v1::{self, stacks_client::StacksClient};
 use anneal_openstack_fake::{FakeOpenStack, Fault};
 use anneal_tests::{TEST_TIMEOUT, eventually};
 use reqwest::{Method, StatusCode};
@@ -138,6 +140,62 @@ fn snapshot_saves_restores_and_deletes_backups_and_images() {
             left => Err(format!("{left:?}")),
         }
     });
+}
+
+#[test]
+fn deletions_outside_the_heat_api_name_the_data_that_they_keep() {
+    let cloud = start_cloud();
+    let cluster = start_cluster(&cloud);
+    let address = cluster.members[0].address();
+    let user = KeystoneUser::log_in(&cloud, "demo", address);
+    let stack = create(&user);
+    let ids = [(); 3].map(|()| {
+        let path = take(&user, &stack, "SNAPSHOT_COMPLETE");
+        path.rsplit('/').next().unwrap().to_owned()
+    });
+    let token = vec![("ANNEAL_TOKEN".to_owned(), user.token.clone())];
+    let anneal = cluster.anneal().with_variables(token);
+    let namespace = ["--namespace", &user.project];
+    let run = |args: &[&str]| anneal.ok(&[args, &namespace].concat()).err;
+    let named = |text: &str| {
+        let command = |id| {
+            format!(
+                "`anneal destroy snapshot-{id} --namespace {}`",
+                user.project
+            )
+        };
+        ids.each_ref().map(|id| text.contains(&command(id)))
+    };
+
+    let deleted = run(&["stack", "snapshot", "delete", "shop", &ids[0]]);
+    assert_eq!(named(&deleted), [true, false, false], "{deleted}");
+
+    let mut request = tonic::Request::new(v1::SnapshotRequest {
+        request_id: RequestId::fresh().to_string(),
+        namespace: user.project.clone(),
+        name: "shop".to_owned(),
+        snapshot: ids[1].clone(),
+        ..Default::default()
+    });
+    let bearer = format!("Bearer {}", user.token).parse().unwrap();
+    request.metadata_mut().insert("authorization", bearer);
+    let reply = user.runtime.block_on(async {
+        let mut client = StacksClient::connect(format!("http://{address}"))
+            .await
+            .unwrap();
+        client.delete_snapshot(request).await.unwrap()
+    });
+    let warning = reply.metadata().get("anneal-warning").unwrap();
+    assert_eq!(named(warning.to_str().unwrap()), [false, true, false]);
+
+    let planned = run(&["plan", "--stack", "shop", "--destroy"]);
+    assert_eq!(named(&planned), [false, false, true], "{planned}");
+    let deleted = run(&["stack", "delete", "shop", "--wait"]);
+    assert_eq!(named(&deleted), [false, false, true], "{deleted}");
+
+    assert_eq!(count(&cloud, "backups"), 6);
+    run(&["destroy", &format!("snapshot-{}", ids[2]), "--yes"]);
+    assert_eq!(count(&cloud, "backups"), 4);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anneal_client::{Read, RequestId, v1};
+use anneal_client::{Client, Error, Read, RequestId, StackName, v1};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
@@ -14,7 +14,7 @@ use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
 use crate::output::listing::Listing;
-use crate::output::{Out, json, text};
+use crate::output::{self, Out, json, text};
 
 /// Subcommands of `anneal stack snapshot`.
 #[derive(Debug, Subcommand)]
@@ -164,10 +164,47 @@ impl Delete {
             deletes: false,
         }
         .run(ctx, async |client, request, stack| {
-            client.delete_snapshot(request, stack, &self.id).await
+            let deletion = client.delete_snapshot(request, stack, &self.id);
+            warn_of_kept_data(client, stack, Some(&self.id), deletion).await
         })
         .await
     }
+}
+
+/// Runs `deletion`, which removes `stack` or `only` one of its snapshots, and names the stacks of
+/// images and backups that remain. The client discards the member's own warning, which older members
+/// do not send.
+pub(crate) async fn warn_of_kept_data(
+    client: &Client,
+    stack: &StackName,
+    only: Option<&str>,
+    deletion: impl Future<Output = Result<v1::ChangeReply, Error>>,
+) -> Result<v1::ChangeReply, Error> {
+    let mut snapshots = match client.snapshots(stack, Read::default()).await {
+        Err(error @ Error::Unavailable(_)) => return Err(error),
+        // The deletion reports a missing stack, and the first release has no snapshots.
+        snapshots => snapshots.unwrap_or_default(),
+    };
+    snapshots.retain(|snapshot| {
+        snapshot.has_data && only.is_none_or(|id| id.eq_ignore_ascii_case(&snapshot.id))
+    });
+    let reply = deletion.await?;
+    for snapshot in snapshots {
+        let name = format!("snapshot-{}", snapshot.id);
+        let data = StackName {
+            name,
+            ..stack.clone()
+        };
+        let shown = client.show_stack(&data, Read::default()).await;
+        if !matches!(shown, Err(Error::NotFound(_))) {
+            let StackName { namespace, name } = data;
+            output::note(&format!(
+                "warning: the images and backups of a snapshot are kept in the stack {name}\n  to \
+                 delete them, run `anneal destroy {name} --namespace {namespace}`"
+            ));
+        }
+    }
+    Ok(reply)
 }
 
 impl Restore {

@@ -5,6 +5,7 @@ use anneal_client::{Client, Error, Goal, Read, RequestId, StackName, v1};
 use clap::Args;
 
 use super::StackArgs;
+use super::snapshot::warn_of_kept_data;
 use crate::cli::{OutputFormat, RequestTimeout, WaitArgs, WaitMode};
 use crate::client_error::failure;
 use crate::command::change::BaseRevision;
@@ -44,7 +45,8 @@ impl Delete {
             deletes: true,
         }
         .run(ctx, async |client, request, stack| {
-            client.delete_stack(request, stack, base).await
+            let deletion = client.delete_stack(request, stack, base);
+            warn_of_kept_data(client, stack, None, deletion).await
         })
         .await
     }
@@ -60,7 +62,8 @@ impl Delete {
         }
         .run(ctx, async |client, request, stack| {
             warn_if_unpublished(client, stack).await;
-            client.abandon_stack(request, stack, base).await
+            let deletion = client.abandon_stack(request, stack, base);
+            warn_of_kept_data(client, stack, None, deletion).await
         })
         .await
     }

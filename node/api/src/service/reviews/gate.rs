@@ -9,7 +9,7 @@ use anneal_proto::v1;
 use anneal_statemachine::access::Role;
 use anneal_store::replica::LeadershipView;
 use anneal_submission::{
-    Operation, ReceivedSubmission, StackReader as _, SubmitError, require_operation,
+    Operation, ReceivedSubmission, StackReader as _, SubmitError, require_operation, snapshot_stack,
 };
 use tonic::{Request, Status};
 
@@ -101,11 +101,6 @@ impl Unplanned<'_> {
             ),
         }
     }
-}
-
-/// Returns the name of the stack in which Heat's API keeps the data of a snapshot.
-fn snapshot_stack(id: &str) -> String {
-    format!("snapshot-{id}")
 }
 
 fn requirement(approval: Approval, namespace: &str, stack: &str, alternative: &str) -> String {

@@ -131,7 +131,7 @@ fn approve_move_to_new_region(fixture: &MultiHostFixture) {
 }
 
 #[test]
-fn lost_create_is_attributed_to_its_original_region() {
+fn hidden_region_cannot_change_until_a_lost_create_is_recovered() {
     let mut fixture = MultiHostFixture::new(1, &[]);
     let wait = fixture.path("wait");
     fs::write(&wait, "").expect("failed to create the wait file");
@@ -150,15 +150,13 @@ fn lost_create_is_attributed_to_its_original_region() {
     fixture.cluster.members[0].kill();
     fixture.cluster.members[0].restart();
     let update = ["stack", "update", "stack", "-p", "where=east"];
-    anneal.ok(&[&update[..], &file].concat());
+    let update = [&update[..], &file].concat();
+    let refused = anneal.run(&update);
+    assert!(refused.err.contains("has not finished"), "{refused:?}");
     fs::remove_file(&wait).expect("failed to remove the wait file");
     fixture.wait_for_convergence("stack");
-    // After the restart, recovery of the interrupted create races with the region update. If the
-    // update won, the object has already been replaced. Otherwise, only a drift check detects the
-    // wrong region, and the resulting replacement needs approval.
-    if fixture.created().len() == 1 {
-        approve_move_to_new_region(&fixture);
-    }
+    anneal.ok(&[&update[..], &["--wait"]].concat());
+    approve_move_to_new_region(&fixture);
     eventually(
         "the object is replaced in the new region",
         TEST_TIMEOUT,

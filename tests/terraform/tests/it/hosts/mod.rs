@@ -4,6 +4,7 @@ mod calls;
 mod credentials;
 mod distribution;
 mod drift;
+mod endpoints;
 mod fixture;
 mod imports;
 mod previews;
