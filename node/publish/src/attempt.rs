@@ -3,11 +3,13 @@
 use std::time::{Duration, SystemTime};
 
 use anneal_backend::{Backend, Connection, Content, Environment, Lock, Locking};
-use anneal_planner::configuration::publication::{Destination, digest, is_destroyed, progress};
+use anneal_planner::configuration::publication::{
+    Destination, digest, is_destroyed, is_own_lock, lock_version, progress,
+};
 use anneal_proto::stored::v1::{Publication, publication::Outcome};
 use anneal_statemachine::{
     command::CommandKind,
-    id::StackId,
+    id::{Revision, StackId},
     outcome::Outcome as CommandOutcome,
     record::{RecordKey, RecordWrite},
     row::StackRow,
@@ -20,7 +22,7 @@ use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Context,
+    Context, alarm,
     next_state::{self, Objects},
 };
 
@@ -33,9 +35,9 @@ const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) enum Work {
     /// Publish this version of the stack's objects.
     Publish(String),
-    /// Release a lock that an earlier attempt may have left.
-    Unlock,
-    /// Release that lock, and remove the record.
+    /// Take the lock, so that the actions of this revision can start.
+    Lock(Revision),
+    /// Release the lock, and remove the record.
     Withdraw,
 }
 
@@ -78,7 +80,7 @@ impl<'a> Attempt<'a> {
         leadership: &'a Leadership,
         stack: StackId,
     ) -> Option<Self> {
-        let (row, is_destroyed, sandbox, progress) = context.replica.read(|state| {
+        let (row, is_destroyed, sandbox, mut progress) = context.replica.read(|state| {
             let row = state.stack(stack)?.row.clone();
             let sandbox = anneal_resource::sandbox::of_namespace(state, &row.namespace);
             Some((
@@ -88,6 +90,11 @@ impl<'a> Attempt<'a> {
                 progress(state, stack)?,
             ))
         })?;
+        let saved = progress.clone();
+        // An earlier leader's lock may have been broken while the cluster was down.
+        if progress.locked_by != leadership.nonce {
+            (progress.locked_by, progress.locked_revision) = (0, 0);
+        }
         Some(Self {
             context,
             leadership,
@@ -95,7 +102,7 @@ impl<'a> Attempt<'a> {
             row,
             is_destroyed,
             environment: Environment::of(&sandbox),
-            saved: progress.clone(),
+            saved,
             progress,
         })
     }
@@ -117,7 +124,13 @@ impl<'a> Attempt<'a> {
                     self.conclude(version, result, reports_failure).await
                 }))
             }
-            Work::Unlock => runtime.block_on(cancel.run_until_cancelled(self.release())),
+            Work::Lock(_) => runtime.block_on(cancel.run_until_cancelled(async {
+                let Err(problem) = self.lock_for_actions().await else {
+                    return Ok(());
+                };
+                self.conclude(lock_version(&self.row), Err(problem), reports_failure)
+                    .await
+            })),
             Work::Withdraw => runtime.block_on(cancel.run_until_cancelled(self.withdraw())),
         }?;
         let Err(Problem::Failed(error)) = result else {
@@ -132,8 +145,27 @@ impl<'a> Attempt<'a> {
         if self.row.options.publishes_state && !self.row.abandoning {
             return Err(Problem::Overtaken);
         }
-        self.release_or_warn().await;
+        self.release_or_report().await?;
         self.remove().await
+    }
+
+    /// Takes the lock and reads the backend. Lets the stack's actions start, unless someone else has
+    /// written.
+    async fn lock_for_actions(&mut self) -> Result<(), Problem> {
+        let destination = self.destination()?;
+        self.switch_to(&destination).await?;
+        let connection = self.connect(&destination.backend).await?;
+        self.acquire(&connection, &destination).await?;
+        let content = connection.content().await?;
+        let previous = next_state::previous_state(&content.bytes, &self.progress, &destination);
+        if let Err(reason) = previous.map(drop) {
+            return self.stop_publishing(&reason).await;
+        }
+        self.progress.locked_revision = self.row.revision.0;
+        self.progress.set_outcome(Outcome::Unspecified);
+        self.progress.version.clear();
+        self.progress.problem.clear();
+        self.save().await
     }
 
     async fn publish(
@@ -144,8 +176,50 @@ impl<'a> Attempt<'a> {
         let destination = self.destination();
         self.check_version(version)?;
         let destination = destination?;
+        // No further action starts once this is saved.
+        self.progress.locked_revision = 0;
+        self.switch_to(&destination).await?;
+        let objects = match objects {
+            Ok(objects) => objects,
+            Err(problem) => return self.release().await.and(Err(Problem::Failed(problem))),
+        };
+        let connection = self.connect(&destination.backend).await?;
+        let before = connection.content().await?;
+        let next = match next_state::compute(objects, &before.bytes, &self.progress, &destination) {
+            Ok(next) => next,
+            Err(reason) => return self.stop_publishing(&reason).await,
+        };
+        let written = digest(&next.bytes);
+        // An unconfirmed write is repeated, because its digest may be missing from DynamoDB.
+        if written != self.progress.digest || next.bytes != before.bytes {
+            let current = digest(&before.bytes);
+            if self.progress.unconfirmed.contains(&current) {
+                self.remember(current);
+            }
+            self.remember(written.clone());
+            self.acquire(&connection, &destination).await?;
+            self.write(&connection, &before, &next.bytes).await?;
+        }
+        self.progress
+            .unconfirmed
+            .retain(|digest| *digest != written);
+        self.progress.digest = written;
+        (self.progress.revision, self.progress.serial) = (self.row.revision.0, next.serial);
+        self.save().await?;
+        // Keep the lock for an action that started during this attempt.
+        self.check_leadership().await?;
+        self.check_version(version)?;
+        self.release().await
+    }
+
+    /// Makes the record refer to `destination`. Fails if a conflict has stopped publishing there.
+    async fn switch_to(&mut self, destination: &Destination) -> Result<(), Problem> {
         if self.progress.lock_backend != destination.backend {
-            self.release_or_warn().await;
+            self.release_or_report().await?;
+            // If only the credentials have changed, the new ones recover a lock that remains.
+            if !self.progress.lock_id.is_empty() {
+                self.progress.lock_backend.clone_from(&destination.backend);
+            }
         }
         self.progress.backend.clone_from(&destination.name);
         if self.progress.generation != destination.generation {
@@ -156,70 +230,53 @@ impl<'a> Attempt<'a> {
         } else if self.progress.outcome() == Outcome::Conflict {
             return Err(Problem::Conflict(self.progress.problem.clone()));
         }
-        let objects = match objects {
-            Ok(objects) => objects,
-            Err(problem) => return self.release().await.and(Err(Problem::Failed(problem))),
-        };
-        let connection = self.connect(&destination.backend).await?;
-        let before = connection.content().await?;
-        let next = match next_state::compute(objects, &before.bytes, &self.progress, &destination) {
-            Ok(next) => next,
-            Err(reason) => {
-                self.release().await?;
-                return Err(Problem::Conflict(format!(
-                    "{reason}. Publishing has stopped; `anneal plan` explains how to continue"
-                )));
-            }
-        };
-        let written = digest(&next.bytes);
-        // An unconfirmed write is repeated, because its digest may be missing from DynamoDB.
-        if written != self.progress.digest || next.bytes != before.bytes {
-            let current = digest(&before.bytes);
-            if self.progress.unconfirmed.contains(&current) {
-                self.remember(current);
-            }
-            self.remember(written.clone());
-            if self.progress.lock_id.is_empty() {
-                self.progress.lock_id = uuid::Uuid::new_v4().to_string();
-            }
-            self.progress.lock_backend = destination.backend;
-            self.save().await?;
-            self.write(&connection, &before, &next.bytes).await?;
-            self.forget_lock();
-        }
-        self.release().await?;
-        self.progress
-            .unconfirmed
-            .retain(|digest| *digest != written);
-        self.progress.digest = written;
-        (self.progress.revision, self.progress.serial) = (self.row.revision.0, next.serial);
         Ok(())
     }
 
-    /// Takes the lock, replaces `before` with `state`, and releases the lock.
+    async fn stop_publishing(&mut self, reason: &str) -> Result<(), Problem> {
+        self.release().await?;
+        Err(Problem::Conflict(format!(
+            "{reason}. Publishing has stopped; `anneal plan` explains how to continue"
+        )))
+    }
+
+    /// Saves the record with the id of a lock, and then takes or recovers that lock.
+    async fn acquire(
+        &mut self,
+        connection: &Connection,
+        destination: &Destination,
+    ) -> Result<(), Problem> {
+        if self.progress.lock_id.is_empty() {
+            self.progress.lock_id = uuid::Uuid::new_v4().to_string();
+        }
+        self.progress.lock_backend.clone_from(&destination.backend);
+        self.progress.locked_revision = 0;
+        self.save().await?;
+        match connection.lock(&self.lock()).await? {
+            Locking::HeldBy(holder) if !is_own_lock(&self.progress, &holder.id) => {
+                self.progress.locked_by = 0;
+                Err(Problem::Locked(format!("the state is locked by {holder}")))
+            }
+            _ => {
+                self.progress.locked_by = self.leadership.nonce;
+                self.save().await
+            }
+        }
+    }
+
+    /// Replaces `before` with `state`, under the lock.
     async fn write(
         &self,
         connection: &Connection,
         before: &Content,
         state: &[u8],
     ) -> Result<(), Problem> {
-        let lock = self.lock();
-        if let Locking::HeldBy(holder) = connection.lock(&lock).await? {
-            return Err(Problem::Locked(format!("the state is locked by {holder}")));
+        let locked = connection.content().await?;
+        if locked.bytes != before.bytes {
+            return Err(Problem::Overtaken);
         }
-        let written = async {
-            let locked = connection.content().await?;
-            if locked.bytes != before.bytes {
-                return Err(Problem::Overtaken);
-            }
-            self.check_leadership().await?;
-            Ok(connection.write(&lock, &locked, state).await?)
-        };
-        let written = written.await;
-        // A later leader may be using the lock by now.
         self.check_leadership().await?;
-        let unlocked = connection.unlock(&lock).await;
-        written.and(unlocked.map_err(Problem::from))
+        Ok(connection.write(&self.lock(), &locked, state).await?)
     }
 
     /// Releases the lock in the record, if the cluster holds that lock. First completes an
@@ -228,11 +285,17 @@ impl<'a> Attempt<'a> {
         if self.progress.lock_id.is_empty() {
             return Ok(());
         }
+        self.progress.locked_revision = 0;
+        self.save().await?;
         let (connection, lock) = (
             self.connect(&self.progress.lock_backend).await?,
             self.lock(),
         );
-        if connection.lock(&lock).await? == Locking::Taken {
+        let is_held = match connection.lock(&lock).await? {
+            Locking::Taken => true,
+            Locking::HeldBy(holder) => is_own_lock(&self.progress, &holder.id),
+        };
+        if is_held {
             let completed = async {
                 let content = connection.content().await?;
                 if self.progress.unconfirmed.contains(&digest(&content.bytes)) {
@@ -242,26 +305,37 @@ impl<'a> Attempt<'a> {
                 Ok::<_, Problem>(())
             };
             let completed = completed.await;
+            // If the response is lost, the next lock without an id may be someone else's.
+            self.progress.locked_by = 0;
+            self.save().await?;
+            // A later leader may be using the lock by now.
             self.check_leadership().await?;
             connection.unlock(&lock).await?;
             completed?;
         }
-        self.forget_lock();
+        self.progress.locked_by = 0;
+        self.progress.lock_id.clear();
+        self.progress.lock_backend.clear();
         self.save().await
     }
 
     /// Like [`Self::release`], for a backend that the stack no longer uses. Such a backend may be
-    /// gone for good, and must not hold up the stack.
-    async fn release_or_warn(&mut self) {
-        let released = tokio::time::timeout(WITHDRAW_TIMEOUT, self.release()).await;
-        if matches!(released, Err(_) | Ok(Err(Problem::Failed(_)))) {
-            let (backend, lock) = (&self.progress.backend, &self.progress.lock_id);
-            anneal_telemetry::warn!(%backend, %lock, "a lock may remain; release it with Terraform's `force-unlock`");
-            self.forget_lock();
+    /// gone for good and must not hold up the stack, so a failure only raises an alarm.
+    async fn release_or_report(&mut self) -> Result<(), Problem> {
+        match tokio::time::timeout(WITHDRAW_TIMEOUT, self.release()).await {
+            Err(_) | Ok(Err(Problem::Failed(_))) => {}
+            Ok(released) => return released,
         }
+        let (namespace, stack) = (&self.row.namespace, &self.row.name);
+        let (backend, id) = (&self.progress.backend, &self.progress.lock_id);
+        let lock = format!("{id} in {backend}, of stack {namespace}/{stack}");
+        anneal_telemetry::warn!(%lock, "failed to release the lock of a backend");
+        alarm::report_left_lock(self.context.replica.alarms(), &lock);
+        self.progress.locked_by = 0;
+        Ok(())
     }
 
-    /// Records the result of [`Self::publish`].
+    /// Records the result of [`Self::publish`], or a failure of [`Self::lock_for_actions`].
     async fn conclude(
         &mut self,
         version: String,
@@ -355,11 +429,6 @@ impl<'a> Attempt<'a> {
     fn lock(&self) -> Lock {
         let who = format!("anneal stack {}/{}", self.row.namespace, self.row.name);
         Lock::new(&self.progress.lock_id, &who, SystemTime::now())
-    }
-
-    fn forget_lock(&mut self) {
-        self.progress.lock_id.clear();
-        self.progress.lock_backend.clear();
     }
 
     /// Makes `digest` the newest of the states that the cluster may have written.

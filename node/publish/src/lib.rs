@@ -6,6 +6,10 @@
 //! state that it will write. Any later leader can thus tell the cluster's own lock and writes from
 //! those of Terraform.
 //!
+//! The leader holds the lock from before a stack's first action until the result is published. The
+//! dispatcher starts no action until the record says that this leader has taken the lock, and has
+//! found no foreign write. The publisher withdraws that statement before it releases the lock.
+//!
 //! The state machine keeps a destroyed stack until its record is removed, which happens after the
 //! empty state has been written.
 

@@ -1,6 +1,6 @@
 //! Decides whether a backend's state may be replaced, and builds its successor. Performs no I/O.
 
-use anneal_planner::configuration::publication::Destination;
+use anneal_planner::configuration::publication::{Destination, digest};
 use anneal_proto::stored::v1::Publication;
 use anneal_state_export::ExportedConfiguration;
 use anneal_terraform::state_file::StateFile;
@@ -68,14 +68,16 @@ pub(crate) fn compute(
     };
     state.serial -= 1;
     let unchanged = encode(&state)?;
-    if unchanged.bytes == before {
-        return Ok(unchanged);
+    if digest(&unchanged.bytes) == digest(before) {
+        let bytes = before.to_vec();
+        return Ok(NextState { bytes, ..unchanged });
     }
     state.serial += 1;
     encode(&state)
 }
 
-fn previous_state(
+/// Parses `before`, or returns the reason why `before` belongs to someone else.
+pub(crate) fn previous_state(
     before: &[u8],
     progress: &Publication,
     destination: &Destination,
@@ -102,7 +104,6 @@ fn previous_state(
 
 #[cfg(test)]
 mod tests {
-    use anneal_planner::configuration::publication::digest;
     use serde_json::json;
 
     use super::*;
@@ -184,5 +185,9 @@ mod tests {
             ..Publication::default()
         };
         assert_eq!(next(&written, &progress, None).unwrap().bytes, written);
+        // Some `http` servers store the JSON value instead of the text.
+        let value: serde_json::Value = serde_json::from_slice(&written).unwrap();
+        let reformatted = value.to_string().into_bytes();
+        assert_eq!(next(&reformatted, &progress, None).unwrap().serial, 8);
     }
 }

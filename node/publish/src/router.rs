@@ -5,14 +5,17 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use anneal_statemachine::{
     id::{StackId, Text},
-    record::RecordKind,
+    record::{RecordKey, RecordKind},
 };
 use anneal_store::replica::{AppliedChanges, Leadership};
 use anneal_telemetry::{alarms::STATE_NOT_PUBLISHED, clock::now_ms};
-use tokio::sync::{Notify, Semaphore, broadcast::error::RecvError};
+use tokio::sync::{Semaphore, broadcast::error::RecvError};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::{Context, alarm, worker::Worker};
+use crate::{
+    Context, alarm,
+    worker::{Wake, Worker},
+};
 
 /// Maximum number of concurrent attempts in a namespace. Each holds a thread and a whole state, and
 /// one team's slow backend must not delay another team.
@@ -53,7 +56,7 @@ pub async fn run(context: Context) {
 struct Router<'a> {
     context: &'a Context,
     leadership: &'a Leadership,
-    workers: BTreeMap<StackId, (Arc<Notify>, AbortOnDropHandle<()>)>,
+    workers: BTreeMap<StackId, (Arc<Wake>, AbortOnDropHandle<()>)>,
     turns: BTreeMap<Text, Arc<Semaphore>>,
 }
 
@@ -65,10 +68,10 @@ impl Router<'_> {
             tokio::select! {
                 received = changes.recv() => match received {
                     Ok(changes) if !changes.all => self.route(&changes),
-                    Ok(_) | Err(RecvError::Lagged(_)) => self.wake_all(),
+                    Ok(_) | Err(RecvError::Lagged(_)) => self.wake_all(true),
                     Err(RecvError::Closed) => return,
                 },
-                _ = checks.tick() => self.wake_all(),
+                _ = checks.tick() => self.wake_all(false),
                 () = self.context.finish.cancelled() => break,
             }
         }
@@ -79,11 +82,11 @@ impl Router<'_> {
         }
     }
 
-    fn wake_all(&mut self) {
+    fn wake_all(&mut self, has_changed: bool) {
         self.reconcile();
         self.workers
             .values()
-            .for_each(|(wake, _)| wake.notify_one());
+            .for_each(|(wake, _)| wake.wake(has_changed));
     }
 
     /// Starts and stops workers to match the records, and updates the alarm.
@@ -106,7 +109,7 @@ impl Router<'_> {
                 let turns = self.turns.entry(namespace);
                 let turns =
                     turns.or_insert_with(|| Arc::new(Semaphore::new(ATTEMPTS_PER_NAMESPACE)));
-                let wake = Arc::new(Notify::new());
+                let wake = Arc::<Wake>::default();
                 let worker = Worker {
                     context: self.context.clone(),
                     leadership: self.leadership.clone(),
@@ -128,16 +131,22 @@ impl Router<'_> {
         }
         // Engines and cluster-wide events, such as the end of a pause, concern every stack.
         if changes.engines || changes.events.iter().any(|event| event.stack.is_none()) {
-            return self.wake_all();
+            self.wake_all(false);
         }
         let mut stacks = Vec::from_iter(changes.names.keys().copied());
         stacks.extend(changes.events.iter().filter_map(|event| event.stack));
+        stacks.extend(
+            changes
+                .records
+                .iter()
+                .filter_map(RecordKey::published_stack),
+        );
         self.context.replica.read(|state| {
             let stack_of = |id| Some(state.resource(state.instance(id)?.row.resource)?.stack);
             stacks.extend(changes.instances.iter().copied().filter_map(stack_of));
         });
         for (wake, _) in stacks.iter().filter_map(|stack| self.workers.get(stack)) {
-            wake.notify_one();
+            wake.wake(true);
         }
     }
 }

@@ -1,8 +1,16 @@
 //! The leader's task for a single stack, which decides when to make an attempt.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
-use anneal_planner::configuration::publication::{progress, settled_version};
+use anneal_planner::configuration::publication::{
+    blocking_outcome, is_destroyed, progress, settled_version,
+};
 use anneal_proto::stored::v1::publication::Outcome;
 use anneal_statemachine::{StateMachine, id::StackId};
 use anneal_store::replica::Leadership;
@@ -27,11 +35,26 @@ const UNREPORTED_FAILURES: u32 = 2;
 /// The least time between two checks of a stack, each of which may visit all of its instances.
 const CHECK_DELAY: Duration = Duration::from_millis(50);
 
+/// Tells a worker to check its stack.
+#[derive(Default)]
+pub(crate) struct Wake {
+    notify: Notify,
+    /// Whether the stack's objects or its record may have changed since the last check.
+    has_changed: AtomicBool,
+}
+
+impl Wake {
+    pub(crate) fn wake(&self, has_changed: bool) {
+        self.has_changed.fetch_or(has_changed, Ordering::SeqCst);
+        self.notify.notify_one();
+    }
+}
+
 pub(crate) struct Worker {
     pub(crate) context: Context,
     pub(crate) leadership: Leadership,
     pub(crate) stack: StackId,
-    pub(crate) wake: Arc<Notify>,
+    pub(crate) wake: Arc<Wake>,
     /// Limits the concurrent attempts of the stack's namespace.
     pub(crate) turns: Arc<Semaphore>,
 }
@@ -40,12 +63,14 @@ impl Worker {
     pub(crate) async fn run(self) {
         let (mut attempted, mut retry_at) = (None, Instant::now());
         let (mut attempts, mut failures) = (0_u32, 0_u32);
+        let mut is_idle = false;
         loop {
+            is_idle &= !self.wake.has_changed.swap(false, Ordering::SeqCst);
             let is_last = self.context.finish.is_cancelled();
             let is_open = (self.context.gate.as_ref()).is_none_or(|is_open| is_open(self.stack));
-            let work = is_open
-                .then(|| self.context.replica.read(|state| self.due(state, is_last)))
-                .flatten();
+            let checked_ms = self.leadership.state_ms();
+            let due = |state: &StateMachine| self.due(state, is_last, &mut is_idle);
+            let work = is_open.then(|| self.context.replica.read(due)).flatten();
             if work != attempted {
                 (attempts, failures, retry_at) = (0, 0, Instant::now());
                 attempted.clone_from(&work);
@@ -68,9 +93,13 @@ impl Worker {
             }
             sleep(CHECK_DELAY).await;
             let woken = async {
+                let notified = self.wake.notify.notified();
                 match work {
-                    Some(_) => drop(timeout_at(retry_at, self.wake.notified()).await),
-                    None if is_open => self.wake.notified().await,
+                    Some(_) => drop(timeout_at(retry_at, notified).await),
+                    None if is_open => match self.next_failed_retry(checked_ms) {
+                        Some(due_at) => drop(timeout_at(due_at, notified).await),
+                        None => notified.await,
+                    },
                     // The gate opens without a log entry, so it is polled.
                     None => {}
                 }
@@ -79,8 +108,19 @@ impl Worker {
         }
     }
 
-    fn due(&self, state: &StateMachine, is_last: bool) -> Option<Work> {
-        let (row, progress) = (state.stack(self.stack)?.row, progress(state, self.stack)?);
+    /// Returns when the stack will need the lock to retry a failed action, if that is after
+    /// `checked_ms`. No log entry marks that time.
+    fn next_failed_retry(&self, checked_ms: u64) -> Option<Instant> {
+        let due_ms = (self.context.replica).read(|state| state.failed_retry_ms(self.stack))?;
+        let wait = Duration::from_millis(due_ms.saturating_sub(self.leadership.state_ms()));
+        (due_ms > checked_ms).then(|| Instant::now() + wait)
+    }
+
+    /// Returns the work that is due. `is_idle` remembers that the stack's objects need no attempt, so
+    /// that an unchanged stack's instances are not visited again.
+    fn due(&self, state: &StateMachine, is_last: bool, is_idle: &mut bool) -> Option<Work> {
+        let (view, progress) = (state.stack(self.stack)?, progress(state, self.stack)?);
+        let (row, was_idle) = (view.row, std::mem::take(is_idle));
         let is_withdrawn = row.abandoning || !row.options.publishes_state;
         // A cluster restored from a backup starts paused, and may be a copy of a running cluster.
         if state.is_paused() && !(is_withdrawn && progress.lock_id.is_empty()) {
@@ -89,20 +129,29 @@ impl Worker {
         if is_withdrawn {
             return Some(Work::Withdraw);
         }
+        let is_retry_due = || {
+            (state.failed_retry_ms(self.stack))
+                .is_some_and(|due_ms| due_ms <= self.leadership.state_ms())
+        };
+        if !is_last && !is_destroyed(state, self.stack) && (view.can_progress || is_retry_due()) {
+            let is_locked = (progress.locked_by, progress.locked_revision)
+                == (self.leadership.nonce, row.revision.0);
+            let is_stopped = blocking_outcome(state, self.stack) == Some(Outcome::Conflict);
+            return (!is_locked && !is_stopped).then_some(Work::Lock(row.revision));
+        }
+        if was_idle && !is_last {
+            *is_idle = true;
+            return None;
+        }
         // With local state, unfinished work stops when the command exits.
         let version = if is_last && self.context.gate.is_some() {
             state.objects_version(self.stack)
         } else {
             settled_version(state, self.stack)
-        };
-        let Some(version) = version else {
-            // An apply can take hours, during which an earlier leader's lock would block Terraform.
-            let may_hold_lock = !progress.lock_id.is_empty();
-            return may_hold_lock.then_some(Work::Unlock);
-        };
+        }?;
         let is_final = matches!(progress.outcome(), Outcome::Published | Outcome::Conflict);
-        let is_done = is_final && progress.version == version && progress.lock_id.is_empty();
-        (!is_done).then_some(Work::Publish(version))
+        *is_idle = is_final && progress.version == version && progress.lock_id.is_empty();
+        (!*is_idle).then_some(Work::Publish(version))
     }
 
     /// Runs an attempt on a thread that may block. Dropping the future cancels the attempt.

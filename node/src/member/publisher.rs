@@ -10,7 +10,7 @@ use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use super::Context;
 
-/// How long a stopping member waits for its last publications, so that it leaves no lock behind.
+/// How long a stopping member waits for its last publications, which release their locks.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(30);
 
 struct Publisher {

@@ -11,7 +11,7 @@ use anneal_statemachine::{
     outcome::HoldReason,
 };
 use anneal_submission::SubmitError;
-use anneal_telemetry::alarms::{APPROVAL_REQUIRED, STATE_NOT_PUBLISHED};
+use anneal_telemetry::alarms::{APPROVAL_REQUIRED, STATE_LOCK_LEFT, STATE_NOT_PUBLISHED};
 use tonic::Status;
 
 use super::{
@@ -104,6 +104,11 @@ pub(super) fn redact_alarms(permit: &Permit, alarms: &mut [v1::Alarm]) {
         let problem = match alarm.name.as_str() {
             APPROVAL_REQUIRED => "actions are held for approval",
             STATE_NOT_PUBLISHED => "a Terraform backend is out of date",
+            STATE_LOCK_LEFT => {
+                "a Terraform backend may still be locked: ask an administrator"
+                    .clone_into(&mut alarm.text);
+                continue;
+            }
             _ => continue,
         };
         alarm.text =

@@ -5,7 +5,7 @@ pub(super) mod reason;
 
 use anneal_mask::MASK;
 use anneal_planner::configuration::publication;
-use anneal_proto::v1;
+use anneal_proto::{stored::v1::publication::Outcome, v1};
 use anneal_statemachine::{
     StateMachine,
     command::{DriftPolicy, OnFailure, StackAction, StackOptions},
@@ -37,12 +37,20 @@ pub(crate) fn snapshot_stack(
     let view = state.stack(id).filter(|view| view.row.owns_name)?;
     let (action, action_status) = last_action(view.row);
     let reason_details = status_reason(state, &view, now_ms);
+    let cannot_lock = matches!(
+        publication::blocking_outcome(state, id),
+        Some(Outcome::Failed | Outcome::Conflict)
+    );
+    let status = match view.status {
+        Status::Converging if cannot_lock => Status::Failed,
+        status => status,
+    };
     let stack = v1::Stack {
         name: view.row.name.to_string(),
         namespace: view.row.namespace.to_string(),
         id: id.0,
         revision: view.row.revision.0,
-        status: view.status.as_str().to_owned(),
+        status: status.as_str().to_owned(),
         reason: stack_reason(&reason_details),
         reason_details,
         counts: Some(counts_to_proto(&state.displayed_counts(id))),
@@ -52,7 +60,7 @@ pub(crate) fn snapshot_stack(
         description: String::new(),
         created_ms: view.row.created_wall_ms,
         updated_ms: view.row.revised_wall_ms,
-        stuck: (view.status != Status::Converged && !view.can_progress)
+        stuck: (view.status != Status::Converged && (cannot_lock || !view.can_progress))
             || is_deletion_unpublished(state, id),
         action: action.to_owned(),
         action_status: action_status.to_owned(),

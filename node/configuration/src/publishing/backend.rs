@@ -11,7 +11,7 @@ use anneal_hcl_config::address::InstanceAddress;
 use anneal_hcl_plan::Plan;
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::json;
-use anneal_planner::configuration::publication::{Destination, PublicationRecord};
+use anneal_planner::configuration::publication::{Destination, PublicationRecord, is_own_lock};
 use anneal_planner::configuration::{ConfigurationRequest, Purpose};
 use anneal_proto::stored::v1::{Publication, publication::Outcome};
 use anneal_terraform::PortableState;
@@ -156,7 +156,7 @@ impl<'a> Check<'a> {
         let state = connection.read().await?;
         let records = [before, self.progress()];
         let content = state.as_ref().map_or(&[][..], |state| &state.bytes);
-        let is_own = |id: &str| !id.is_empty() && records.iter().any(|record| record.lock_id == id);
+        let is_own = |id: &str| records.iter().any(|record| is_own_lock(record, id));
         Ok(Found {
             holder: holder.filter(|holder| !is_own(&holder.id)),
             may_overwrite: (records.iter())

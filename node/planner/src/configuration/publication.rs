@@ -9,8 +9,10 @@ use anneal_statemachine::{
     command::CommandKind,
     id::StackId,
     record::{RecordKey, RecordWrite},
+    row::StackRow,
 };
 use anneal_store::replica::Replica;
+use anneal_submission::SubmitError;
 use prost::Message;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
@@ -91,7 +93,7 @@ pub struct PublicationRecord {
 }
 
 impl PublicationRecord {
-    pub(super) fn new(replica: &Replica, stack: StackId) -> Self {
+    pub fn new(replica: &Replica, stack: StackId) -> Self {
         Self {
             replica: replica.clone(),
             stack,
@@ -158,11 +160,55 @@ pub fn has_failed(progress: &Publication) -> bool {
     matches!(progress.outcome(), Outcome::Failed | Outcome::Conflict)
 }
 
+/// Returns whether the lock with `id` is the cluster's. An `http` server need not name the holder,
+/// so a lock without an id counts while the cluster is known to hold one.
+pub fn is_own_lock(progress: &Publication, id: &str) -> bool {
+    if id.is_empty() {
+        return progress.locked_by != 0 && progress.backend.starts_with("http:");
+    }
+    progress.lock_id == id
+}
+
+/// Returns the version under which the record notes a failure to lock the backend for the actions
+/// of the current revision. Like a version of the objects, the text starts with the revision.
+pub fn lock_version(row: &StackRow) -> String {
+    format!("{}.lock", row.revision.0)
+}
+
+/// Returns the outcome that keeps the stack's actions from starting, if there is one.
+pub fn blocking_outcome(state: &StateMachine, stack: StackId) -> Option<Outcome> {
+    let progress = progress(state, stack)?;
+    (progress.version == lock_version(state.stack(stack)?.row)).then(|| progress.outcome())
+}
+
+/// Refuses to delete a stack whose backend someone else is known to have written to.
+///
+/// # Errors
+/// Returns [`SubmitError::Unsupported`] until the user has resolved the conflict.
+pub fn check_deletion(replica: &Replica, namespace: &str, name: &str) -> Result<(), SubmitError> {
+    let conflict = replica.read(|state| {
+        let stack = state.stack_named(namespace, name)?;
+        let (row, progress) = (state.stack(stack)?.row, progress(state, stack)?);
+        let is_current = (progress.version).starts_with(&format!("{}.", row.revision.0));
+        (is_current && progress.outcome() == Outcome::Conflict).then_some(progress.backend)
+    });
+    conflict.map_or(Ok(()), |backend| {
+        Err(SubmitError::Unsupported(format!(
+            "cannot delete stack {name}: someone else has written to its backend {backend}, and \
+             may manage its objects now. To keep the objects, run `anneal stack abandon {name} \
+             --namespace {namespace}`. To keep the stack, run `anneal apply \
+             --publish-state=resume` in its directory. Then the stack can be deleted"
+        )))
+    })
+}
+
 /// Describes the publication for a client. Visits every instance of the stack.
 pub fn describe(state: &StateMachine, stack: StackId) -> Option<v1::Publication> {
     let progress = progress(state, stack)?;
     let row = state.stack(stack)?.row;
-    let (status, problem) = match (settled_version(state, stack), progress.outcome()) {
+    let blocked = Some(lock_version(row)).filter(|version| *version == progress.version);
+    let version = blocked.or_else(|| settled_version(state, stack));
+    let (status, problem) = match (version, progress.outcome()) {
         _ if row.abandoning || !row.options.publishes_state => ("pending", ""),
         (None, _) => ("waiting", progress.problem.as_str()),
         (Some(version), _) if version != progress.version && state.is_paused() => {

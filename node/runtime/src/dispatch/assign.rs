@@ -84,7 +84,7 @@ impl Assigner {
         // Without a gate, wait on an unused gate, which never wakes the loop.
         let watched = gate.clone().unwrap_or_default();
         let mut opened = watched.subscribe();
-        self.scheduler.set_gate(gate);
+        self.scheduler.set_gate(gate, self.leadership.nonce);
         let mut changes = self.replica.changes();
         let mut availability = self.hub.availability();
         self.recount();

@@ -68,9 +68,11 @@ impl Scheduler {
         }
     }
 
-    /// Skips every stack for which `gate` is closed.
-    pub(super) fn set_gate(&mut self, gate: Option<StackGate>) {
+    /// Skips every stack for which `gate` is closed, or whose backend the `leadership` has yet
+    /// to lock.
+    pub(super) fn set_gate(&mut self, gate: Option<StackGate>, leadership: u64) {
         self.selector.gate = gate;
+        self.selector.leadership = leadership;
     }
 
     /// Registers a type declared by a worker.

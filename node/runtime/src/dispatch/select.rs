@@ -26,7 +26,7 @@ use self::profile::{TypeProfile, type_profile};
 use super::bulk::BulkMode;
 pub use super::candidate::Candidate;
 use super::candidate::Candidates;
-use super::gate::StackGate;
+use super::gate::{StackGate, awaits_backend_lock};
 use super::load::{EngineLoads, LoadKind};
 use super::overdue::OverdueQueue;
 use super::rate::RateLimits;
@@ -94,6 +94,8 @@ pub struct Selector {
     scoped_names: HashMap<Text, BTreeSet<Text>>,
     truncated: bool,
     pub(super) gate: Option<StackGate>,
+    /// The nonce of this member's leadership.
+    pub(super) leadership: u64,
 }
 
 /// The inputs of one scheduling pass.
@@ -127,6 +129,7 @@ impl Selector {
             scoped_names: HashMap::new(),
             truncated: false,
             gate: None,
+            leadership: 0,
         }
     }
 
@@ -354,7 +357,8 @@ impl Selector {
         credit: i64,
         batch: &mut Batch,
     ) -> bool {
-        let is_open = self.gate.as_ref().is_none_or(|gate| gate.is_open(stack));
+        let is_open = self.gate.as_ref().is_none_or(|gate| gate.is_open(stack))
+            && !awaits_backend_lock(ctx.machine, stack, self.leadership);
         if !is_open || !self.has_capacity_for_stack(ctx, stack, batch) {
             return false;
         }

@@ -50,7 +50,9 @@ pub(crate) fn status_reason(
     reasons.extend(failed_deletion(state, view.id).map(|failed| failed.message(None)));
     let has_failed = publication::progress(state, view.id)
         .is_some_and(|progress| publication::has_failed(&progress));
-    let is_unpublished = has_failed || super::is_deletion_unpublished(state, view.id);
+    let is_unpublished = has_failed
+        || publication::blocking_outcome(state, view.id).is_some()
+        || super::is_deletion_unpublished(state, view.id);
     if let Some(host) = view.lost_host {
         reasons.push(Message::HostUnavailable { host: host.clone() });
     }

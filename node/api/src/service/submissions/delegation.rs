@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use anneal_planner::{
-    configuration::PlanningHost,
+    configuration::{PlanningHost, publication::PublicationRecord},
     submitter::{SubmitOutcome, Submitter, preview},
 };
 use anneal_proto::v1::{self, stacks_client::StacksClient, submit_chunk::Chunk, text_part::Kind};
@@ -123,6 +123,7 @@ impl Api {
     ) -> Result<Vec<v1::PreviewItem>, Status> {
         let header = &received.header;
         let stack = self.replica.stack(&header.namespace, &header.name);
+        let record = (stack.as_ref()).map(|stack| PublicationRecord::new(&self.replica, stack.id));
         let observer = self.observer.borrow().clone();
         let observed = stack.zip(observer);
         let delegation = Delegation {
@@ -134,7 +135,11 @@ impl Api {
             let member = (*member, address.as_str());
             match call_member_without_timeout(&self.replica, member, chunks(received), send).await {
                 Ok(items) => return Ok(items.into_inner()),
-                Err(error) if is_from_member(&error) => return Err(error),
+                Err(error) if is_from_member(&error) => {
+                    // The plan may have found a conflict, which only the leader can record.
+                    record.iter().for_each(PublicationRecord::request_attempt);
+                    return Err(error);
+                }
                 Err(error) => {
                     anneal_telemetry::debug!(%address, %error, "the planning member is unreachable");
                 }
