@@ -105,6 +105,8 @@ problem_codes! {
     GuardRemoved = "guard_removed",
     /// A deletion keeps the images and backups of a snapshot, which belong to a separate stack.
     SnapshotDataKept = "snapshot_data_kept",
+    /// With `--adopt`, a provider cannot search for an existing object. Arguments: `resources`.
+    PossibleDuplicate = "possible_duplicate",
     /// Further problems are not listed. Arguments: `count`.
     ProblemsOmitted = "problems_omitted",
     /// A template lacks a property or attribute of the type that it overrides. Arguments: `name`.

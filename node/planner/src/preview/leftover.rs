@@ -6,7 +6,7 @@
 
 use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
-use anneal_definition::{Evaluator, Lookup};
+use anneal_definition::{Evaluator, Lookup, ProblemCode};
 use anneal_proto::v1;
 use anneal_provider_core::{BootTime, CallContext, LookUpRequest, Provider, Registry, Values};
 use anneal_resource::{
@@ -288,7 +288,7 @@ fn duplicate_warning(names: &[String]) -> v1::Problem {
     }
     v1::Problem {
         severity: "warning".to_owned(),
-        code: "possible_duplicate".to_owned(),
+        code: ProblemCode::PossibleDuplicate.to_string(),
         message: format!(
             "this plan creates {listed} even if the lost cluster already did; to use an existing \
              object, pass --import RESOURCE=ID"

@@ -140,7 +140,7 @@ fn renamed_directory_does_not_duplicate_its_stack_in_a_fresh_clone() {
     for (line, expected) in [
         ("apply ./after/core/vpc --yes", way_out),
         ("apply ./after/core/vpc --yes --stack vpc", "--start-empty"),
-        ("-chdir=after/core/vpc tofu apply -auto-approve", way_out),
+        ("tofu -chdir=after/core/vpc apply -auto-approve", way_out),
     ] {
         assert_fails(&project, line, expected);
     }

@@ -3,6 +3,8 @@
 //! Consent is an answer to a prompt that names the resources, or a plan that was created earlier.
 //! `--yes` is not consent, because its user has not seen the names.
 
+use anneal_template::ProblemCode;
+
 use super::request::{ComputedPlan, PlanRequest};
 use crate::confirm::{self, Confirmation};
 use crate::context::{CliContext, Session};
@@ -66,7 +68,7 @@ fn possible_duplicates(plan: &ComputedPlan) -> Option<String> {
         let names = Vec::from_iter(created.map(|resource| resource.name.as_str()));
         return (!names.is_empty()).then(|| names.join(", "));
     }
-    let code = "possible_duplicate";
+    let code = ProblemCode::PossibleDuplicate.to_string();
     let mut warnings = plan.summary.warnings.iter();
     let warning = warnings.find(|warning| warning.code == code)?;
     let names = warning.arguments.get("resources");
