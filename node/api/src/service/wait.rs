@@ -1,6 +1,7 @@
 //! Determines and formats the reasons why a resource is waiting. Deadlines are shown as remaining
 //! durations, because the state machine's clock means nothing to a user.
 
+use anneal_planner::configuration::publication::blocking_outcome;
 use anneal_policy::Policy;
 use anneal_proto::v1;
 use anneal_statemachine::{
@@ -67,6 +68,10 @@ pub(super) fn wait_message(
 ) -> Message {
     match (wait, state.stack(view.stack)) {
         (WaitReason::OutOfService, Some(stack)) => out_of_service(state, &stack.row.name),
+        (WaitReason::Ready, Some(stack)) if blocking_outcome(state, stack.id).is_some() => {
+            let stack = stack.row.name.clone();
+            Message::StateNotPublished { stack }
+        }
         (WaitReason::Ready, _) => {
             let policy = Policy::of_stack(state, view.stack);
             let reason =

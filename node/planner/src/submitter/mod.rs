@@ -39,7 +39,7 @@ use tokio::time::timeout;
 pub use self::previews::{find_leftovers, preview};
 use self::{inquiry::INQUIRY_BASE, lanes::Lanes, propose::ChangeKind};
 use crate::{
-    configuration::{ConfigurationPlanner, ModuleCache},
+    configuration::{ConfigurationPlanner, ModuleCache, publication},
     preview::DriftMonitor,
 };
 
@@ -391,6 +391,7 @@ impl Submitter {
         self.linearize().await?;
         if matches!(change, Change::Delete { .. }) {
             check_prevent_destroy(&self.replica, (&context.namespace, &context.name))?;
+            publication::check_deletion(&self.replica, &context.namespace, &context.name)?;
             self.check_objects(&context.namespace, &context.name)
                 .await?;
         }

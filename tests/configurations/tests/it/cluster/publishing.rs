@@ -17,6 +17,9 @@ struct Stored {
     state: Value,
     lock: Option<Value>,
     refused_locks: usize,
+    /// If set, the response to a refused lock does not describe the holder.
+    hides_holder: bool,
+    fails_to_unlock: bool,
     /// If set, someone else writes just before the next publication takes the lock.
     writes_when_locked: bool,
     /// If set, the next write takes effect, but its connection is parked in `unanswered`.
@@ -96,7 +99,17 @@ fn answer(mut stream: TcpStream, stored: &Mutex<Stored>) -> Option<()> {
         ("GET", _) => (200, stored.state.clone()),
         ("LOCK", Some(lock)) => {
             stored.refused_locks += 1;
-            (423, lock)
+            (
+                423,
+                if stored.hides_holder {
+                    Value::Null
+                } else {
+                    lock
+                },
+            )
+        }
+        ("UNLOCK", Some(lock)) if stored.fails_to_unlock && lock["Operation"] == "publish" => {
+            (500, Value::Null)
         }
         ("LOCK" | "UNLOCK", _) => {
             if body["Operation"] == "publish" && std::mem::take(&mut stored.writes_when_locked) {
@@ -139,8 +152,10 @@ fn local_state_is_published_until_someone_else_writes() {
     let error = project.fails(&["plan", "--publish-state"]);
     assert!(error.contains("only the workspace `default`"), "{error}");
     project.write(".terraform/environment", "default");
+    backend.stored().hides_holder = true;
     assert!(project.ok(&OPT_IN).out.contains("publishes its state"));
     assert_eq!(backend.summary(), json!([1, ["a"], 1]));
+    backend.stored().hides_holder = false;
 
     // A failed apply publishes the objects that exist.
     let failing = "resource \"terraform_data\" \"b\" {\ninput = rehearsal_thing.a.value\n\
@@ -184,6 +199,7 @@ fn local_state_is_published_until_someone_else_writes() {
         "{planned}"
     );
     backend.stored().state["serial"] = 41.into();
+    backend.stored().state["outputs"]["value"]["value"] = 9.into();
     assert!(
         project
             .fails(&["apply", "--yes", "saved"])
@@ -228,9 +244,12 @@ fn local_state_is_published_until_someone_else_writes() {
             .contains("does not publish its state")
     );
 
-    // A write during the apply is noticed only by the publisher.
+    // A write between the commit and the lock stops the change before its first action.
     backend.stored().writes_when_locked = true;
+    project.cloud.take_changes();
     assert!(project.fails(&OPT_IN).contains("Publishing has stopped"));
+    assert_eq!(project.cloud.take_changes(), [""; 0]);
+    assert_eq!(backend.summary(), json!([99, [], null]));
     assert!(project.ok(&abandon).err.contains("not in its backend"));
 }
 
@@ -271,26 +290,16 @@ fn publication_survives_the_leader_and_respects_the_lock() {
     cluster.members[0].kill();
     let applied = apply.wait_with_output().unwrap();
     assert!(applied.status.success(), "{applied:?}");
-    let written = backend.summary();
-    assert_eq!((&written[1], &written[2]), (&json!(["a"]), &json!(1)));
+    assert_eq!(backend.summary(), json!([1, ["a"], 1]));
 
     let anneal = cluster.anneal();
     backend.stored().state["serial"] = 40.into();
     assert_eq!(anneal.run(&["apply", "--yes"]).code, 1);
-    let has_alarm = |alarms: &[Value]| {
-        alarms
-            .iter()
-            .any(|alarm| alarm["name"] == "state_not_published")
-    };
-    cluster.wait_for(["cluster", "alarms"], |alarms| {
-        has_alarm(alarms).then_some(())
-    });
+    wait_for_alarm(&cluster, "state_not_published", true);
     let shown = anneal.json(&["stack", "show", ROOT]).unwrap();
     assert_eq!(shown["publication"]["status"], "conflict");
     anneal.ok(&["apply", "--yes", "--publish-state=resume"]);
-    cluster.wait_for(["cluster", "alarms"], |alarms| {
-        (!has_alarm(alarms)).then_some(())
-    });
+    wait_for_alarm(&cluster, "state_not_published", false);
 
     // The cluster publishes a drift repair without an apply.
     anneal.ok(&[
@@ -299,6 +308,8 @@ fn publication_survives_the_leader_and_respects_the_lock() {
         "--drift=heal",
         "--allow-destructive-repair",
     ]);
+    // Neither apply has changed the state, although this backend does not keep its formatting.
+    assert_eq!(backend.summary(), json!([40, ["a"], 1]));
     let foreign = json!({ "ID": "foreign", "Who": "alice" });
     backend.stored().lock = Some(foreign.clone());
     backend.stored().refused_locks = 0;
@@ -311,13 +322,77 @@ fn publication_survives_the_leader_and_respects_the_lock() {
         "{}",
         refused.err
     );
+    assert_eq!(cluster.project.cloud.names(), [""; 0]);
     assert_eq!(backend.stored().lock.take(), Some(foreign));
     backend.wait_until("the new object is published", |stored| {
-        stored.state["serial"].as_u64() >= Some(42) && stored.lock.is_none()
+        stored.state["serial"] != 40 && stored.lock.is_none()
     });
+    assert_eq!(backend.summary(), json!([41, ["a"], 1]));
 
     anneal.ok(&["destroy", "--yes"]);
-    // The number of writes depends on when the repair lets the stack settle.
-    let empty = backend.summary();
-    assert_eq!((&empty[1], &empty[2]), (&json!([]), &Value::Null));
+    assert_eq!(backend.summary(), json!([42, [], null]));
+}
+
+#[test]
+fn actions_run_only_under_the_lock_of_an_unchanged_backend() {
+    let backend = Backend::start();
+    let project = backend.project("");
+    let hold = project.path("../hold");
+    // The provisioner ties the stack's plans to the first leader's host.
+    let bound = "resource \"terraform_data\" \"b\" {\n\
+                 provisioner \"local-exec\" { command = \"touch file\" }\n}\n";
+    let hanging = thing("a", &format!("fault = \"hang\"\nwhile_file = {hold:?}"));
+    project.write("main.tf", &(hanging + bound));
+    project.write("../hold", "");
+    let cluster = Cluster::start(project);
+    let (anneal, cloud) = (cluster.anneal(), &cluster.project.cloud);
+    cluster.make_leader(0);
+    let apply = cluster.spawn(&OPT_IN);
+    eventually("the create has begun", TEST_TIMEOUT, || {
+        cloud.names().pop().ok_or_else(String::new)
+    });
+    let lock = backend.stored().lock.clone().expect("the lock is held");
+    backend.stored().refused_locks = 0;
+    cluster.make_leader(1);
+    backend.wait_until("the new leader asks for the lock", |stored| {
+        stored.refused_locks > 0
+    });
+    assert_eq!(backend.stored().lock, Some(lock));
+    std::fs::remove_file(hold).unwrap();
+    let applied = apply.wait_with_output().unwrap();
+    assert!(applied.status.success(), "{applied:?}");
+    assert_eq!(backend.summary(), json!([1, ["a", "b"], null]));
+
+    let fails = |arguments: &[&str], reason: &str| {
+        let output = anneal.run(arguments);
+        let words = Vec::from_iter(output.err.split_whitespace()).join(" ");
+        assert!(output.code != 0 && words.contains(reason), "{output:#?}");
+    };
+    let delete = ["stack", "delete", ROOT, "--wait"];
+    let resume = ["apply", "--yes", "--publish-state=resume"];
+    backend.stored().state["serial"] = 40.into();
+    fails(&["plan"], "written serial 40");
+    wait_for_alarm(&cluster, "state_not_published", true);
+    fails(&delete, "cannot delete stack");
+    anneal.ok(&resume);
+
+    // A deletion has no plan, and finds the conflict under the lock.
+    backend.stored().state["serial"] = 50.into();
+    fails(&delete, "written serial 50");
+    assert_eq!(cloud.names(), ["a"]);
+    assert_eq!(backend.summary(), json!([50, ["a", "b"], null]));
+    anneal.ok(&resume);
+    assert_eq!(cloud.names(), ["a"]);
+
+    backend.stored().fails_to_unlock = true;
+    cluster.project.write("c.tf", &thing("c", ""));
+    fails(&["apply", "--yes"], "cannot publish");
+    anneal.ok(&["stack", "abandon", ROOT, "--wait"]);
+    wait_for_alarm(&cluster, "state_lock_left", true);
+}
+
+fn wait_for_alarm(cluster: &Cluster, name: &str, is_raised: bool) {
+    cluster.wait_for(["cluster", "alarms"], |alarms| {
+        (alarms.iter().any(|alarm| alarm["name"] == name) == is_raised).then_some(())
+    });
 }
