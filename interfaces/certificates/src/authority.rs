@@ -15,23 +15,13 @@ use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 
-use crate::pair::CertificateFiles;
+use crate::pair::{CertificateFiles, IssuedCertificate};
 use crate::subject::CertificateSubject;
 use crate::{describe, now, pem};
 
 /// Seconds by which the start of the validity period is backdated, to tolerate clock skew.
 const BACKDATE_SECONDS: i64 = 5 * 60;
 const DAY: i64 = 86_400;
-
-/// A newly issued certificate and its private key.
-pub struct IssuedCertificate {
-    /// PEM-encoded certificate.
-    pub certificate: String,
-    /// PEM-encoded private key (PKCS #8).
-    pub key: String,
-    /// Names, identity URIs and validity period parsed from the certificate.
-    pub identity: Identity,
-}
 
 /// Creates a self-signed CA certificate that is valid for `days` days.
 pub fn create_ca(name: &str, days: u32) -> Outcome<IssuedCertificate> {

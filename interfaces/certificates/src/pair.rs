@@ -8,14 +8,23 @@ use std::path::{Path, PathBuf};
 
 use anneal_atomic_file::{AtomicFile, Durability, Options};
 use anneal_output::exit::{Failure, Outcome};
-
-use crate::authority::IssuedCertificate;
+use anneal_store::network::certificate::Identity;
 
 /// Owner-only permissions, because read access to a private key is enough to impersonate its
 /// subject.
 const KEY_MODE: u32 = 0o600;
 const CERTIFICATE_MODE: u32 = 0o644;
 const DIRECTORY_MODE: u32 = 0o700;
+
+/// A newly issued certificate and its private key.
+pub struct IssuedCertificate {
+    /// PEM-encoded certificate.
+    pub certificate: String,
+    /// PEM-encoded private key (PKCS #8).
+    pub key: String,
+    /// Names, identity URIs and validity period parsed from the certificate.
+    pub identity: Identity,
+}
 
 /// Paths of a certificate and its private key. The files may not exist yet.
 #[derive(Debug, Clone, PartialEq, Eq)]

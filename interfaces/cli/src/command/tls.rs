@@ -5,9 +5,9 @@ mod show;
 
 use std::path::{Path, PathBuf};
 
-use anneal_certificates::authority::{self, Authority, IssuedCertificate};
+use anneal_certificates::authority::{self, Authority};
 use anneal_certificates::host::Host;
-use anneal_certificates::pair::CertificateFiles;
+use anneal_certificates::pair::{CertificateFiles, IssuedCertificate};
 use anneal_certificates::subject::{self, CA_FILE_STEM, CertificateSubject, ROLES};
 use anneal_certificates::{describe, now, pem};
 use anneal_node::submit;
