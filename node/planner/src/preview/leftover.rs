@@ -333,7 +333,7 @@ fn pending_adoptions_after(
         }
         let is_pending = resource.import.is_some_and(|import| import.is_leftover());
         if let Some(definition) = definition
-            && select(&resource.name, is_pending)
+            && select(resource.name, is_pending)
         {
             let policy = resource
                 .desired
