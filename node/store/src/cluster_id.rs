@@ -43,6 +43,11 @@ pub fn descends_from(id: &str, ancestor: &str) -> bool {
     rest.is_some_and(|rest| rest.starts_with(SEPARATOR))
 }
 
+/// Returns whether both clusters are, or were re-bootstrapped from, the same original cluster.
+pub fn have_same_origin(id: &str, other: &str) -> bool {
+    id.split(SEPARATOR).next() == other.split(SEPARATOR).next()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -130,6 +130,41 @@ resources:
 }
 
 #[test]
+fn adopt_takes_a_file_only_from_a_lost_cluster_and_only_as_planned() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (dir, file) = (directory.path(), directory.path().join("notes"));
+    for name in ["old", "new"] {
+        let text = format!(
+            "heat_template_version: 2021-04-16
+resources:
+  notes: {{ type: Anneal::File, properties: {{ path: {file:?}, content: {name} }} }}
+"
+        );
+        fs::create_dir(dir.join(name)).expect("a directory");
+        fs::write(dir.join(name).join("shop.yaml"), text).expect("a template");
+    }
+    let run = |name: &str, line: &str, is_ok: bool, content: &str| {
+        let mut anneal = crate::program::command();
+        anneal.env("ANNEAL_HOST_DIR", dir.join("host"));
+        let output = anneal.current_dir(dir.join(name)).args(line.split(' '));
+        let output = output.output().expect("the binary starts");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert_eq!(output.status.success(), is_ok, "{line}: {text}");
+        let found = fs::read_to_string(&file).unwrap_or_default();
+        assert_eq!(found, content, "{line}: {text}");
+        text
+    };
+    run("new", "plan shop.yaml --adopt --out saved", true, "");
+    run("old", "up shop.yaml", true, "old");
+    let stale = run("new", "apply saved --yes", false, "old");
+    assert!(stale.contains("the plan is stale"), "{stale}");
+    let refused = run("new", "up shop.yaml --adopt", false, "old");
+    assert!(refused.contains("belongs to another cluster"), "{refused}");
+    fs::remove_dir_all(dir.join("old/.anneal")).expect("the cluster's data");
+    run("new", "up shop.yaml --adopt", true, "new");
+}
+
+#[test]
 fn up_adopt_recovers_objects_of_lost_cluster() {
     let directory = tempfile::tempdir().expect("a directory");
     let dir = directory.path();

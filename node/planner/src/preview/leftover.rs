@@ -268,8 +268,8 @@ impl LeftoverSearch {
             });
             let doubt = found.inconclusive.get(&resource.name).map(|reason| {
                 format!(
-                    "could not check whether the lost cluster already created this object: \
-                     {reason}"
+                    "could not check whether the lost cluster already created this object, which \
+                     would then be reused: {reason}"
                 )
             });
             let remarks = Vec::from_iter(risk.into_iter().chain(doubt));

@@ -18,7 +18,8 @@ use anneal_statemachine::digest::value_digest;
 use anneal_statemachine::id::{InstanceId, StackId};
 use anneal_statemachine::row::Action;
 use anneal_statemachine::view::AssignmentView;
-use anneal_store::{cluster_id::id_at_creation, replica::Replica};
+use anneal_store::cluster_id::{have_same_origin, id_at_creation};
+use anneal_store::replica::Replica;
 use futures_util::FutureExt;
 
 use super::call::{ProviderOperation, wait_for_abort};
@@ -91,7 +92,7 @@ async fn check_create<'o>(
     let Ok(Some(occupant)) = prepared.provider.occupant(ctx, request).await else {
         return Ok(operation);
     };
-    match ownership_conflict(shared, prepared, scopes, &occupant, importing) {
+    match ownership_conflict(shared, prepared, scopes, &occupant, operation) {
         Some(conflict) => Err(conflict),
         None => Ok(operation),
     }
@@ -103,7 +104,7 @@ fn ownership_conflict(
     request: &ProviderRequest,
     scopes: &Scopes,
     occupant: &Occupant,
-    importing: bool,
+    operation: ProviderOperation<'_>,
 ) -> Option<ActionResult> {
     let (surroundings, id) = (&shared.env, &occupant.physical_id);
     let tag = occupant.tagged_by.as_deref().and_then(parse_tag);
@@ -130,8 +131,14 @@ fn ownership_conflict(
         ),
         None => {
             // An object tagged by another cluster is a conflict, unless this is an explicit import.
-            // An import shows that the operator wants to move the object to this cluster.
-            let (cluster, _) = tag.filter(|tag| !is_local(tag) && !importing)?;
+            // An import shows that the operator wants to move the object to this cluster. A restore
+            // replaces the old cluster, even if the old data directory remains.
+            let may_take = |cluster: &str| match operation {
+                ProviderOperation::Import(..) => true,
+                ProviderOperation::Adopt(..) => have_same_origin(&surroundings.cluster_id, cluster),
+                _ => false,
+            };
+            let (cluster, _) = tag.filter(|tag| !is_local(tag) && !may_take(tag.0))?;
             let data_dir = data_dir_of(&surroundings.host_dir, cluster)?;
             let (stack, resource) = (
                 &request.snapshot.stack_name,
@@ -140,7 +147,8 @@ fn ownership_conflict(
             let message = format!(
                 "{id} belongs to another cluster (data directory {}), and was left unchanged. If \
                  that cluster no longer manages the object, run `anneal apply --stack {stack} \
-                 --import {resource}={id}`",
+                 --import {resource}={id}`. If that cluster is lost, move its data directory \
+                 away, and pass --adopt",
                 data_dir.display()
             );
             (message, false)

@@ -165,7 +165,7 @@ impl Apply {
         let session = ctx.open(Purpose::ChangeThenExecute).await?;
         let outcome = async {
             check_cluster(&session, &saved.cluster_id, path).await?;
-            let plan = recompute(&session, &request, saved.header.plan_id()).await?;
+            let plan = recompute(&session, &request, &saved).await?;
             match self
                 .execution
                 .review(ctx, &session, &mut request, plan, None)
@@ -214,12 +214,15 @@ pub(super) async fn check_cluster(session: &Session, expected_id: &str, path: &P
     ))
 }
 
-/// Plans again from the inputs of a saved plan. Fails if the new plan's id differs from `id`, which
-/// means that the saved plan is stale.
-async fn recompute(session: &Session, request: &PlanRequest, id: &str) -> Outcome<ComputedPlan> {
+/// Plans again from the inputs of a saved plan. Fails if the `saved` plan is stale.
+async fn recompute(
+    session: &Session,
+    request: &PlanRequest,
+    saved: &file::SavedPlan,
+) -> Outcome<ComputedPlan> {
     let fetched = session.unless_interrupted(request.fetch(&session.client));
     match fetched.await? {
-        Ok(plan) if plan.summary.plan_id == id => Ok(plan),
+        Ok(plan) if saved.matches(&plan) => Ok(plan),
         Ok(_) | Err(Error::NotFound(_)) => Err(stale_plan(request.stack())),
         Err(error) => Err(with_sources(error, &request.sources())),
     }

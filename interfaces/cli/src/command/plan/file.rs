@@ -18,15 +18,15 @@ use anneal_tfconfig::origin::Premise;
 use bytes::Bytes;
 use prost::Message;
 
-use super::request::PlanRequest;
+use super::request::{ComputedPlan, PlanRequest};
 use crate::exit::{Failure, Outcome};
 
 const FORMAT: &str = "1";
 
 /// A plan and its inputs. Only the cluster that computed the plan can apply it.
 ///
-/// Field numbers are part of the file format. Fields 3 and 4 are used only for a template, and
-/// fields 6 and above only for a Terraform configuration.
+/// Field numbers are part of the file format. Fields 3, 4 and 30 are used only for a template, and
+/// the other fields from 6 only for a Terraform configuration.
 #[derive(Message)]
 pub(super) struct SavedPlan {
     #[prost(string, tag = "1")]
@@ -71,6 +71,9 @@ pub(super) struct SavedPlan {
     pub(super) providers: Vec<String>,
     #[prost(bool, tag = "21")]
     pub(super) has_local_effects: bool,
+    /// The resources that take over an existing object. The plan's id does not cover the search.
+    #[prost(string, repeated, tag = "30")]
+    adopted: Vec<String>,
 }
 
 #[derive(Message)]
@@ -169,9 +172,24 @@ pub(super) fn read(path: &Path) -> Outcome<SavedPlan> {
     SavedPlan::decode(data.slice_ref(body)).map_err(|_| damaged())
 }
 
+fn adopted(plan: &ComputedPlan) -> Vec<String> {
+    let reused = (plan.resources.iter()).filter(|resource| resource.action == "take_back");
+    reused.map(|resource| resource.name.clone()).collect()
+}
+
 impl SavedPlan {
-    pub(super) fn of_template(cluster_id: String, plan_id: &str, plan: &PlanRequest) -> Self {
-        let (submission, options) = (&plan.submission, &plan.options);
+    /// Returns whether `plan`, computed again from the saved inputs, is still the saved plan.
+    pub(super) fn matches(&self, plan: &ComputedPlan) -> bool {
+        plan.summary.plan_id == self.header.plan_id()
+            && (!self.header.adopt || adopted(plan) == self.adopted)
+    }
+
+    pub(super) fn of_template(
+        cluster_id: String,
+        plan: &ComputedPlan,
+        request: &PlanRequest,
+    ) -> Self {
+        let (submission, options) = (&request.submission, &request.options);
         let parameter = |(name, value)| v1::Parameter { name, value };
         let import = |(resource, physical_id)| v1::Import {
             resource,
@@ -190,7 +208,7 @@ impl SavedPlan {
                     .cloned()
                     .map(parameter)
                     .collect(),
-                plan_id: Some(plan_id.to_owned()),
+                plan_id: Some(plan.summary.plan_id.clone()),
                 imports: options.submit.imports.iter().cloned().map(import).collect(),
                 adopt: options.submit.adopt,
                 tags: options.submit.tags.clone().map(|tags| v1::Tags { tags }),
@@ -200,6 +218,7 @@ impl SavedPlan {
                 replace: options.replace.clone(),
                 ..Default::default()
             },
+            adopted: adopted(plan),
             template: Some((&submission.document).into()),
             environments: submission.environments.iter().map(Into::into).collect(),
             files: submission.files.iter().map(Into::into).collect(),

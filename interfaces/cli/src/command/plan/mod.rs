@@ -137,8 +137,8 @@ async fn save_and_print(
     let plan = request.compute(session).await?;
     let (has_changes, deleted) = (plan.has_changes(), plan.summary.delete);
     if let Some(path) = out {
-        let (cluster_id, plan_id) = (cluster_id(session).await?, &plan.summary.plan_id);
-        file::write(path, &SavedPlan::of_template(cluster_id, plan_id, request))?;
+        let cluster_id = cluster_id(session).await?;
+        file::write(path, &SavedPlan::of_template(cluster_id, &plan, request))?;
     }
     let printed = request.print(ctx, plan).and_then(|()| match out {
         Some(path) if ctx.format() == OutputFormat::Table => {
