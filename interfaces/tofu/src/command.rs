@@ -47,6 +47,8 @@ pub struct Init {
     pub backend: bool,
     /// `-migrate-state` or `-force-copy`.
     pub migrate_state: bool,
+    /// `-reconfigure`, which accepts a change of backend.
+    pub reconfigure: bool,
 }
 
 /// Arguments of `plan`.

@@ -10,8 +10,10 @@ pub const NOTHING_TO_DESTROY: &str = "No changes. No objects need to be destroye
 pub const NO_OUTPUTS: &str = "Warning: No outputs found\n\nThe state has no outputs. An `output` \
     block gets its value from the next apply.\n";
 
-pub const NO_LOCK: &str = "There is no lock to release. Anneal rejects a stale plan instead of \
-    locking the state,\nso an interrupted command never blocks the next one.\n";
+pub const NO_LOCK: &str = "A stack has no lock, so nothing was released. Anneal rejects a stale \
+    plan instead,\nso an interrupted command never blocks the next one. A stack that publishes its \
+    state\nrecovers its own lock of the backend. Only the real OpenTofu or Terraform breaks a \
+    backend's lock.\n";
 
 /// Returns the last line of `init`.
 pub fn initialized(mode: Mode) -> String {

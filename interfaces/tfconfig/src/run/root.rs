@@ -90,14 +90,15 @@ pub fn state_location(invocation: &Invocation) -> Option<StateLocation> {
 }
 
 /// Returns a digest that changes when the backend's settings select other states. The digest is
-/// empty if the settings are not known yet.
+/// empty without a `backend` block, or if the settings are not known yet.
 ///
 /// Blocks, and changes the working directory of the process to the root module.
 pub fn backend_digest(invocation: &Invocation) -> String {
     let digest = || {
         let mut session = enter(invocation).ok()?;
         session.identity.workspace = DEFAULT_WORKSPACE.into();
-        Some(session.identify(false).ok()?.state_digest())
+        let identity = session.identify(false).ok()?;
+        identity.backend.is_some().then(|| identity.state_digest())
     };
     evaluate(invocation, digest).unwrap_or_default()
 }

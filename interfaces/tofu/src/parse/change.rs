@@ -43,6 +43,7 @@ pub(super) fn init(flags: &mut Flags) -> Outcome<Init> {
     let backend = flags.switch("backend")?.or(flags.switch("cloud")?) != Some(false);
     native.push(format!("--backend={backend}"));
     Ok(Init {
+        reconfigure: native.iter().any(|flag| flag == "--reconfigure"),
         native,
         backend,
         migrate_state: flags.is_set("migrate-state")? | flags.is_set("force-copy")?,

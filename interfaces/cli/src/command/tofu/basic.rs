@@ -21,14 +21,17 @@ impl Tofu<'_> {
         configuration::invocation(self.ctx, Path::new("."), &self.variables, limits)
     }
 
+    pub(super) fn backend_digest(&self) -> String {
+        block_in_place(|| run::backend_digest(&self.invocation()))
+    }
+
     pub(super) async fn init(&self, init: &Init) -> Outcome {
         if !run::is_configuration(Path::new(".")) {
             return print("The directory has no configuration files, so nothing was installed.\n");
         }
         self.run_native("init", ".", &init.native).await?;
         if init.backend {
-            let backend = block_in_place(|| run::backend_digest(&self.invocation()));
-            migration::record(self.mode.program, &backend, init.migrate_state)?;
+            migration::record(self.mode.program, &self.backend_digest(), init)?;
         }
         print(&text::initialized(self.mode))
     }

@@ -48,6 +48,9 @@ pub(crate) async fn run(ctx: &CliContext, invocation: Invocation) -> Outcome {
     if needs_variables && mode.input {
         tofu.ask_for_variables().await?;
     }
+    if needs_variables || matches!(invocation.command, Command::Edit(_)) {
+        anneal_tofu::migration::check(mode.program, || tofu.backend_digest())?;
+    }
     match invocation.command {
         Command::Help(name) => print(&anneal_tofu::help(mode.program, name.as_deref())),
         Command::Version => print(&anneal_tofu::version::text(mode)),
