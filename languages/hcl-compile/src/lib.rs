@@ -42,6 +42,7 @@ pub use encode::is_hcl_body;
 pub use evaluator::{HclEvaluator, output_references, output_value};
 pub use record::InstanceRecord;
 pub use stack::{
-    Compilation, CompileOptions, LANGUAGE, compile, compile_destroy, compile_import,
-    compile_refresh, constant_output, is_auxiliary,
+    Barrier, Compilation, CompileOptions, CompiledInterior, LANGUAGE, compile, compile_destroy,
+    compile_import, compile_refresh, condition_provider, constant_output, input_digests,
+    is_auxiliary,
 };

@@ -12,7 +12,7 @@ use anneal_hcl_value::{Path, Value};
 
 use crate::builtin::mark_outputs;
 use crate::coverage::{Coverage, DeferralReason, keep_dependencies};
-use crate::interior::Interior;
+use crate::interior::{Interior, Omitted};
 use crate::providers::ProviderInstance;
 use crate::state::State;
 
@@ -77,6 +77,8 @@ pub struct Plan {
     /// The part of each module that an incremental plan can skip. Empty unless
     /// [`Options::omitted`](crate::Options::omitted) is set.
     pub interiors: BTreeMap<ModulePath, Interior>,
+    /// The interiors that the plan skipped. No other field lists their instances.
+    pub omitted: Arc<Omitted>,
 }
 
 /// An object that an earlier apply has replaced, but not yet deleted.

@@ -34,7 +34,7 @@ pub use changes::{
     OutputChange, Plan, ResourceChange,
 };
 pub use coverage::{Coverage, DeferralReason};
-pub use interior::{Input, InputName, Interior, Omitted};
+pub use interior::{Input, InputName, Interior, Omitted, OmittedInstance, OmittedModule};
 pub use late::{LateError, LateRequest, LateTarget};
 pub use options::{AppliedConfigs, ConfiguredInstance, Context, Options};
 pub use provider_function::call_provider_function;

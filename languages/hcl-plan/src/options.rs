@@ -52,10 +52,10 @@ pub struct Options {
     /// deletion.
     pub applied: Option<Arc<dyn AppliedConfigs>>,
     /// If set, enables incremental planning, and lists the module instances that the caller expects
-    /// to be unchanged. The plan skips the blocks in those instances that nothing else depends on,
-    /// and fills in [`Plan::interiors`](crate::Plan::interiors). Cannot be combined with `targets`,
+    /// to be unchanged. The plan skips the [interior](crate::Interior) of those instances, and
+    /// fills in [`Plan::interiors`](crate::Plan::interiors). Cannot be combined with `targets`,
     /// `replace` or `destroy`.
-    pub omitted: Option<Omitted>,
+    pub omitted: Option<Arc<Omitted>>,
     /// The provider configurations with which stored objects were last applied. The plan uses these
     /// only to delete or forget an object whose provider instance is no longer declared.
     pub stored_providers: BTreeMap<ProviderInstance, Value>,

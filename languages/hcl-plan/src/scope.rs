@@ -1,6 +1,7 @@
 //! The values computed so far, and the scope through which expressions read them.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use anneal_hcl_config::Repetition;
 use anneal_hcl_config::address::{InstanceKey, ModuleInstance};
@@ -11,6 +12,7 @@ use anneal_hcl_value::{Marks, Type, Value};
 
 use crate::expansion::{Item, collect};
 use crate::graph::{Graph, ModuleId, NodeId, ROOT, Referent, unavailable_name};
+use crate::interior::OmittedModule;
 use crate::provider_function::call_provider_function;
 
 /// Identifies one instance of a module, such as `module.a[0]`, by its indexes.
@@ -34,9 +36,9 @@ pub(crate) struct ExpandedModule {
     /// parent.
     pub(crate) parent: Site,
     pub(crate) item: Item,
-    /// Whether an incremental plan assumes that this module instance is unchanged. If so, the plan
-    /// skips the pure blocks that the rest of the plan does not need. See `crate::interior`.
-    pub(crate) is_omitted: bool,
+    /// Set if an incremental plan assumes that this module instance is unchanged, and skips its
+    /// interior. See `crate::interior`.
+    pub(crate) omitted: Option<Arc<OmittedModule>>,
 }
 
 /// The results of the nodes that are already evaluated.
@@ -63,7 +65,7 @@ impl Values {
             address: ModuleInstance::root(),
             parent: Site::ROOT,
             item: Item::default(),
-            is_omitted: false,
+            omitted: None,
         });
         Self {
             instances,

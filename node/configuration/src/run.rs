@@ -32,6 +32,7 @@ use anneal_terraform::FileAccess;
 use serde_json::Value as Json;
 
 use self::changes::Changes;
+use self::incremental::StoredAttributes;
 use crate::applied::Applied;
 use crate::data_sources::{Recorder, Results};
 use crate::directory::WorkingDirectory;
@@ -129,7 +130,9 @@ impl Run<'_> {
         let ephemeral = late::ephemeral_variables(&loaded);
         record.set_ephemeral_variables(&ephemeral, reviewed)?;
 
-        let (mut state, plugins, programs) = self.start(&loaded.config, &host, stored, &record)?;
+        let attributes = StoredAttributes::new(stored, self.unchanged_modules());
+        let (mut state, plugins, programs) =
+            self.start(&loaded.config, &host, (stored, &attributes), &record)?;
         diagnostics.extend_from_slice(plugins.warnings());
         diagnostics.extend(stored.unknown_deletions());
         let no_results = Results::new();
@@ -172,6 +175,14 @@ impl Run<'_> {
         diagnostics.extend(found.into_iter().chain(sources.take_warnings()));
         let plan = plan.filter(|_| !has_errors(diagnostics));
         let mut plan = plan.ok_or_else(Diagnostics::new)?;
+        record.run.data_sources = recorder.results.take();
+        // If planning has to be retried, the next attempt reuses the data source results. Pass no
+        // results if there were warnings, because only a real read reports the warnings again.
+        let reads = (!has_warnings).then_some(&record.run.data_sources);
+        let checked = match self.check_inputs(&session, (&plan, &attributes), &record, reads) {
+            Ok(checked) => checked,
+            Err(retry) => return Ok(Attempt::Incomplete(retry)),
+        };
         // Planning can take minutes, so a check before it would miss more writes.
         if !self.is_display_only {
             record.run.overwritten = publishing.check_backend(self.request, &plan)?;
@@ -194,20 +205,12 @@ impl Run<'_> {
         }
         record.run.sources = sources.digest(&record.seed());
         record.run.files = host.digests();
-        record.run.data_sources = recorder.results.take();
-        // If planning has to be retried, the next attempt reuses the data source results in
-        // `reads`. Pass no results if there were warnings, because only a real read reports the
-        // warnings again.
-        let reads = if has_warnings {
-            &no_results
-        } else {
-            &record.run.data_sources
+        let reads = (!has_warnings).then_some(&record.run.data_sources);
+        let compiled = (&plan, &checked, changes.as_ref());
+        let unchanged = match self.check_definitions(&session, compiled, &record, reads) {
+            Ok(modules) => modules,
+            Err(retry) => return Ok(Attempt::Incomplete(retry)),
         };
-        let unchanged =
-            match self.check_interiors(&session, (&plan, changes.as_ref()), &record, reads) {
-                Ok(modules) => modules,
-                Err(retry) => return Ok(Attempt::Incomplete(retry)),
-            };
         if let Some(changes) = &changes {
             record.set_changes(&plan, &changes.instances, stored, reviewed);
         }
@@ -234,7 +237,7 @@ impl Run<'_> {
             );
             plan.mark_copied_secrets();
             plan.imports_state = self.request.terraform_state.is_some();
-            let omits_instances = self.omitted_instances() > 0;
+            let omits_instances = plan.omitted.instances > 0;
             document = document::write(
                 self.configuration,
                 context,
@@ -288,7 +291,7 @@ impl Run<'_> {
         &self,
         config: &Config,
         host: &TrackingHost,
-        stored: &Stored<'_>,
+        (stored, attributes): (&Stored<'_>, &StoredAttributes<'_>),
         record: &Record,
     ) -> Result<(State, Plugins, PluginBuilds), Failure> {
         let policy = self.request.policy;
@@ -312,7 +315,7 @@ impl Run<'_> {
                 let context = self.context(config, &plugins, host);
                 state_import::read(bytes, stored, self.configuration, context)?
             }
-            None => stored.state()?,
+            None => stored.state_with(attributes)?,
         };
         namespace::check_state(policy, &state)?;
         let mut earlier = stored.programs(&state);
@@ -420,7 +423,7 @@ impl Run<'_> {
             observed_ms: observed_ms.unwrap_or_default(),
             ..document::counts(plan, &changes.instances)
         };
-        summary.unchanged += self.omitted_instances() as u64;
+        summary.unchanged += plan.omitted.instances as u64;
         let outputs = changes.deferred_outputs.iter();
         (summary.deferred).extend(outputs.map(|name| format!("output.{name}")));
         let new_host = (changes.pins_deletions || self.directory.lost_on().is_some())

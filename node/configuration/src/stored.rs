@@ -75,6 +75,11 @@ impl<'a> Stored<'a> {
     /// types later, in `assign_types`. An instance whose create has not returned an object is left
     /// out, so that the plan shows the create again.
     pub(crate) fn state(&self) -> Result<State, Diagnostic> {
+        self.state_with(self)
+    }
+
+    /// Like [`Self::state`], but the outputs read their resources from `attributes`.
+    pub(crate) fn state_with(&self, attributes: &dyn Lookup) -> Result<State, Diagnostic> {
         let mut state = State::default();
         for (address, instance) in self.managed().filter(|it| !it.1.private.is_empty()) {
             let object = state_object(instance).map_err(|reason| {
@@ -84,7 +89,7 @@ impl<'a> Stored<'a> {
             state.resources.insert(address, object);
         }
         for (name, body) in &self.stack.outputs {
-            let value = output_value(body, self).ok();
+            let value = output_value(body, attributes).ok();
             if let Some(value) = value.filter(|it| it.is_wholly_known() && !it.is_null()) {
                 let (value, marks) = value.unmark_deep();
                 (state.outputs).insert(name.as_str().into(), value.with_marks(marks));

@@ -10,15 +10,24 @@ use super::{
     testbed::{ClusterFlags, Testbed, at_least_one},
 };
 
-/// Number of instances in each module, and in the small baseline configuration.
-const MODULE_SIZE: usize = 100;
+/// The outputs that `--outputs` adds to the root module and to the child module.
+const OUTPUTS: (&str, &str) = (
+    "output \"ids\" { value = module.part[*].id }\n",
+    "output \"id\" { value = terraform_data.item[0].id }\n",
+);
 
 /// Options for `bench modules`.
 #[derive(Args, Clone, Debug)]
 pub struct Flags {
-    /// Number of instances in the large configuration, rounded up to modules of 100
+    /// Number of instances in the large configuration, rounded up to whole modules
     #[arg(long, default_value_t = 100_000, value_parser = at_least_one())]
     resources: usize,
+    /// Number of instances in each module, and in the small configuration
+    #[arg(long, default_value_t = 100, value_parser = at_least_one())]
+    module_size: usize,
+    /// Give each module an `id` output, and list all ids in a root output
+    #[arg(long)]
+    outputs: bool,
     /// Number of changes to apply to each configuration
     #[arg(long, default_value_t = 7, value_parser = at_least_one())]
     times: usize,
@@ -36,12 +45,15 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     let host = tempfile::tempdir().map_err(|error| error.to_string())?;
     let variables = vec![("ANNEAL_HOST_DIR".into(), host.path().display().to_string())];
     let testbed = Testbed::with_variables(variables, &ClusterFlags::new(1, flags.time_limit))?;
+    let module_size = flags.module_size;
     let stacks = [
         ("small", 1),
-        ("large", flags.resources.div_ceil(MODULE_SIZE)),
+        ("large", flags.resources.div_ceil(module_size)),
     ];
+    let (root_output, child_output) = if flags.outputs { OUTPUTS } else { ("", "") };
     let apply = |(name, modules): (&str, usize), changes: usize| {
-        testbed.write_file(&format!("{name}/main.tf"), &root_module(modules, changes))?;
+        let source = root_module(modules, changes) + root_output;
+        testbed.write_file(&format!("{name}/main.tf"), &source)?;
         let elapsed = testbed.timed_with_wait(&["apply", name, "--yes"])?;
         Ok::<_, String>(elapsed.as_secs_f64() * 1e3)
     };
@@ -49,7 +61,8 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     for stack @ (name, _) in stacks {
         let directory = testbed.dir().join(name).join("part");
         fs::create_dir_all(directory).map_err(|error| error.to_string())?;
-        testbed.write_file(&format!("{name}/part/main.tf"), &child_module())?;
+        let source = child_module(module_size) + child_output;
+        testbed.write_file(&format!("{name}/part/main.tf"), &source)?;
         apply(stack, 0)?;
         first.push(apply(stack, 1)?);
     }
@@ -73,13 +86,13 @@ pub fn run(flags: &Flags) -> Result<(), String> {
             .zip(median(&millis[0]))
             .map(|(this, small)| this / small);
         let (size, first) = (
-            (modules * MODULE_SIZE).to_string(),
+            (modules * module_size).to_string(),
             figure(Some(first[at]), 1),
         );
         println!("{}", row(&[size, first, figure(this, 1), figure(ratio, 2)]));
     }
     println!(
-        "\nEach change updates the {MODULE_SIZE} `terraform_data` instances of one module. Times \
+        "\nEach change updates the {module_size} `terraform_data` instances of one module. Times \
          run from CLI startup until convergence. The first change includes a full plan."
     );
     Ok(())
@@ -99,12 +112,12 @@ fn root_module(modules: usize, changes: usize) -> String {
     )
 }
 
-fn child_module() -> String {
+fn child_module(size: usize) -> String {
     format!(
         r#"variable "release" {{}}
 
 resource "terraform_data" "item" {{
-  count = {MODULE_SIZE}
+  count = {size}
   input = "${{var.release}}-${{count.index}}"
 }}
 "#

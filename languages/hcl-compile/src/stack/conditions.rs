@@ -10,8 +10,8 @@ use anneal_definition::order::dependency_names;
 use anneal_definition::{CompiledResource, Definition, Fragment, Meta};
 use anneal_hcl_config::Condition;
 use anneal_hcl_config::address::{
-    InstanceKey, ModuleInstance, ModulePath, ProviderAddress, ProviderConfigAddress,
-    ResourceAddress, ResourceMode,
+    InstanceAddress, InstanceKey, ModuleInstance, ModulePath, ProviderAddress,
+    ProviderConfigAddress, ResourceAddress, ResourceMode,
 };
 use anneal_hcl_plan::{CheckStatus, ProviderInstance};
 use anneal_hcl_value::{Type, Value};
@@ -30,7 +30,7 @@ const TYPE_NAME: &str = "terraform_condition";
 /// Name suffixes of the generated resources that check conditions. For example,
 /// `aws_vpc.main:precondition` checks the preconditions of `aws_vpc.main`.
 const PRECONDITION: &str = ":precondition";
-const POSTCONDITION: &str = ":postcondition";
+pub(super) const POSTCONDITION: &str = ":postcondition";
 const VALIDATION: &str = ":validation";
 
 static BUILTIN: LazyLock<ProviderInstance> = LazyLock::new(|| ProviderInstance {
@@ -41,6 +41,11 @@ static BUILTIN: LazyLock<ProviderInstance> = LazyLock::new(|| ProviderInstance {
     },
     key: InstanceKey::None,
 });
+
+/// Returns the provider of the helper resources that the compiler generates.
+pub fn condition_provider() -> &'static ProviderInstance {
+    &BUILTIN
+}
 
 /// Returns whether `name` belongs to a helper resource that the compiler generated, such as
 /// `a.b:precondition`. A helper has no Terraform address, and manages no real object.
@@ -123,7 +128,10 @@ impl<'a> Compiler<'a> {
                 let Some(check) = self.auxiliary(name, checks)? else {
                     continue;
                 };
-                if needed_names(&check).all(|name| resources.contains_key(name)) {
+                let exists = |name: &str| {
+                    resources.contains_key(name) || self.dependencies.is_exported(name)
+                };
+                if needed_names(&check).all(exists) {
                     let inside = |it: &&Instance<'a>| {
                         users.is_some_and(|users| it.address.module.starts_with(users))
                     };
@@ -216,20 +224,58 @@ impl<'a> Compiler<'a> {
             .transpose()
     }
 
-    /// Adds the barriers that the compiled resources depend on. A barrier is a no-op resource that
-    /// waits for all instances of a block. It is built as a condition resource with an empty list
-    /// of checks.
+    /// Adds the barriers that the compiled and the skipped resources depend on. A barrier is a
+    /// no-op resource that waits for all instances of a block. It is built as a condition resource
+    /// with an empty list of checks.
     pub(super) fn barriers(
         &mut self,
         resources: &mut BTreeMap<String, CompiledResource>,
     ) -> Result<(), Obstacle> {
+        let omitted = self.options.omitted_barriers.iter();
+        let omitted = Vec::from_iter(omitted.map(|barrier| self.dependencies.barrier(barrier)));
         let mut barriers = std::mem::take(&mut self.dependencies.barriers);
         let needed = resources.values().flat_map(needed_names);
+        let needed = needed.chain(omitted.iter().map(String::as_str));
         for (name, members) in Vec::from_iter(needed.filter_map(|name| barriers.remove_entry(name)))
         {
             resources.insert(name.clone(), self.condition(name, Vec::new(), members)?);
         }
         Ok(())
+    }
+
+    /// Postconditions of a resource `X` are checked by a generated resource, `X:postcondition`.
+    /// Adds that resource to the `depends_on` of everything that depends on `X`. Also sorts and
+    /// deduplicates every `depends_on` list.
+    pub(super) fn await_postconditions(&self, resources: &mut BTreeMap<String, CompiledResource>) {
+        let checked = resources
+            .keys()
+            .filter_map(|name| name.strip_suffix(POSTCONDITION));
+        let checked: BTreeSet<String> = checked.map(str::to_owned).collect();
+        // An interior is skipped only if each of its instances with postconditions has a check.
+        let (config, omitted) = (self.context.config, &self.plan.omitted);
+        let omitted_blocks = BTreeSet::from_iter(omitted.blocks.iter().filter(|block| {
+            (config.resource(block)).is_some_and(|block| !block.lifecycle.postconditions.is_empty())
+        }));
+        let is_omitted_and_checked = |name: &str| {
+            !omitted_blocks.is_empty()
+                && !is_auxiliary(name)
+                && InstanceAddress::from_resource_name(name).is_some_and(|address| {
+                    omitted.modules.contains_key(&address.module)
+                        && omitted_blocks.contains(&address.config_resource())
+                })
+        };
+        for resource in resources.values_mut() {
+            let needed = needed_names(resource);
+            let needed =
+                needed.filter(|name| checked.contains(*name) || is_omitted_and_checked(name));
+            let checks = needed.map(|name| format!("{name}{POSTCONDITION}"));
+            let checks: Vec<_> = checks.filter(|name| *name != resource.name).collect();
+            if let Some(definition) = &mut resource.definition {
+                definition.depends_on.extend(checks);
+                definition.depends_on.sort_unstable();
+                definition.depends_on.dedup();
+            }
+        }
     }
 
     fn condition(
@@ -258,24 +304,4 @@ impl<'a> Compiler<'a> {
 
 fn needed_names(resource: &CompiledResource) -> impl Iterator<Item = &str> {
     resource.definition.iter().flat_map(dependency_names)
-}
-
-/// Postconditions of a resource `X` are checked by a generated resource, `X:postcondition`. Adds
-/// that resource to the `depends_on` of everything that depends on `X`. Also sorts and deduplicates
-/// every `depends_on` list.
-pub(super) fn await_postconditions(resources: &mut BTreeMap<String, CompiledResource>) {
-    let checked = resources
-        .keys()
-        .filter_map(|name| name.strip_suffix(POSTCONDITION));
-    let checked: BTreeSet<String> = checked.map(str::to_owned).collect();
-    for resource in resources.values_mut() {
-        let needed = needed_names(resource).filter(|name| checked.contains(*name));
-        let checks = needed.map(|name| format!("{name}{POSTCONDITION}"));
-        let checks: Vec<_> = checks.filter(|name| *name != resource.name).collect();
-        if let Some(definition) = &mut resource.definition {
-            definition.depends_on.extend(checks);
-            definition.depends_on.sort_unstable();
-            definition.depends_on.dedup();
-        }
-    }
 }

@@ -2,10 +2,11 @@
 //! already implies a dependency, so the list holds only the remaining dependencies.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use anneal_definition::{Reference, budget};
 use anneal_hcl_config::address::{
-    ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, ModulePath,
+    AbsResource, ConfigResource, InstanceAddress, ModuleInstance, ModulePath,
 };
 use anneal_hcl_config::{Config, Resource};
 use anneal_hcl_plan::Plan;
@@ -21,6 +22,14 @@ pub(super) const BARRIER: &str = ":barrier";
 /// wait for a single barrier resource instead, which turns N × M edges into N + M.
 const MAX_DIRECT_EDGES: usize = 10_000;
 
+/// Identifies a generated resource that waits for all instances of a block within a module
+/// instance.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Barrier {
+    block: ConfigResource,
+    module: ModuleInstance,
+}
+
 pub(super) struct Dependencies<'a> {
     config: &'a Config,
     plan: &'a Plan,
@@ -28,19 +37,17 @@ pub(super) struct Dependencies<'a> {
     /// instance.
     instances: BTreeMap<ConfigResource, Vec<&'a InstanceAddress>>,
     blocks_by_name: BTreeMap<String, ConfigResource>,
-    /// The names of the barriers created so far, by `(block, module instance)`. A barrier is a
-    /// generated resource that waits for all instances of the block within that module instance.
-    barrier_names: BTreeMap<(&'a ConfigResource, ModuleInstance), String>,
+    /// The block of each skipped instance that expressions can refer to, by resource name.
+    pub(super) exported: BTreeMap<Arc<str>, ConfigResource>,
+    /// The blocks whose skipped instances have been added to `instances`.
+    completed: BTreeSet<ConfigResource>,
+    /// The names of the barriers created so far.
+    barrier_names: BTreeMap<Barrier, String>,
     /// Maps each barrier's name to the names of the instances that it waits for. A barrier is a
     /// generated resource that lets dependents wait for many instances through a single edge.
     pub(super) barriers: BTreeMap<String, Vec<String>>,
-    /// The blocks whose `depends_on` cannot be computed for one module instance in isolation.
-    ///
-    /// Above `MAX_DIRECT_EDGES`, a block depends on a barrier resource instead of on individual
-    /// instances. The edges are counted across module instances, so a change in `module.a[0]` can
-    /// affect `depends_on` in `module.a[1]`. This set holds the blocks that use a barrier, or could
-    /// need a barrier after such a change.
-    pub(super) coupled: BTreeSet<ConfigResource>,
+    /// The barriers that the instances of each compiled resource wait for.
+    pub(super) awaited_barriers: BTreeMap<AbsResource, BTreeSet<Barrier>>,
 }
 
 impl<'a> Dependencies<'a> {
@@ -60,15 +67,21 @@ impl<'a> Dependencies<'a> {
             plan,
             instances,
             blocks_by_name,
+            exported: BTreeMap::new(),
+            completed: BTreeSet::new(),
             barrier_names: BTreeMap::new(),
             barriers: BTreeMap::new(),
-            coupled: BTreeSet::new(),
+            awaited_barriers: BTreeMap::new(),
         }
     }
 
     /// Returns the block of the instance with this resource name.
     pub(super) fn block_of(&self, name: &str) -> Option<&ConfigResource> {
-        self.blocks_by_name.get(name)
+        (self.blocks_by_name.get(name)).or_else(|| self.exported.get(name))
+    }
+
+    pub(super) fn is_exported(&self, name: &str) -> bool {
+        self.exported.contains_key(name)
     }
 
     /// Computes the `depends_on` list of the instance at `address`. Omits the instances in
@@ -90,9 +103,7 @@ impl<'a> Dependencies<'a> {
     ) -> Result<Vec<String>, Diagnostic> {
         let own = address.config_resource();
         let referenced: BTreeSet<&str> = references.iter().map(|it| &*it.resource).collect();
-        let narrowed = referenced
-            .iter()
-            .filter_map(|name| self.blocks_by_name.get(*name));
+        let narrowed = referenced.iter().filter_map(|name| self.block_of(name));
         let narrowed: BTreeSet<_> = narrowed.filter(|_| !is_late).cloned().collect();
         let mut names = BTreeSet::new();
         let mut visited = BTreeSet::new();
@@ -136,50 +147,91 @@ impl<'a> Dependencies<'a> {
         &mut self,
         address: &InstanceAddress,
         own: &ConfigResource,
-        needed: &'a ConfigResource,
+        needed: &ConfigResource,
     ) -> Vec<String> {
         let module = shared_module(&address.module, needed);
-        let mut unshared = address.module.steps()[module.steps().len()..].iter();
-        if unshared.any(|it| it.key != InstanceKey::None) && self.below(needed, &module).len() > 1 {
-            self.coupled.insert(own.clone());
+        if !self.needs_barrier(own, needed, &module) {
+            let instances = self.below(needed, &module).iter();
+            return instances
+                .map(|address| address.to_resource_name())
+                .collect();
         }
-        let (dependents, instances) = (self.below(own, &module).len(), self.below(needed, &module));
-        let names = || Vec::from_iter(instances.iter().map(|it| it.to_resource_name()));
-        if dependents.min(instances.len()) < 2 || dependents * instances.len() <= MAX_DIRECT_EDGES {
-            return names();
-        }
-        let key = (needed, module);
-        if let Some(name) = self.barrier_names.get(&key) {
-            self.coupled.insert(own.clone());
-            return vec![name.clone()];
-        }
-        // Create a barrier: a generated resource that waits for all the instances. Its name
-        // includes a hash of the instance names, so removing an instance creates a new barrier.
-        //
-        // A removed instance must be deleted after its dependents. The chain `dependent -> old
-        // barrier -> instance` enforces that order. Updating the barrier in place would break the
-        // chain.
-        let mut members = names();
-        members.sort_unstable();
-        let digest = Sha256::digest(members.join("\n"));
-        let digest = u64::from_be_bytes(std::array::from_fn(|at| digest[at]));
-        let name = format!("{}:{digest:016x}{BARRIER}", needed.resource);
-        self.barriers.insert(name.clone(), members);
-        self.coupled.insert(own.clone());
-        self.barrier_names.insert(key, name.clone());
+        let block = needed.clone();
+        let barrier = Barrier { block, module };
+        let name = self.barrier(&barrier);
+        let awaited = self.awaited_barriers.entry(address.abs_resource());
+        awaited.or_default().insert(barrier);
         vec![name]
     }
 
+    /// Returns whether direct dependencies of `own` on `needed` would add too many edges within
+    /// `module`.
+    pub(super) fn needs_barrier(
+        &mut self,
+        own: &ConfigResource,
+        needed: &ConfigResource,
+        module: &ModuleInstance,
+    ) -> bool {
+        let instances = self.below(needed, module).len();
+        if instances < 2 {
+            return false;
+        }
+        let dependents = self.below(own, module).len();
+        dependents >= 2 && dependents * instances > MAX_DIRECT_EDGES
+    }
+
+    /// Creates `barrier` if necessary, and returns its name. The name includes a hash of the
+    /// instance names, so removing an instance creates a new barrier.
+    ///
+    /// A removed instance must be deleted after its dependents. The chain `dependent -> old barrier
+    /// -> instance` enforces that order. Updating the barrier in place would break the chain.
+    pub(super) fn barrier(&mut self, barrier: &Barrier) -> String {
+        if let Some(name) = self.barrier_names.get(barrier) {
+            return name.clone();
+        }
+        let instances = self.below(&barrier.block, &barrier.module).iter();
+        let mut members = Vec::from_iter(instances.map(|address| address.to_resource_name()));
+        members.sort_unstable();
+        let digest = Sha256::digest(members.join("\n"));
+        let digest = u64::from_be_bytes(std::array::from_fn(|at| digest[at]));
+        let name = format!("{}:{digest:016x}{BARRIER}", barrier.block.resource);
+        self.barriers.insert(name.clone(), members);
+        self.barrier_names.insert(barrier.clone(), name.clone());
+        name
+    }
+
+    /// Returns the instances of `block` within `module`, including those that the plan skipped.
     pub(super) fn below(
-        &self,
+        &mut self,
         block: &ConfigResource,
         module: &ModuleInstance,
     ) -> &[&'a InstanceAddress] {
+        self.add_omitted(block, module);
         let steps = module.steps();
         let all = self.instances.get(block).map_or(&[][..], Vec::as_slice);
         let order = |other: &&InstanceAddress| other.module.steps()[..steps.len()].cmp(steps);
         let start = all.partition_point(|other| order(other).is_lt());
         &all[start..all.partition_point(|other| order(other).is_le())]
+    }
+
+    /// Adds the skipped instances of `block` to `instances`, if any can be within `module`. Adding
+    /// them all in advance would make every incremental plan cost as much as the stack is large.
+    fn add_omitted(&mut self, block: &ConfigResource, module: &ModuleInstance) {
+        let plan = self.plan;
+        let is_innermost = block.module.names().len() == module.steps().len();
+        if !plan.omitted.blocks.contains(block)
+            || (is_innermost && !plan.omitted.modules.contains_key(module))
+            || !self.completed.insert(block.clone())
+        {
+            return;
+        }
+        let interior = plan.interiors.get(&block.module);
+        let modules = interior.into_iter().flat_map(|interior| &interior.inputs);
+        let omitted = modules.filter_map(|(address, _)| plan.omitted.modules.get(address));
+        let omitted = omitted.flat_map(|module| module.instances_of(&block.resource));
+        let addresses = self.instances.entry(block.clone()).or_default();
+        addresses.extend(omitted.map(|instance| &instance.address));
+        addresses.sort_by(|a, b| a.module.steps().cmp(b.module.steps()));
     }
 
     /// Returns whether the `depends_on` of the block or of an enclosing module call names `needed`.

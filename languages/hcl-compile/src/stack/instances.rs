@@ -138,7 +138,7 @@ pub(super) fn with_dependents<'a>(
 
 /// Returns the schema of the block's resource type, and a placeholder object of that type in which
 /// every attribute is unknown.
-fn schema_and_estimate(
+pub(super) fn schema_and_estimate(
     context: Context<'_>,
     provider: &ProviderInstance,
     block: &Resource,
@@ -167,7 +167,7 @@ pub(super) fn unknown_object(schema: &Schema) -> Value {
 
 /// Copies marks, such as sensitivity, from each top-level attribute of `planned` to the same
 /// attribute of `unknown`, and returns the result. Marks on nested values are not copied.
-fn with_marks_of(unknown: &Value, planned: &Value) -> Value {
+pub(super) fn with_marks_of(unknown: &Value, planned: &Value) -> Value {
     if !planned.contains_marks() {
         return unknown.clone();
     }

@@ -29,10 +29,12 @@ use anneal_hcl_plan::{Action, Context, Plan, ProviderInstance};
 use anneal_hcl_syntax::Diagnostic;
 use serde_json::{Value as Json, json};
 
-pub use self::conditions::is_auxiliary;
+pub use self::conditions::{condition_provider, is_auxiliary};
+pub use self::dependencies::Barrier;
 use self::dependencies::{BARRIER, Dependencies};
 pub use self::edits::{compile_import, constant_output};
 use self::instances::Instance;
+pub use self::interiors::{CompiledInterior, input_digests};
 use self::providers::ProviderConfigs;
 use crate::data::to_plain;
 use crate::late::LATE_KEY;
@@ -70,6 +72,8 @@ pub struct CompileOptions {
     /// The providers of the instances that an incremental plan skipped. The stack must still
     /// include the hidden parameters that configure these providers.
     pub omitted_providers: BTreeSet<ProviderInstance>,
+    /// The barriers that the skipped instances wait for. The stack must still include them.
+    pub omitted_barriers: BTreeSet<Barrier>,
     /// The stored parameters that configure the providers of the objects that the plan deletes.
     pub deleting_providers: ParameterValues,
     /// Whether all engines run the provisioners of `removed` blocks. Older engines would skip them.
@@ -89,13 +93,9 @@ pub struct Compilation {
     pub deferred: BTreeMap<ConfigResource, String>,
     /// The planned outputs that cannot be compiled until more values are known.
     pub deferred_outputs: BTreeSet<String>,
-    /// A digest of the inputs of each module instance in [`Plan::interiors`], including the
-    /// instances that this plan skipped.
-    ///
-    /// An incremental plan may skip a module's "interior": pure blocks on which the rest of the
-    /// configuration does not depend. Skipping is safe if the digest, the plugins and the stored
-    /// objects are all unchanged, because the blocks would then compile to the same definitions.
-    pub interiors: BTreeMap<ModuleInstance, [u8; 32]>,
+    /// An entry for each module instance in [`Plan::interiors`] that a later plan may skip,
+    /// including the instances that this plan skipped.
+    pub interiors: BTreeMap<ModuleInstance, CompiledInterior>,
 }
 
 /// Compiles the part of a configuration that `plan` covers. The plan supplies the variables, the
@@ -168,12 +168,14 @@ fn compile_stack(
 ) -> Result<Compilation, Diagnostic> {
     let (instances, terms) = instances::collect(context, plan, &options.declared)?;
     let mut compiler = Compiler::new(context, plan, options, &instances, terms);
+    compiler.add_exported()?;
     let mut resources = compiler.instances(&instances)?;
     compiler
         .module_conditions(&instances, &mut resources)
         .map_err(rejection)?;
     compiler.barriers(&mut resources).map_err(rejection)?;
-    conditions::await_postconditions(&mut resources);
+    compiler.await_postconditions(&mut resources);
+    let interiors = compiler.compiled_interiors(&instances, &resources);
     let moved = compiler.moved();
     let mut retained = compiler.retained();
     retained.retain(|name| !moved.contains_key(name));
@@ -190,8 +192,9 @@ fn compile_stack(
         );
     }
     retained.retain(|name| !resources.contains_key(name));
-    let (outputs, deferred_outputs) =
-        compiler.outputs(&|name| resources.contains_key(name), &retained)?;
+    let exists =
+        |name: &str| compiler.dependencies.is_exported(name) || resources.contains_key(name);
+    let (outputs, deferred_outputs) = compiler.outputs(&exists, &retained)?;
     let compiled = Compiled {
         resources: sorted(resources.into_values().collect())?,
         outputs,
@@ -199,7 +202,7 @@ fn compile_stack(
         ..compiler.declaration()?
     };
     Ok(Compilation {
-        interiors: compiler.interior_digests(&compiled.resources),
+        interiors,
         compiled,
         retained,
         deferred: compiler.deferred,

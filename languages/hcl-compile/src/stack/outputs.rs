@@ -32,8 +32,9 @@ impl Compiler<'_> {
         let (mut outputs, mut deferred) = (Vec::new(), BTreeSet::new());
         let exists = |it: &Reference| is_compiled(&it.resource) || retained.contains(&it.resource);
         let is_deferred = |reference: &Reference| {
-            let address = InstanceAddress::from_resource_name(&reference.resource);
-            address.is_some_and(|address| self.deferred.contains_key(&address.config_resource()))
+            !self.deferred.is_empty()
+                && InstanceAddress::from_resource_name(&reference.resource)
+                    .is_some_and(|address| self.deferred.contains_key(&address.config_resource()))
         };
         let is_usable = |reference: &Reference| exists(reference) && !is_deferred(reference);
         for (name, output) in &self.context.config.root().module.outputs {

@@ -9,13 +9,14 @@ mod names;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use anneal_definition::budget;
 use anneal_hcl_config::address::{InstanceAddress, InstanceKey, ModuleInstance};
 use anneal_hcl_config::{Module, ModuleNode};
 use anneal_hcl_plan::{Context, Plan};
 use anneal_hcl_syntax::{Diagnostic, Expr};
-use anneal_hcl_value::Name;
+use anneal_hcl_value::{Name, Value};
 
 pub(crate) use self::effects::Effects;
 use self::names::Symbol;
@@ -147,6 +148,18 @@ impl<'a> Symbolic<'a> {
             uncatchable_failures: Cell::new(0),
             has_late_inputs: false,
         }
+    }
+
+    /// Lets expressions refer to an instance that an incremental plan skipped. `name` is the name
+    /// of its resource.
+    pub(crate) fn add_exported(
+        &mut self,
+        (address, name): (&'a InstanceAddress, Arc<str>),
+        term: Term,
+        object: &'a Value,
+    ) {
+        self.instances.insert(address, term);
+        self.effects.planned.insert(name, object);
     }
 
     /// Returns a new evaluator for compiling provisioners that use ephemeral values. The evaluator

@@ -38,7 +38,7 @@ impl Graph<'_> {
     /// Returns the nodes that are needed to compute the value of `id`, ignoring `depends_on`. A
     /// managed resource's value is read from the state, so the nodes that its arguments reference
     /// are not needed.
-    fn value_dependencies(&self, id: NodeId) -> Vec<NodeId> {
+    pub(super) fn value_dependencies(&self, id: NodeId) -> Vec<NodeId> {
         let node = &self.nodes[id];
         let module = &self.modules[node.module];
         let referenced = match &node.kind {

@@ -20,6 +20,7 @@ use anneal_hcl_config::{
 };
 use anneal_hcl_syntax::Expr;
 use anneal_hcl_value::Value;
+pub(crate) use interior::Role;
 pub(crate) use reference::{Referent, unavailable_name};
 
 use crate::body::{Storage, Template};

@@ -1,22 +1,53 @@
 //! Implements incremental planning. In a module instance that is expected to be unchanged, skips
-//! the pure blocks that the rest of the plan does not need (its [interior](crate::interior)). Also
-//! records the values that those blocks depend on, so that the caller can detect changes.
+//! the [interior](crate::interior). Also records the values that the interior depends on, so that
+//! the caller can detect changes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use anneal_hcl_eval::evaluate;
+use anneal_hcl_value::Value;
 
 use super::Walk;
 use super::task::InstanceTask;
-use crate::graph::{ModuleId, NodeId, NodeKind};
+use crate::expansion::collect;
+use crate::graph::{Graph, ModuleId, NodeId, NodeKind, Role};
 use crate::interior::{Input, InputName};
-use crate::scope::Site;
+use crate::options::Options;
+use crate::scope::{InstanceScope, Site, Values};
+
+/// Returns the role of each node. Without `options.omitted`, no node belongs to an interior.
+pub(super) fn roles(graph: &Graph<'_>, options: &Options) -> Vec<Role> {
+    if options.omitted.is_none() {
+        return vec![Role::default(); graph.nodes.len()];
+    }
+    let values = Values::new(graph);
+    graph.roles(&|module, expr| {
+        let site = Site {
+            module,
+            instance: 0,
+        };
+        evaluate(expr, &InstanceScope::new(graph, &values, site)).ok()
+    })
+}
 
 impl Walk<'_> {
     pub(super) fn is_omitted(&self, id: NodeId, site: Site) -> bool {
-        self.is_interior[id] && self.values.module(site).is_omitted
+        self.roles[id].is_interior && self.values.module(site).omitted.is_some()
+    }
+
+    /// Returns the value that an earlier plan found for a skipped and exported resource.
+    pub(super) fn exported_value(&self, id: NodeId, site: Site) -> Option<Value> {
+        let block = (self.graph.nodes[id].block()).filter(|_| self.roles[id].is_exported)?;
+        let module = self.values.module(site).omitted.as_ref()?;
+        let instances = module.exported_instances(&block.address)?.iter();
+        let objects = instances
+            .filter_map(|instance| Some((&instance.address.key, instance.object.clone()?)));
+        Some(collect(&block.repetition, objects))
     }
 
     pub(super) fn note_unsettled(&mut self, task: &InstanceTask<'_>) {
-        if self.is_interior[task.detail.id] && !task.is_settled {
+        if self.roles[task.detail.id].is_interior && !task.is_settled {
             let path = &self.graph.modules[task.detail.site.module].config.path;
             let interior = self.plan.interiors.entry(path.clone()).or_default();
             interior.unsettled.insert(task.address.module.clone());
@@ -25,41 +56,50 @@ impl Walk<'_> {
 
     pub(super) fn describe_interiors(&mut self) {
         let graph = self.graph;
-        let mut boundaries = BTreeMap::<ModuleId, BTreeSet<NodeId>>::new();
-        for id in graph.order().filter(|id| self.is_interior[*id]) {
-            let node = &graph.nodes[id];
-            let boundary = boundaries.entry(node.module).or_default();
-            for &outer in node
-                .dependencies
-                .iter()
-                .filter(|it| !self.is_interior[**it])
-            {
-                let module = &graph.modules[graph.nodes[outer].module];
-                if outer == module.close {
-                    boundary.extend(module.outputs.values())
-                } else {
-                    boundary.extend([outer])
-                }
-            }
-            if let Some(resource) = node.resource()
-                && let NodeKind::Provider(provider) = &graph.nodes[resource.provider].kind
-            {
-                let path = graph.modules[node.module].config.path.clone();
-                let blocks = &mut self.plan.interiors.entry(path).or_default().blocks;
-                blocks.insert(resource.block.address.clone(), provider.address.clone());
-            }
+        let mut members = BTreeMap::<ModuleId, Vec<NodeId>>::new();
+        for id in (0..graph.nodes.len()).filter(|id| self.roles[*id].is_interior) {
+            members.entry(graph.nodes[id].module).or_default().push(id);
         }
-        for (module, boundary) in boundaries {
+        members.retain(|_, ids| ids.iter().any(|id| graph.nodes[*id].is_managed()));
+        for (module, ids) in members {
+            let boundary = self.boundary(&ids);
             let describe = |site| {
                 let address = self.values.module(site).address.clone();
                 (address, self.inputs(site, &boundary))
             };
             let inputs = self.values.sites(module).map(describe).collect();
-            let path = &graph.modules[module].config.path;
-            if let Some(interior) = self.plan.interiors.get_mut(path) {
-                interior.inputs = inputs;
+            let path = graph.modules[module].config.path.clone();
+            let interior = self.plan.interiors.entry(path).or_default();
+            interior.inputs = inputs;
+            for id in ids {
+                interior.files.append(&mut self.roles[id].files);
+                if let Some(resource) = graph.nodes[id].resource()
+                    && let NodeKind::Provider(provider) = &graph.nodes[resource.provider].kind
+                {
+                    let address = &resource.block.address;
+                    (interior.blocks).insert(address.clone(), provider.address.clone());
+                    if self.roles[id].is_exported {
+                        Arc::make_mut(&mut interior.exported).insert(address.clone());
+                    }
+                }
             }
         }
+    }
+
+    /// Returns the nodes outside the interior on which its `members` directly depend.
+    fn boundary(&self, members: &[NodeId]) -> BTreeSet<NodeId> {
+        let graph = self.graph;
+        let dependencies = members.iter().flat_map(|id| &graph.nodes[*id].dependencies);
+        let mut boundary = BTreeSet::new();
+        for &outer in dependencies.filter(|id| !self.roles[**id].is_interior) {
+            let module = &graph.modules[graph.nodes[outer].module];
+            if outer == module.close {
+                boundary.extend(module.outputs.values());
+            } else {
+                boundary.insert(outer);
+            }
+        }
+        boundary
     }
 
     fn inputs(&self, site: Site, boundary: &BTreeSet<NodeId>) -> Vec<Input> {
@@ -82,6 +122,7 @@ impl Walk<'_> {
                 module: self.values.instances[node.module][instance].address.clone(),
                 name: name.clone(),
                 value: self.values.get(id, instance),
+                is_constant: self.roles[id].is_constant,
             }));
         }
         inputs

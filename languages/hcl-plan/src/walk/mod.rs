@@ -38,7 +38,7 @@ use anneal_hcl_value::Value;
 
 use crate::changes::Plan;
 use crate::coverage::DeferralReason;
-use crate::graph::{Graph, NodeId, NodeKind};
+use crate::graph::{Graph, NodeId, NodeKind, Role};
 use crate::late::LateRequest;
 use crate::moves::{MovedObject, Refactorings};
 use crate::options::Options;
@@ -79,9 +79,8 @@ pub(crate) struct Walk<'a> {
     values: Values,
     /// Whether the walk evaluates each node.
     selected: Vec<bool>,
-    /// Indexed by node id: whether an incremental plan may skip the node if its inputs are
-    /// unchanged. See `crate::interior` for the nodes that qualify.
-    is_interior: Vec<bool>,
+    /// How an incremental plan treats each node.
+    roles: Vec<Role>,
     /// Whether each node has failed, or depends on a node that has failed.
     failed: Vec<bool>,
     deferred: BTreeMap<NodeId, DeferralReason>,
@@ -121,6 +120,7 @@ impl<'a> Walk<'a> {
         options: &'a Options,
         prior: &'a State,
     ) -> Self {
+        let omitted = options.omitted.clone().unwrap_or_default();
         Self {
             graph,
             report,
@@ -129,15 +129,12 @@ impl<'a> Walk<'a> {
             prior,
             values: Values::new(graph),
             selected: vec![true; graph.nodes.len()],
-            is_interior: match options.omitted {
-                Some(_) => graph.interior_nodes(),
-                None => vec![false; graph.nodes.len()],
-            },
+            roles: interior::roles(graph, options),
             failed: vec![false; graph.nodes.len()],
             deferred: BTreeMap::new(),
             incomplete: BTreeSet::new(),
-            managed_count: Cell::new(0),
-            instance_count: Cell::new(options.omitted.as_ref().map_or(0, |it| it.instances)),
+            managed_count: Cell::new(omitted.instances),
+            instance_count: Cell::new(omitted.instances),
             providers: BTreeMap::new(),
             unclaimed: BTreeMap::new(),
             stored: BTreeMap::new(),
@@ -147,7 +144,10 @@ impl<'a> Walk<'a> {
             doomed: Vec::new(),
             create_before_destroy: graph.create_before_destroy(),
             checks: RefCell::default(),
-            plan: Plan::default(),
+            plan: Plan {
+                omitted,
+                ..Plan::default()
+            },
             late: None,
         }
     }

@@ -59,9 +59,8 @@ impl Walk<'_> {
             let items = expansion.into_iter().flatten().chain(placeholder);
             instances.extend(items.map(|item| {
                 let address = caller.child(call.name.clone(), item.key.clone());
-                let omitted = self.options.omitted.as_ref();
                 ExpandedModule {
-                    is_omitted: omitted.is_some_and(|it| it.modules.contains(&address)),
+                    omitted: self.plan.omitted.modules.get(&address).cloned(),
                     address,
                     parent,
                     item,

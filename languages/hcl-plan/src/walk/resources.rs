@@ -245,7 +245,8 @@ impl<'a> Walk<'a> {
         let mut tasks = tasks.iter().map(|task| &task.detail).peekable();
         for Group { id, site, keys } in groups {
             let (Some(keys), Some(node)) = (keys, self.graph.nodes[id].resource()) else {
-                self.values.nodes[id].push(Value::dynamic());
+                let value = self.exported_value(id, site);
+                self.values.nodes[id].push(value.unwrap_or_else(Value::dynamic));
                 continue;
             };
             let mut is_incomplete = false;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::Compiled;
-use anneal_hcl_compile::{Compilation, CompileOptions};
+use anneal_hcl_compile::{Compilation, CompileOptions, CompiledInterior};
 use anneal_hcl_config::address::ModuleInstance;
 use anneal_hcl_plan::{DeferralReason, Plan, ResourceChange};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Severity};
@@ -29,7 +29,7 @@ pub(super) struct Changes {
     pub(super) moves: BTreeMap<String, String>,
     pub(super) blocks: BlockGraph,
     pub(super) deferred_outputs: BTreeSet<String>,
-    pub(super) interiors: BTreeMap<ModuleInstance, [u8; 32]>,
+    pub(super) interiors: BTreeMap<ModuleInstance, CompiledInterior>,
     /// Whether the actions need the stack's working directory, and so must run on this host.
     pub(super) is_pinned: bool,
     /// Whether the plan's deletions must be sent to this host's new files explicitly. Neither a
@@ -250,6 +250,7 @@ impl Run<'_> {
             time: record.run.time,
             seed: record.seed(),
             omitted_providers: self.omitted_providers(),
+            omitted_barriers: self.omitted_barriers(),
             deleting_providers: session.stored.deleting_providers(plan),
             can_provision_removed: stack.can_postpone_deletions,
             declared,

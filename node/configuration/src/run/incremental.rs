@@ -1,51 +1,37 @@
 //! Decides which parts of child modules an incremental plan can skip.
 //!
-//! Only a module's *interior* can be skipped: the blocks that nothing outside the interior depends
-//! on. An interior is cached once a plan has evaluated all of its instances without calling a
-//! provider.
+//! Only a module's [interior](anneal_hcl_plan::Interior) can be skipped. An interior is cached once
+//! a plan has evaluated all of its instances without calling a provider.
 //!
-//! Later plans skip a cached interior until its digest or its stored state changes. This module
+//! Later plans skip a cached interior until its digests or its stored state change. This module
 //! compares the digests, and the planner watches the stored state.
+
+mod outputs;
+mod summary;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anneal_definition::order::dependency_names;
+use anneal_definition::Compiled;
 use anneal_definition::provider::PREFIX;
-use anneal_definition::{Compiled, CompiledResource};
 use anneal_hcl_compile::late::LATE_KEY;
-use anneal_hcl_compile::{InstanceRecord, output_references};
-use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ModuleInstance};
+use anneal_hcl_compile::{Barrier, InstanceRecord, input_digests};
+use anneal_hcl_config::address::{ConfigResource, ModuleInstance};
 use anneal_hcl_host::providers::StoredPluginBuilds;
 use anneal_hcl_plan::{Omitted, Plan, ProviderInstance};
-use anneal_planner::configuration::{Retry, StoredStack, UnchangedModule, split_name};
+use anneal_planner::configuration::{Retry, StoredStack, UnchangedModule};
 
+pub(super) use self::outputs::StoredAttributes;
+use self::summary::{Contents, Summarizer, Summary};
 use super::changes::Changes;
-use super::{PluginBuilds, Run, Session};
+use super::{Run, Session};
 use crate::data_sources::Results;
 use crate::record::{Record, add};
+use crate::shared_objects;
 use crate::stored::managed_address;
 
-/// Cache entry for the skippable blocks of a module instance. While `digest` and `environment` are
-/// unchanged, a plan uses `contents` instead of evaluating those blocks.
-struct Summary {
-    address: ModuleInstance,
-    digest: [u8; 32],
-    environment: blake3::Hash,
-    contents: Arc<Contents>,
-}
-
-/// The skippable blocks of a module, and the providers that they use. Separate from `Summary`, so
-/// that similar instances of the module can share this data.
-struct Contents {
-    /// Digest of the blocks in the skippable part of the module, and of the dependencies between
-    /// them.
-    shape: [u8; 32],
-    /// The resource blocks in the skippable part of the module, excluding blocks without instances.
-    blocks: BTreeSet<ConfigResource>,
-    providers: BTreeSet<ProviderInstance>,
-    programs: PluginBuilds,
-}
+/// The [`input_digests`] of a plan in which every skipped interior has its cached inputs.
+pub(super) struct CheckedInputs(BTreeMap<ModuleInstance, [u8; 32]>);
 
 /// State passed from one attempt at an incremental plan to the next. Another attempt is needed when
 /// a skipped module turns out to be required.
@@ -66,120 +52,143 @@ impl<'a> Run<'a> {
         self.request.incremental?.progress?.downcast_ref()
     }
 
-    fn omitted_modules(&self) -> impl Iterator<Item = (&'a UnchangedModule, &'a Summary)> {
-        let modules = self
-            .request
-            .incremental
-            .into_iter()
-            .flat_map(|it| it.omitted);
-        modules.map(|module| {
-            let summary = module.summary.downcast_ref();
-            (*module, summary.expect("this planner wrote the summary"))
-        })
+    pub(super) fn unchanged_modules(&self) -> &'a [&'a UnchangedModule] {
+        (self.request.incremental).map_or(&[], |incremental| incremental.omitted)
+    }
+
+    fn summaries(&self) -> impl Iterator<Item = (&'a UnchangedModule, &'a Summary)> {
+        let modules = self.unchanged_modules().iter().copied();
+        modules.map(|module| (module, Summary::of(module)))
     }
 
     fn omitted_contents(&self) -> impl Iterator<Item = &'a Contents> {
-        let all = self.omitted_modules().map(|(_, it)| &*it.contents);
-        BTreeMap::from_iter(all.map(|it| (it.shape, it))).into_values()
+        let all = self.summaries().map(|(_, summary)| &*summary.contents);
+        BTreeMap::from_iter(all.map(|contents| (contents.shape, contents))).into_values()
     }
 
-    pub(super) fn omitted_instances(&self) -> usize {
-        self.omitted_modules().map(|(it, _)| it.instances).sum()
-    }
-
-    pub(super) fn omitted(&self) -> Option<Omitted> {
-        let modules = self.omitted_modules().map(|(_, it)| it.address.clone());
-        let blocks = self.omitted_contents().flat_map(|it| &it.blocks);
-        self.request.incremental.map(|_| Omitted {
+    pub(super) fn omitted(&self) -> Option<Arc<Omitted>> {
+        self.request.incremental?;
+        let summaries = || self.summaries().map(|(_, summary)| summary);
+        let modules = summaries().map(|summary| (summary.address.clone(), summary.module.clone()));
+        let blocks = self
+            .omitted_contents()
+            .flat_map(|contents| &contents.blocks);
+        Some(Arc::new(Omitted {
             modules: modules.collect(),
             blocks: blocks.cloned().collect(),
-            instances: self.omitted_instances(),
-        })
+            instances: summaries()
+                .map(|summary| summary.module.instances.len())
+                .sum(),
+        }))
     }
 
     pub(super) fn omitted_providers(&self) -> BTreeSet<ProviderInstance> {
-        let providers = self.omitted_contents().flat_map(|it| &it.providers);
+        let providers = self
+            .omitted_contents()
+            .flat_map(|contents| &contents.providers);
         providers.cloned().collect()
     }
 
+    pub(super) fn omitted_barriers(&self) -> BTreeSet<Barrier> {
+        let barriers = self
+            .summaries()
+            .flat_map(|(_, summary)| &summary.compiled.barriers);
+        barriers.cloned().collect()
+    }
+
     pub(super) fn add_omitted_programs(&self, programs: &mut StoredPluginBuilds) {
-        for (provider, program) in self.omitted_contents().flat_map(|it| &it.programs) {
+        for (provider, program) in self
+            .omitted_contents()
+            .flat_map(|contents| &contents.programs)
+        {
             (programs.entry(provider.clone())).or_insert_with(|| Some(program.clone()));
         }
     }
 
-    /// Checks that an incremental plan is as good as a full plan. On success, returns the modules
-    /// that were evaluated and found unchanged.
+    /// Checks that `plan` has the same changes as a full plan. Until this check has passed, any
+    /// value in `plan` may be outdated.
     ///
-    /// Otherwise returns a `Retry` that lists the skipped modules to include next time. The `Retry`
-    /// also carries the data source results in `reads`, for reuse.
-    pub(super) fn check_interiors(
+    /// On failure, returns a `Retry` that lists the skipped modules to include next time. The
+    /// `Retry` also carries the data source results in `reads`, for reuse.
+    pub(super) fn check_inputs(
         &self,
         session: &Session<'_>,
-        (plan, changes): (&Plan, Option<&Changes>),
+        (plan, attributes): (&Plan, &StoredAttributes<'_>),
         record: &Record,
-        reads: &Results,
+        reads: Option<&Results>,
+    ) -> Result<CheckedInputs, Retry> {
+        let digests = input_digests(session.context, plan);
+        // An object is spared if another resource manages it too, which takes both to find out.
+        let deleted = shared_objects::deleted_fingerprints(plan);
+        let needed = self.summaries().filter(|(module, summary)| {
+            digests.get(&summary.address) != Some(&summary.inputs)
+                || attributes.lacks_any_of(module)
+                || (!deleted.is_empty() && summary.objects.iter().any(|id| deleted.contains(id)))
+        });
+        let needed = Vec::from_iter(needed.map(|(module, _)| module.prefix.clone()));
+        if needed.is_empty() {
+            return Ok(CheckedInputs(digests));
+        }
+        // A block that has left the interior was evaluated without its state, perhaps to a wrong
+        // value. A data source may then have been read through the wrong provider instance.
+        let reads = reads.filter(|_| !plans_omitted_block(plan));
+        Err(retry(needed, record, reads, self.represented()))
+    }
+
+    /// Checks that `changes` has the same definitions and order as in a full plan. On success,
+    /// returns the modules that were evaluated and found unchanged. Fails like
+    /// [`Self::check_inputs`].
+    pub(super) fn check_definitions(
+        &self,
+        session: &Session<'_>,
+        (plan, inputs, changes): (&Plan, &CheckedInputs, Option<&Changes>),
+        record: &Record,
+        reads: Option<&Results>,
     ) -> Result<Vec<UnchangedModule>, Retry> {
         if self.request.incremental.is_none() {
             return Ok(Vec::new());
         }
-        let changes = changes.filter(|it| record.run.trusts_observations && is_regular(plan, it));
+        let changes =
+            changes.filter(|changes| record.run.trusts_observations && is_regular(plan, changes));
         let current = changes.and_then(|changes| {
             let compiled = changes.compiled.as_ref()?;
-            Some((changes, compiled, self.environment(session, compiled)))
+            Some(Summarizer {
+                plan,
+                compiled,
+                inputs: &inputs.0,
+                interiors: &changes.interiors,
+                environment: self.environment(session, compiled),
+                stored: session.stored,
+                programs: &session.programs,
+            })
         });
-        let read_by_outputs = read_by_outputs(session.stored.stack);
-        let is_unchanged = |(module, summary): &(&UnchangedModule, &Summary)| {
-            let mut read = read_by_outputs.get(&module.prefix).into_iter().flatten();
-            current.is_some_and(|(changes, _, environment)| {
-                summary.environment == environment
-                    && changes.interiors.get(&summary.address) == Some(&summary.digest)
-            }) && !read.any(|block| module.blocks.contains(block))
-        };
         let (unchanged, mut needed): (Vec<_>, Vec<_>) =
-            self.omitted_modules().partition(is_unchanged);
+            self.summaries().partition(|(_, summary)| {
+                (current.as_ref()).is_some_and(|current| current.confirms(summary))
+            });
 
         // Ordering deletions can require the dependency graph of an unchanged module, so add such
         // modules to `needed`. Deletions are ordered per block, and module instances with equal
         // `shape` digests have the same block graph. A single instance per digest is therefore
         // enough.
-        let earlier = self.progress().map(|it| it.represented.clone());
-        let mut represented = earlier.unwrap_or_default();
+        let mut represented = self.represented();
         let ordered = changes.filter(|_| !unchanged.is_empty());
-        let ordered = ordered.map(|it| ordered_blocks(session.stored.stack, it));
+        let ordered = ordered.map(|changes| ordered_blocks(session.stored.stack, changes));
         let ordered = ordered.unwrap_or_default();
-        needed.extend(unchanged.into_iter().filter(|(_, it)| {
-            !it.contents.blocks.is_disjoint(&ordered) && represented.insert(it.contents.shape)
+        needed.extend(unchanged.into_iter().filter(|(_, summary)| {
+            let contents = &summary.contents;
+            !contents.blocks.is_disjoint(&ordered) && represented.insert(contents.shape)
         }));
-        if !needed.is_empty() {
-            return Err(Retry {
-                needed: needed.iter().map(|(it, _)| it.prefix.clone()).collect(),
-                progress: Box::new(Progress {
-                    seed: record.seed(),
-                    data_sources: if self.plans_omitted_block(plan) {
-                        Results::new()
-                    } else {
-                        reads.clone()
-                    },
-                    represented,
-                }),
-            });
+        if needed.is_empty() {
+            return Ok(current.map_or_else(Vec::new, |current| current.summarize()));
         }
-        Ok(current.map_or_else(Vec::new, |it| summarize(plan, it, &session.programs)))
+        let needed = needed.iter().map(|(module, _)| module.prefix.clone());
+        Err(retry(needed.collect(), record, reads, represented))
     }
 
-    /// Returns whether the plan evaluated a block that should have been skipped.
-    ///
-    /// The state of such a block was not loaded, so the block may have evaluated to wrong values. A
-    /// data source may then have been read through the wrong provider instance. The next attempt
-    /// must therefore not reuse this plan's data source results.
-    fn plans_omitted_block(&self, plan: &Plan) -> bool {
-        let omitted = self.omitted_modules();
-        let omitted: BTreeMap<_, _> = omitted.map(|(_, it)| (&it.address, &it.contents)).collect();
-        plan.resources.iter().any(|change| {
-            let contents = omitted.get(&change.address.module);
-            contents.is_some_and(|it| it.blocks.contains(&change.address.config_resource()))
-        })
+    fn represented(&self) -> BTreeSet<[u8; 32]> {
+        let earlier = self.progress().map(|progress| progress.represented.clone());
+        earlier.unwrap_or_default()
     }
 
     /// Hashes the plan inputs that all modules share: the hidden provider parameters, the root path
@@ -219,16 +228,26 @@ fn is_regular(plan: &Plan, changes: &Changes) -> bool {
         && (changes.compiled.iter()).all(|it| !it.parameters.contains_key(LATE_KEY))
 }
 
-/// Returns the blocks used by the current revision's outputs, grouped by module prefix. The plan
-/// needs these blocks to compute the outputs' previous values.
-fn read_by_outputs(stack: &StoredStack) -> BTreeMap<String, BTreeSet<String>> {
-    let mut blocks = BTreeMap::<_, BTreeSet<_>>::new();
-    let bodies = stack.outputs.iter();
-    for reference in bodies.filter_map(|it| output_references(&it.1)).flatten() {
-        let (prefix, block) = split_name(&reference.resource);
-        (blocks.entry(prefix.to_owned()).or_default()).insert(block.to_owned());
-    }
-    blocks
+fn retry(
+    needed: Vec<String>,
+    record: &Record,
+    reads: Option<&Results>,
+    represented: BTreeSet<[u8; 32]>,
+) -> Retry {
+    let progress = Box::new(Progress {
+        seed: record.seed(),
+        data_sources: reads.cloned().unwrap_or_default(),
+        represented,
+    });
+    Retry { needed, progress }
+}
+
+/// Returns whether the plan evaluated a block whose objects were not loaded.
+fn plans_omitted_block(plan: &Plan) -> bool {
+    plan.resources.iter().any(|change| {
+        let module = plan.omitted.modules.get(&change.address.module);
+        module.is_some_and(|module| !module.instances_of(&change.address.resource).is_empty())
+    })
 }
 
 /// Returns the resource blocks whose dependencies can affect the order in which the plan deletes
@@ -243,74 +262,4 @@ fn ordered_blocks(stack: &StoredStack, changes: &Changes) -> BTreeSet<ConfigReso
         blocks.extend(records.flat_map(|it| it.dependency_blocks()));
     }
     blocks
-}
-
-fn summarize(
-    plan: &Plan,
-    (changes, compiled, environment): (&Changes, &Compiled, blake3::Hash),
-    programs: &PluginBuilds,
-) -> Vec<UnchangedModule> {
-    let mut by_prefix = BTreeMap::<_, Vec<_>>::new();
-    for resource in &compiled.resources {
-        let (prefix, _) = split_name(&resource.name);
-        by_prefix.entry(prefix).or_default().push(resource);
-    }
-    let (mut names, mut shapes) = (BTreeMap::new(), BTreeMap::new());
-    let modules = by_prefix.into_iter().filter_map(|(prefix, mut resources)| {
-        let address = (resources.iter().find_map(|it| managed_address(&it.name)))?.module;
-        let (path, interior) = plan.interiors.get_key_value(&address.path())?;
-        let digest = changes.interiors.get(&address);
-        let digest = *digest.filter(|_| !interior.unsettled.contains(&address))?;
-        let blocks: &Arc<BTreeSet<String>> = names
-            .entry(path)
-            .or_insert_with(|| Arc::new(interior.blocks.keys().map(ToString::to_string).collect()));
-        resources.retain(|it| blocks.contains(split_name(&it.name).1));
-        let contents = contents(&resources, programs)?;
-        let contents = shapes.entry(contents.shape).or_insert(Arc::new(contents));
-        Some(UnchangedModule {
-            prefix: prefix.to_owned(),
-            blocks: Arc::clone(blocks),
-            instances: resources.len(),
-            summary: Box::new(Summary {
-                address,
-                digest,
-                environment,
-                contents: Arc::clone(contents),
-            }),
-        })
-    });
-    modules.filter(|it| it.instances > 0).collect()
-}
-
-fn contents(resources: &[&CompiledResource], programs: &PluginBuilds) -> Option<Contents> {
-    let mut by_block = BTreeMap::new();
-    for resource in resources {
-        let entry = by_block.entry(split_name(&resource.name).1);
-        let (_, needed) = entry.or_insert((resource, BTreeSet::new()));
-        needed.extend(resource.definition.iter().flat_map(dependency_names));
-    }
-    let (mut blocks, mut providers) = (BTreeSet::new(), BTreeSet::new());
-    let mut shape = blake3::Hasher::new();
-    for (first, needed) in by_block.into_values() {
-        let block = InstanceAddress::from_resource_name(&first.name)?.config_resource();
-        let needed = needed.into_iter().map(|name| match managed_address(name) {
-            Some(address) => address.config_resource().to_string(),
-            None => name.to_owned(),
-        });
-        let (needed, record) = (BTreeSet::from_iter(needed), &first.fragment.text);
-        add(
-            &mut shape,
-            format!("{block} {record} {needed:?}").as_bytes(),
-        );
-        providers.insert(InstanceRecord::parse(record)?.provider_instance()?);
-        blocks.insert(block);
-    }
-    let mut programs = programs.clone();
-    programs.retain(|source, _| providers.iter().any(|it| it.config.provider == *source));
-    Some(Contents {
-        shape: shape.finalize().into(),
-        blocks,
-        providers,
-        programs,
-    })
 }

@@ -113,8 +113,9 @@ impl CachedModules {
         self.modules().map(|module| module.instances).sum()
     }
 
-    pub(super) fn remove(&mut self, prefix: &str) {
-        self.entries.remove(prefix);
+    /// Returns whether the module was cached.
+    pub(super) fn remove(&mut self, prefix: &str) -> bool {
+        self.entries.remove(prefix).is_some()
     }
 
     pub(super) fn clear(&mut self) {
@@ -212,6 +213,7 @@ impl Entry {
 
     fn bytes(&self) -> usize {
         let UnchangedModule { prefix, blocks, .. } = &self.module;
-        ENTRY_BYTES + 3 * prefix.len() + blocks.len() * BLOCK_BYTES + size_of_val(&*self.ids)
+        let names = 3 * prefix.len() + blocks.len() * BLOCK_BYTES;
+        ENTRY_BYTES + names + size_of_val(&*self.ids) + self.module.bytes
     }
 }

@@ -18,12 +18,13 @@ use super::{
     Attempt, Incremental, IncrementalPlans, Purpose, Retry, StoredStack,
     cache::CachedModules,
     prepare::{ConfigurationSources, Job, PreparedConfiguration},
+    split_name,
 };
 
-/// Maximum number of attempts at an incremental plan. The first attempt finds the changed modules,
-/// the second finds the modules needed to order their deletions, and the third produces the plan.
-/// The fourth is a spare.
-const MAX_ATTEMPTS: usize = 4;
+/// Maximum number of attempts at an incremental plan. The first attempt finds the modules whose
+/// inputs have changed, and each further attempt those that use a changed output of the previous
+/// ones. Ordering deletions can take a few more.
+const MAX_ATTEMPTS: usize = 10;
 
 /// Minimum number of instances that an incremental plan must skip to be worthwhile. Incremental
 /// planning can take several attempts, and each attempt configures the providers again.
@@ -92,23 +93,30 @@ impl ConfigurationSources<'_> {
         minimum: usize,
     ) -> Option<(PreparedConfiguration, StoredStack)> {
         let mut previous: Option<Retry> = None;
+        let mut is_ordered = false;
         for _ in 0..MAX_ATTEMPTS {
             if cached.instances() < minimum {
                 break;
             }
             let stack = self.read_stack(job, Some(cached)).ok()??;
+            if is_ordered && self.include_dependencies(&stack, cached)? {
+                continue;
+            }
             let incremental = Incremental {
                 omitted: &Vec::from_iter(cached.modules()),
                 progress: previous.as_ref().map(|it| &*it.progress),
             };
             match self.attempt(job, Some(&stack), Some(incremental)).ok()? {
                 Attempt::Complete(prepared) => {
-                    let is_ordered = !prepared.plan.blocks.by_name.is_empty();
-                    let is_exact = stack.is_converged && (!is_ordered || self.is_closed(&stack));
-                    return is_exact.then_some((prepared, stack));
+                    is_ordered = !prepared.plan.blocks.by_name.is_empty();
+                    if !is_ordered || !self.include_dependencies(&stack, cached)? {
+                        return stack.is_converged.then_some((prepared, stack));
+                    }
                 }
                 Attempt::Incomplete(retry) => {
-                    retry.needed.iter().for_each(|prefix| cached.remove(prefix));
+                    for prefix in &retry.needed {
+                        cached.remove(prefix);
+                    }
                     previous = Some(retry);
                 }
             }
@@ -126,19 +134,29 @@ impl ConfigurationSources<'_> {
         Ok((prepared.complete()?, stack.unwrap_or_default()))
     }
 
-    /// Returns whether the partially loaded `stack` is self-contained: no loaded instance depends
-    /// on an instance that was left out.
-    fn is_closed(&self, stack: &StoredStack) -> bool {
-        let read: HashSet<u64> = stack.instances.iter().map(|it| it.id).collect();
-        stack.instances.chunks(PAGE).all(|page| {
+    /// Removes the modules on which the partially loaded `stack` depends from `cached`, because the
+    /// order of deletions follows these dependencies. Returns whether there were any such modules,
+    /// or `None` if a missing dependency is not in `cached`.
+    fn include_dependencies(
+        &self,
+        stack: &StoredStack,
+        cached: &mut CachedModules,
+    ) -> Option<bool> {
+        let read: HashSet<u64> = stack.instances.iter().map(|stored| stored.id).collect();
+        let mut prefixes = BTreeSet::new();
+        for page in stack.instances.chunks(PAGE) {
             self.replica.read(|state| {
-                let rows = page
-                    .iter()
-                    .filter_map(|it| state.instance(InstanceId(it.id)));
-                let mut required = rows.flat_map(|it| it.row.requires.iter());
-                required.all(|id| read.contains(&id.0))
-            })
-        })
+                let rows = (page.iter()).filter_map(|stored| state.instance(InstanceId(stored.id)));
+                let required = rows.flat_map(|instance| instance.row.requires.iter());
+                for id in required.filter(|id| !read.contains(&id.0)) {
+                    let resource = state.resource(state.instance(*id)?.row.resource)?;
+                    prefixes.insert(split_name(resource.name).0.to_owned());
+                }
+                Some(())
+            })?;
+        }
+        let are_cached = prefixes.iter().all(|prefix| cached.remove(prefix));
+        are_cached.then_some(!prefixes.is_empty())
     }
 
     /// Fails if a full plan differs from the incremental plan `fast`.
@@ -147,7 +165,7 @@ impl ConfigurationSources<'_> {
             repeats: Some(&fast.plan.record),
             ..job.clone()
         };
-        let (full, _) = self.plan_fully(&job, None)?;
+        let (full, _) = self.plan_fully(&job, Some(Incremental::default()))?;
         let summary = |it: &PreparedConfiguration| v1::PreviewSummary {
             plan_id: String::new(),
             ..it.plan.summary.clone()
@@ -175,9 +193,11 @@ impl ConfigurationSources<'_> {
 
 /// Normalizes a `Difference` for comparison. Steps refer to each other by index, and equivalent
 /// plans may number them differently. The steps are therefore moved into a set of `(step,
-/// prerequisites)` pairs, in which each step is identified by its content.
+/// prerequisites)` pairs, in which each step is identified by its content. The definitions are
+/// sorted, because their order also depends on the unchanged resources between them.
 fn normalized(difference: &Difference) -> (Difference, BTreeSet<(String, BTreeSet<String>)>) {
     let mut difference = difference.clone();
+    difference.set.sort_by(|a, b| a.name.cmp(&b.name));
     let steps = match &mut difference.consent {
         Consent::Actions(actions) => std::mem::take(&mut actions.order),
         Consent::Permits(plan) => Vec::from_iter(

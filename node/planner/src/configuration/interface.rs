@@ -80,15 +80,15 @@ pub enum IncrementalPlans {
 #[derive(Clone, Copy, Default)]
 pub struct Incremental<'a> {
     /// The modules whose resources were not loaded into the [`StoredStack`]. An earlier plan found
-    /// them unchanged, and their stored state has not been written since.
+    /// them unchanged, and their stored state has not been written since. Sorted by prefix.
     pub omitted: &'a [&'a UnchangedModule],
     /// Private state that the previous planning attempt returned in [`Retry::progress`], passed
     /// back unchanged. `None` on the first attempt.
     pub progress: Option<&'a (dyn Any + Send + Sync)>,
 }
 
-/// The resources of a Terraform module instance that a later plan may skip: they need no actions,
-/// and no other resource depends on them.
+/// The resources of a Terraform module instance that a later plan may skip, because they need no
+/// actions.
 #[derive(Debug)]
 pub struct UnchangedModule {
     /// The prefix that all resource names in this module share, such as `module.a[0]/`. The names
@@ -96,6 +96,8 @@ pub struct UnchangedModule {
     pub prefix: String,
     pub blocks: Arc<BTreeSet<String>>,
     pub instances: usize,
+    /// The estimated memory usage of the objects and attributes in `summary`.
+    pub bytes: usize,
     /// Opaque data for the `ConfigurationPlanner`, which uses it in a later plan to check that the
     /// module is still unchanged.
     pub summary: Box<dyn Any + Send + Sync>,

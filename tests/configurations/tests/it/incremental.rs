@@ -8,11 +8,12 @@ use anneal_test_support::{Launch, MemberProcess};
 
 /// The names and contents of the test configuration's files. `«a|b»` marks two alternative texts,
 /// of which `write` picks one. Tests edit the configuration by picking differently.
-const FILES: [(&str, &str); 5] = [
+const FILES: [(&str, &str); 6] = [
     ("main.tf", MAIN),
     ("service/main.tf", SERVICE),
     ("leaf/main.tf", LEAF),
     ("service/note.txt", "«one|two»"),
+    ("service/page.tftpl", "«a|b» ${id}«|${file(note)}»"),
     ("terraform.tfvars", "secret = \"«red|blue»\""),
 ];
 
@@ -73,6 +74,17 @@ module "volatile" {
   value  = «0|uuid()»
 }
 output "ids" { value = «0|[for it in module.chained : it.id]» }
+module "user" {
+  source   = "./leaf"
+  for_each = module.service
+  value    = each.value.«id|thing.value»
+}
+resource "terraform_data" "collector" {
+  input      = module.checked.id
+  depends_on = [«|module.ordered»]
+}
+data "rehearsal_thing" "inside" { name = «"outside"|module.service["d"].thing.name» }
+output "things" { value = { for key, service in module.service : key => service.thing.«id|value» } }
 "#;
 
 const SERVICE: &str = r#"
@@ -94,11 +106,34 @@ module "inner" {
   source = "../leaf"
   value  = var.size
 }
+resource "terraform_data" "page" {
+  input = templatefile("${path.module}/page.tftpl", {
+    id   = rehearsal_thing.thing.id
+    note = "${path.module}/note.txt"
+  })
+  lifecycle {
+    precondition {
+      condition     = «var.size >= 0|rehearsal_thing.thing.id != ""»
+      error_message = "no thing"
+    }
+    postcondition {
+      condition     = «self.id != ""|var.size >= 0»
+      error_message = "no page"
+    }
+  }
+}
+output "id" { value = terraform_data.page.id }
+output "thing" { value = rehearsal_thing.thing }
 "#;
 
 const LEAF: &str = r#"«|
 »
-variable "value" {}
+variable "value" {
+  «|validation {
+    condition     = var.value != null
+    error_message = "no value"
+  }»
+}
 resource "terraform_data" "first" { input = var.value }
 resource "terraform_data" "second" { input = terraform_data.first.id }
 output "id" { value = terraform_data.first.id }
@@ -260,21 +295,137 @@ fn state_edits_reach_omitted_modules() {
     }
 }
 
+const PARTS: &str = r#"
+provider "rehearsal" { endpoint = "@ENDPOINT@" }
+data "rehearsal_thing" "outside" { name = "outside" }
+resource "terraform_data" "gate" { count = 2 }
+module "part" {
+  source     = "./part"
+  count      = 52
+  value      = count.index == 7 ? "old" : data.rehearsal_thing.outside.name
+  depends_on = [terraform_data.gate]
+}
+module "user" {
+  source = "./part"
+  value  = module.part[7].id
+}
+output "ids" { value = module.part[*].id }
+output "values" { value = module.part[*].value }
+"#;
+
+const PART: &str = r#"
+variable "value" {}
+resource "terraform_data" "item" {
+  count = 10
+  input = templatefile("${path.module}/item.tftpl", { value = var.value })
+  lifecycle {
+    precondition {
+      condition     = var.value != ""
+      error_message = "no value"
+    }
+  }
+}
+output "id" { value = terraform_data.item[0].id }
+output "value" { value = terraform_data.item[9].output }
+"#;
+
 #[test]
 fn changing_an_input_reads_only_the_instances_of_its_module() {
     let project = served("on");
-    let module = "variable \"value\" {}\n\
-                  resource \"terraform_data\" \"item\" {\n count = 10\n input = var.value\n}\n";
-    project.write("part/main.tf", module);
-    let root = "module \"part\" {\n source = \"./part\"\n count = 52\n \
-                value = count.index == 7 ? \"old\" : \"same\"\n}\n";
-    project.write("main.tf", root);
+    project.cloud.insert("outside", 0);
+    project.write("part/item.tftpl", "${value}!");
+    project.write("part/main.tf", PART);
+    project.write("main.tf", PARTS);
     create(&project);
     project.edit("old", "new");
     let applied = project.apply().out;
     assert!(applied.contains("10 to change"), "{applied}");
-    assert_eq!(counts(&project, "read"), [520, 10, 10]);
+    assert_eq!(counts(&project, "read"), [532, 12, 12]);
+    let values = project.output("values");
+    assert_eq!([&values[6], &values[7]], ["outside!", "new!"]);
     project.ok(&["plan", "--refresh", "--detailed-exitcode"]);
+}
+
+/// Creates a verified project with a configured provider. `part` is the source of `./part`.
+fn verified_with(main: &str, part: &str) -> Project {
+    let project = served("verify").with_provider();
+    project.cloud.insert("outside", 0);
+    project.write("part/main.tf", part);
+    project.write("main.tf", main);
+    create(&project);
+    project
+}
+
+#[test]
+fn omitted_modules_keep_the_barriers_that_they_wait_for() {
+    // 102 × 100 dependencies need a barrier, and 102 × 98 do not.
+    let main = r#"
+module "first" {
+  source = "./part"
+  count  = 51
+  value  = 0
+}
+module "second" {
+  source     = "./part"
+  count      = 50
+  value      = count.index == 7 ? "old" : "same"
+  depends_on = [module.first]
+}"#;
+    let part = r#"
+variable "value" {}
+resource "terraform_data" "item" {
+  count = 2
+  input = var.value
+}"#;
+    let project = verified_with(main, part);
+    let omitted_after = |old: &str, new: &str| {
+        project.write("main.tf", &main.replace(old, new));
+        project.ok(&["plan"]);
+        counts(&project, "omitted").pop().unwrap()
+    };
+    assert_eq!(omitted_after("old", "old"), 202);
+    assert_eq!(omitted_after("old", "new"), 200);
+    assert_eq!(omitted_after("= 51", "= 52"), 102);
+    assert_eq!(omitted_after("old", "old"), 102);
+    omitted_after("= 50", "= 49");
+}
+
+#[test]
+fn data_source_is_not_read_ahead_of_a_change_in_a_module() {
+    let main = r#"
+module "part" {
+  source = "./part"
+  value  = "old"
+}
+module "other" {
+  source = "./part"
+  value  = 0
+}
+data "rehearsal_thing" "outside" {
+  name       = "outside"
+  depends_on = [module.part]
+}"#;
+    let part = r#"
+variable "value" {}
+resource "terraform_data" "item" { input = var.value }"#;
+    let project = verified_with(main, part);
+    project.edit("old", "new");
+    project.take_calls();
+    project.ok(&["plan"]);
+    assert!(!project.take_calls().contains_key("ReadDataSource"));
+    assert_eq!(counts(&project, "omitted").pop(), Some(1));
+}
+
+#[test]
+fn object_that_an_omitted_module_manages_too_is_not_destroyed() {
+    let call = |name: &str| format!("module \"{name}\" {{ source = \"./part\" }}\n");
+    let part = r#"resource "rehearsal_thing" "file" { name = "file-a" }"#;
+    let project = verified_with(&call("old"), part);
+    project.write("main.tf", &(call("old") + &call("new")));
+    create(&project);
+    project.write("main.tf", &call("new"));
+    project.apply();
+    assert!(project.cloud.names().contains(&"file-a".to_owned()));
 }
 
 /// A Terraform module that always outputs the first input it was applied with. `ignore_changes`
