@@ -20,9 +20,27 @@ use crate::wire::DynamicValue;
 /// configured. Such a plugin process can only report schemas and validate properties.
 pub(crate) const NOT_CONFIGURED: &str = "";
 
-/// Maximum number of cached validation results (roughly 10 MiB). Evicted configurations are simply
-/// validated again.
-const VALIDATED_MAX: usize = 100_000;
+/// Maximum size of a [`CheckedDigests`] (roughly 10 MiB). Evicted values are simply checked again.
+const CHECKED_MAX: usize = 100_000;
+
+/// The digests of values that the provider need not check again.
+#[derive(Default)]
+pub(crate) struct CheckedDigests(Mutex<HashSet<String>>);
+
+impl CheckedDigests {
+    pub(crate) fn contains(&self, digest: &str) -> bool {
+        let digests = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        digests.contains(digest)
+    }
+
+    pub(crate) fn insert(&self, digest: String) {
+        let mut digests = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if digests.len() >= CHECKED_MAX {
+            digests.clear();
+        }
+        digests.insert(digest);
+    }
+}
 
 /// A selected provider plugin that is available on this host.
 pub(crate) struct InstalledPlugin {
@@ -35,7 +53,9 @@ pub(crate) struct InstalledPlugin {
     decoded: Mutex<BTreeMap<(SchemaKind, String), Arc<Schema>>>,
     /// Digests of resource configurations that passed validation. Avoids revalidating every
     /// resource when a large stack is resubmitted unchanged.
-    accepted: Mutex<HashSet<String>>,
+    pub(crate) validated: CheckedDigests,
+    /// Digests of the stored states that an upgrade by this provider leaves unchanged.
+    pub(crate) current_states: CheckedDigests,
 }
 
 /// Returns the type name by which templates refer to a data source, such as `data.aws_ami` for
@@ -93,26 +113,9 @@ impl InstalledPlugin {
             plans_deletions: schemas.capabilities().plan_destroy,
             schemas,
             decoded: Mutex::default(),
-            accepted: Mutex::default(),
+            validated: CheckedDigests::default(),
+            current_states: CheckedDigests::default(),
         })
-    }
-
-    /// Returns `true` if the resource configuration with this digest has already passed validation.
-    pub(crate) fn is_validated(&self, digest: &str) -> bool {
-        let accepted = self.accepted.lock();
-        accepted
-            .unwrap_or_else(PoisonError::into_inner)
-            .contains(digest)
-    }
-
-    /// Records that the resource configuration with this digest passed validation.
-    pub(crate) fn mark_validated(&self, digest: String) {
-        let accepted = self.accepted.lock();
-        let mut accepted = accepted.unwrap_or_else(PoisonError::into_inner);
-        if accepted.len() >= VALIDATED_MAX {
-            accepted.clear();
-        }
-        accepted.insert(digest);
     }
 
     /// Returns the names of all resource types and data sources, as written in templates.

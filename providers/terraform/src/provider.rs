@@ -267,7 +267,7 @@ impl PluginProvider {
                     .after_lost_update(&stored, key, wanted, response)
                     .await?
             }
-            None => resource.load_stored(&stored).await?,
+            None => resource.load_for_read(&stored).await?,
         };
         let Some(object) = resource.refresh_owned(&known).await? else {
             return Ok(Observed::absent());

@@ -29,6 +29,7 @@ use crate::wire::{
 
 mod accept;
 mod account;
+mod current;
 mod existing;
 mod guard;
 mod identity;
@@ -165,6 +166,16 @@ impl Resource<'_> {
                     .await?,
             )
         };
+        self.with_states(stored, state, unconfirmed).await
+    }
+
+    /// Completes the decoded states of `stored` with the rest of the record.
+    async fn with_states(
+        &self,
+        stored: &StoredObject,
+        state: Value,
+        unconfirmed: Option<Value>,
+    ) -> Result<ExistingObject, Failure> {
         if !stored.key.is_empty() {
             self.session.acknowledge(&stored.key).await;
         }

@@ -78,7 +78,7 @@ impl PluginTypes {
         let config = config.map_err(|error| Failure::refused(error.to_string()))?;
         let kind = [u8::from(is_data_source)];
         let diagnostic = digest([&kind[..], name.as_bytes(), &config.msgpack]);
-        if self.program.is_validated(&diagnostic) {
+        if self.program.validated.contains(&diagnostic) {
             return Ok(Vec::new());
         }
         let request = ValidateConfigRequest {
@@ -100,7 +100,7 @@ impl PluginTypes {
         let connect = sessions.unconfigured(&place, &self.program);
         let response = self.connection.send(connect, validate).await?;
         if errors(&response.diagnostics).next().is_none() {
-            self.program.mark_validated(diagnostic);
+            self.program.validated.insert(diagnostic);
         }
         let problems = errors(&response.diagnostics).map(|diagnostic| Diagnostic {
             path: diagnostic

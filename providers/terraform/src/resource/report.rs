@@ -75,6 +75,9 @@ impl Resource<'_> {
                 found: secret(),
             });
         }
+        // Plan even if the read returned the stored state. Some providers report drift only in a
+        // plan, such as a certificate that is due for renewal.
+        //
         // Skip planning for a tainted object. Planning from its state may fail, which would prevent
         // the read from reporting that the object exists.
         if let Some(properties) = properties.filter(|_| !object.is_tainted) {
