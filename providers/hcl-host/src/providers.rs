@@ -10,6 +10,7 @@ mod install;
 mod lock_file;
 mod plugin;
 mod pool;
+mod reads;
 mod response;
 mod selection;
 mod session;
@@ -59,9 +60,10 @@ pub struct Plugins {
     instances: Mutex<BTreeMap<ProviderInstance, Arc<Session>>>,
     warnings: Diagnostics,
     parallelism: usize,
-    /// Whether any plugin call has failed. If so, no process is returned to the pool, because the
-    /// cause may be expired credentials.
-    has_failed: AtomicBool,
+    reuses_reads: bool,
+    /// Whether the processes are stopped instead of returned to the pool. Also set by a failed call,
+    /// whose cause may be expired credentials.
+    stops_on_drop: AtomicBool,
     starting: Mutex<JoinSet<()>>,
     processes: Arc<Processes>,
 }
@@ -99,7 +101,8 @@ impl Plugins {
             instances: Mutex::default(),
             warnings: installer.warnings(),
             parallelism: options.parallelism.max(1),
-            has_failed: AtomicBool::new(false),
+            reuses_reads: options.reuses_reads,
+            stops_on_drop: AtomicBool::new(false),
             starting: Mutex::default(),
             processes,
         })
@@ -148,6 +151,11 @@ impl Plugins {
         let sessions = self.plugins.values().flat_map(|it| it.sessions());
         let renewed = sessions.map(|it| self.runtime().block_on(it.renew_ephemerals()));
         renewed.filter(|is_renewed| !is_renewed).count() == 0
+    }
+
+    /// Keeps the processes from returning to their pool when this value is dropped.
+    pub fn stop_on_drop(&self) {
+        self.stops_on_drop.store(true, Ordering::Relaxed);
     }
 
     /// Returns warnings about the CLI configuration.
@@ -203,7 +211,9 @@ impl Plugins {
     }
 
     fn finish<T>(&self, reporter: Reporter, result: Result<T, String>) -> Response<T> {
-        self.has_failed.fetch_or(result.is_err(), Ordering::Relaxed);
+        if result.is_err() {
+            self.stop_on_drop();
+        }
         reporter.finish(result)
     }
 
@@ -293,7 +303,7 @@ impl Providers for Plugins {
         self.batch(requests, async |request, reporter| {
             self.configured(&request.provider)
                 .await?
-                .refresh(request, reporter)
+                .refresh(request, self.reuses_reads, reporter)
                 .await
         })
     }
@@ -366,7 +376,7 @@ impl Drop for Plugins {
         // pool's runtime, which outlives this value.
         lock(&self.starting).abort_all();
         let sessions = self.plugins.values().flat_map(|it| it.sessions());
-        let may_reuse = !*self.has_failed.get_mut();
+        let may_reuse = !*self.stops_on_drop.get_mut();
         self.processes.release(sessions.collect(), may_reuse);
     }
 }

@@ -138,6 +138,7 @@ impl Call {
     pub(super) async fn refresh(
         &self,
         request: &RefreshRequest,
+        reuses_reads: bool,
         reporter: &mut Reporter,
     ) -> Result<ProviderObject, String> {
         let (type_name, typed) = self.resource(&request.address)?;
@@ -153,18 +154,26 @@ impl Call {
             client_capabilities: CAPABILITIES,
             current_identity,
         };
-        let response = self
-            .session
-            .response(self.client().read(&message).await)
-            .await?;
+        let reads = reuses_reads.then_some(&self.session.reads);
+        let kept = reads.and_then(|reads| lock(reads).get(&request.address, &message));
+        let reads = reads.filter(|_| kept.is_none());
+        let response = match kept {
+            Some(response) => response,
+            None => (self.session.response(self.client().read(&message).await)).await?,
+        };
         reporter.check(&response.diagnostics)?;
         reject_deferral(response.deferred, reporter)?;
+        let value = state(response.new_state.as_ref(), &typed, reporter)?;
+        // A false "not found" would duplicate or leak the object, so the apply must confirm it.
+        if let Some(reads) = reads.filter(|_| !value.is_null()) {
+            lock(reads).keep(&request.address, &message, &response);
+        }
         let identity = response.new_identity.or(message.current_identity);
         let identity = self
             .session
             .decode_identity(&message.type_name, identity.as_ref());
         Ok(ProviderObject {
-            value: state(response.new_state.as_ref(), &typed, reporter)?,
+            value,
             identity: identity.await?,
             private: response.private.into(),
         })

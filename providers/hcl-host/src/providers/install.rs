@@ -47,6 +47,9 @@ pub struct PluginOptions {
     /// Identifies the plan. A pool reuses a plugin only for the same plan and its apply, because a
     /// plugin keeps the credentials that it started with.
     pub plan: Vec<u8>,
+    /// Whether a pooled plugin's reads are kept for the plan's apply, and reused from its preview.
+    /// The apply then does not notice that an object has changed in between.
+    pub reuses_reads: bool,
 }
 
 impl PluginOptions {
@@ -62,6 +65,7 @@ impl PluginOptions {
             ignores_lock_file: false,
             files: FileAccess::default(),
             plan: Vec::new(),
+            reuses_reads: false,
         }
     }
 

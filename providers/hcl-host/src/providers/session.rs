@@ -14,6 +14,7 @@ use tokio::sync::OnceCell;
 
 use super::lock;
 use super::pool::Origin;
+use super::reads::KeptReads;
 
 /// How long a provider may take to renew or close an ephemeral resource.
 const EPHEMERAL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -45,6 +46,7 @@ pub(super) struct Session {
     pub(super) configuration: OnceCell<Vec<Diagnostic>>,
     /// The open ephemeral resources, in the order of their opening.
     pub(super) ephemerals: Mutex<Vec<OpenEphemeral>>,
+    pub(super) reads: Mutex<KeptReads>,
     /// Cache of the provider configurations that passed validation, with their warnings, oldest
     /// first. Validation is slow for AWS, because the plugin SDK also checks the schemas of all
     /// resource types each time.
@@ -62,6 +64,7 @@ impl Session {
             identities: OnceCell::new(),
             configuration: OnceCell::new(),
             ephemerals: Mutex::default(),
+            reads: Mutex::default(),
             accepted_configs: Mutex::default(),
         }
     }

@@ -43,6 +43,7 @@ impl Project {
             ignores_lock_file: false,
             files: FileAccess::default(),
             plan: Vec::new(),
+            reuses_reads: false,
         };
         Self {
             _top: top,
