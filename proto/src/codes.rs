@@ -50,6 +50,8 @@ message_codes! {
 #[rustfmt::skip]
 pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
     ("action_in_flight", "An action on the resource is in progress."),
+    ("backend_precondition_unchecked", "The review applies only with `anneal review apply`, which \
+        reads Terraform's state again."),
     ("base_moved", "The request expects a revision of the stack that is no longer the current \
         revision."),
     ("busy", "The member is temporarily overloaded, for example out of connections or memory."),
@@ -95,8 +97,6 @@ pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
     ("plan_unknown", "A provider failed while Anneal was checking that the approved plan is \
         still valid."),
     ("policy_violation", "The namespace's policy forbids the request."),
-    ("premise_unchecked", "The review applies only with `anneal review apply`, which reads \
-        Terraform's state again."),
     ("rejected", "The cluster rejected the request; the error message gives the reason."),
     ("request_too_old", "The request id is too old for the cluster to check whether the request \
         already ran."),

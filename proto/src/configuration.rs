@@ -35,10 +35,11 @@ impl Configuration {
     pub fn level_3_option(&self) -> Option<&'static str> {
         let mode = self.publishing.as_ref().map(|publishing| publishing.mode());
         let publishes = matches!(mode, Some(Mode::On | Mode::Resume));
-        let has_premise = !self.premise.is_empty();
+        let has_backend_precondition = !self.backend_precondition.is_empty();
         self.partial_option()
             .or(publishes.then_some("-publish-state"))
-            .or(has_premise.then_some("a review of a plan that has read Terraform's state"))
+            .or(has_backend_precondition
+                .then_some("a review of a plan that has read Terraform's state"))
     }
 
     fn partial_option(&self) -> Option<&'static str> {

@@ -11,6 +11,11 @@ mod configuration;
 /// with this id never triggers scaling.
 pub const SUSPENDED_SIGNAL_ID: &str = "ignored-while-suspended";
 
+/// Returns the name of the stack in which Heat's API keeps the images and backups of a snapshot.
+pub fn snapshot_stack(id: &str) -> String {
+    format!("snapshot-{id}")
+}
+
 /// The client API, `anneal.v1`.
 #[allow(
     missing_docs,

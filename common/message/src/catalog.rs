@@ -355,6 +355,9 @@ messages! {
             "ready, waiting for a free slot: the namespace's limit is {limit} (rule \
              `max-concurrent-actions`)"
         );
+        /// No action starts until Anneal has locked and checked the stack's Terraform backend.
+        WaitingForBackendLock { stack: Text } = "waiting_for_backend_lock"
+            => ("waiting to lock and check the backend: see `anneal stack show {stack}`");
         /// Every eligible engine is drained.
         EnginesDrained = "engines_drained" => (
             "every eligible engine is drained: run `anneal cluster undrain` to return one to \

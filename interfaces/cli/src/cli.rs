@@ -277,7 +277,7 @@ impl Args for Parameters {
         }
         let flag = Arg::new(Self::ID).short('p').long("parameter");
         command.arg(
-            flag.visible_alias("var")
+            flag.alias("var")
                 .value_name("NAME=VALUE")
                 .action(ArgAction::Append)
                 .help("Set a parameter or a variable. May be repeated"),

@@ -16,7 +16,7 @@ use crate::output::{self, Out, text};
 /// The `--yes` flag of commands that may ask for confirmation.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct Confirmation {
-    /// Do not ask for confirmation [alias: --auto-approve]
+    /// Do not ask for confirmation
     #[arg(short, long, alias = "auto-approve")]
     pub(crate) yes: bool,
 }
@@ -55,7 +55,9 @@ impl Confirmation {
         }
         let prompt = format!("\n{}\nType 'yes' to continue: ", text::printable(question));
         let answer = tokio::task::spawn_blocking(move || read_answer(&prompt));
-        match session.unless_interrupted(answer).await {
+        let answer = session.unless_interrupted(answer).await;
+        // End the line on which the terminal has echoed `^C`.
+        match answer.inspect_err(|_| output::note("")) {
             Ok(Ok(Ok(answer))) if answer.trim().eq_ignore_ascii_case("yes") => Ok(()),
             _ => Err(Failure::new("cancelled; nothing was changed")),
         }

@@ -64,6 +64,10 @@ const TIPS: &[(&[&str], &str)] = &[
         "Anneal does not support this flag of Terraform; to adopt the objects of a state file, \
          pass --import-state FILE",
     ),
+    (
+        &["--stack"],
+        "`anneal stack` and `anneal resource` take the stack's name as an argument, without a flag",
+    ),
     (&["fmt"], "to format .tf files, run: anneal tofu fmt"),
     (
         &["taint"],
@@ -165,7 +169,7 @@ pub(crate) fn with_tip(mut error: Error) -> Error {
         // users who type `anneal diff`.
         None => unknown(ContextKind::InvalidArg)
             .filter(|word| word.starts_with('-'))
-            .and_then(|word| tip(&word).map(String::from)),
+            .and_then(|word| tip(&word).or_else(|| flag_tip(&error)).map(String::from)),
     };
     if let Some(tip) = tip {
         error.remove(ContextKind::SuggestedArg);
@@ -173,6 +177,18 @@ pub(crate) fn with_tip(mut error: Error) -> Error {
         error.insert(ContextKind::Suggested, tips);
     }
     error
+}
+
+/// Returns a tip for `-o FILE`, or in place of clap's suggestion of a hidden flag.
+fn flag_tip(error: &Error) -> Option<&'static str> {
+    let text = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
+    let value = text(ContextKind::InvalidValue);
+    match text(ContextKind::SuggestedArg).as_str() {
+        "--json" => Some("for JSON output, pass -o json"),
+        "--destroy" if command_path(error) == ["apply"] => tip("delete"),
+        _ => (text(ContextKind::InvalidArg).starts_with("--output ") && value.contains("plan"))
+            .then_some("to save a plan, run: anneal plan --out FILE"),
+    }
 }
 
 /// Returns the subcommands that precede the unknown word, such as `stack snapshot`. Clap reports
@@ -292,6 +308,10 @@ mod tests {
             ("refresh", "anneal stack check"),
             ("state", "anneal stack resources"),
             ("taint", "--replace"),
+            ("plan -o web.plan", "--out FILE"),
+            ("plan --jsno", "-o json"),
+            ("apply --destory", "anneal destroy"),
+            ("stack show --stack web", "as an argument"),
             ("stack apply", "anneal apply"),
             ("create", "anneal apply"),
             ("stack ls", "anneal stack list"),

@@ -127,6 +127,15 @@ pub fn details(resource: &v1::PreviewResource) -> String {
         .collect();
     let format_change = match Effect::of(resource) {
         Effect::Create => difference::of_new_value,
+        // The plan of an import by id does not contain the object's current values.
+        Effect::Import
+            if resource
+                .changes
+                .iter()
+                .all(|change| change.before.is_empty()) =>
+        {
+            difference::of_new_value
+        }
         _ => difference::of_change,
     };
     for line in resource.changes.iter().flat_map(format_change) {
@@ -160,10 +169,12 @@ fn remarks(resource: &v1::PreviewResource) -> Vec<String> {
     remarks
 }
 
-/// Formats the notes below a plan: the groups whose members are known only after apply, the number
-/// of drifted resources, and when the unchanged objects were last read.
+/// Formats the notes below a plan: the changed options, the groups whose members are known only
+/// after apply, the number of drifted resources, and when the unchanged objects were last read.
 fn notes(summary: &v1::PreviewSummary, resources: &[v1::PreviewResource]) -> String {
-    let mut notes = Vec::new();
+    let options = summary.changed_options.iter();
+    let mut notes =
+        Vec::from_iter(options.map(|change| format!("Stack option {}", text::one_line(change))));
     if !summary.unknown_groups.is_empty() {
         let groups: Vec<&str> = summary.unknown_groups.iter().map(String::as_str).collect();
         let groups = name_list(&groups);

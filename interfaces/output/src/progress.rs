@@ -3,7 +3,7 @@
 //! A terminal gets a progress bar with counts and running actions. A pipe gets plain lines,
 //! including periodic status lines while no events arrive. JSON output has no progress by default.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
@@ -11,6 +11,7 @@ use anneal_client::v1;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::time::timeout;
 
+use super::classify::{has_remark, is_import};
 use super::running::RunningActions;
 use super::{is_interactive, note, text};
 use crate::address::with_addresses;
@@ -390,7 +391,7 @@ fn is_notable(event: &v1::Event) -> bool {
         "failed" | "on_hold" | "halted" | "drifted" | "unknown" | "retrying" => true,
         "approval_required" | "approved" => true,
         // A successful action is notable only if the provider attached a message to the result.
-        "created" | "updated" => super::classify::has_remark(event),
+        "created" | "updated" => has_remark(event),
         "instance_deleted" => event.argument("remark").is_some(),
         _ => false,
     }
@@ -402,6 +403,8 @@ struct EventLines {
     columns: EventColumns,
     /// The last error printed for each resource.
     errors: HashMap<String, String>,
+    /// The imported resources whose first update, which follows every import, is still to come.
+    imported: HashSet<String>,
 }
 
 impl EventLines {
@@ -410,6 +413,14 @@ impl EventLines {
             // The command's result says how the change ended, and a refresh is only a step towards
             // the next event of its resource.
             "converged" | "stuck" | "deleted" | "looked" => return None,
+            // The cluster announces each import as a retry, and then as a scheduled import.
+            "resolved" if matches!(&*event.code, "retry_requested" | "import_scheduled") => {
+                return None;
+            }
+            "created" if is_import(event) => return Some(self.import_line(event)),
+            "updated" if self.imported.remove(&event.resource) && !has_remark(event) => {
+                return None;
+            }
             "failed" | "retrying" | "unknown" if !event.text.is_empty() => {}
             _ => return Some(self.columns.line(event)),
         }
@@ -430,6 +441,17 @@ impl EventLines {
                 .insert(event.resource.clone(), event.text.clone());
         }
         Some(self.columns.line(event))
+    }
+
+    fn import_line(&mut self, event: &v1::Event) -> String {
+        if self.imported.len() < MAX_CACHED_ERRORS {
+            self.imported.insert(event.resource.clone());
+        }
+        self.columns.line(&v1::Event {
+            kind: "imported".to_owned(),
+            text: event.argument("remark").unwrap_or_default().to_owned(),
+            ..event.clone()
+        })
     }
 }
 

@@ -13,8 +13,8 @@ use anneal_backend::State;
 use anneal_proto::v1::{Stack, SubmitHeader, publishing::Mode};
 use serde::{Deserialize, Serialize};
 
-use self::claim::Imported;
-pub use self::claim::{Candidate, is_import_tag};
+use self::claim::ImportTag;
+pub use self::claim::{ImportableState, is_import_tag};
 use crate::backend::StateLocation;
 use crate::identity::{Refusal, StackIdentity, data_dir, state_directory};
 
@@ -29,7 +29,7 @@ pub const LOCAL_STATE_HINT: &str = "to use that state, unset ANNEAL_ENDPOINTS an
     to move the stack, export it from there with `anneal stack export --tfstate`, and apply with \
     --import-state=FILE\n  to create new objects instead, pass --start-empty";
 
-/// How to apply a review whose premise cannot be checked in the working directory.
+/// How to apply a review whose precondition cannot be checked in the working directory.
 pub const REVIEW_HINT: &str = "nothing was changed; Terraform's state must be read again, so run this \
     command in the configuration's directory, after `init` with the same workspace and \
     -backend-config arguments\n  a review that is requested with --publish-state applies from \
@@ -53,7 +53,7 @@ pub struct Version {
 
 /// What a plan assumes about Terraform's state. A saved plan stores this value as JSON.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Premise {
+pub struct BackendPrecondition {
     /// The root module's directory at the time of the plan.
     pub directory: String,
     /// Whether the plan is valid only while the backend's objects are those of `imported`.
@@ -195,15 +195,18 @@ impl Origin {
     ///
     /// # Errors
     ///
-    /// Refuses if the backend is locked or unreadable, or no longer matches `premise`.
-    pub async fn check_premise(&self, premise: &Premise) -> Result<(), Refusal> {
-        if !premise.depends_on_backend {
+    /// Refuses if the backend is locked or unreadable, or no longer matches `precondition`.
+    pub async fn check_precondition(
+        &self,
+        precondition: &BackendPrecondition,
+    ) -> Result<(), Refusal> {
+        if !precondition.depends_on_backend {
             return Ok(());
         }
         let objects = |state: Option<State>| state.filter(|state| state.has_objects);
         let state = self.location.read().await;
         let reason = match state.map(|state| objects(state).map(Version::of)) {
-            Ok(version) if version == premise.imported => return Ok(()),
+            Ok(version) if version == precondition.imported => return Ok(()),
             Ok(_) => "Terraform's state has changed since the plan".to_owned(),
             Err(reason) => format!("cannot read Terraform's state again: {reason}"),
         };
@@ -224,7 +227,7 @@ impl Origin {
         stack: &Stack,
         must_read: bool,
     ) -> Result<Option<String>, Refusal> {
-        let Some(imported) = Imported::of(stack).filter(|_| self.location.is_supported()) else {
+        let Some(imported) = ImportTag::of(stack).filter(|_| self.location.is_supported()) else {
             return Ok(None);
         };
         let is_later = |now: &State| imported.is_superseded(now, stack);
@@ -278,13 +281,17 @@ impl Origin {
     }
 
     /// Returns what the user must know about Terraform's state after a successful apply.
-    pub fn import_note(&self, header: &SubmitHeader, premise: &Premise) -> Option<String> {
+    pub fn import_note(
+        &self,
+        header: &SubmitHeader,
+        precondition: &BackendPrecondition,
+    ) -> Option<String> {
         let advice = if self.location.is_remote() {
             "\n  to keep that state current for its readers, apply with --publish-state"
         } else {
             ""
         };
-        (premise.imported.is_some() && !publishes(header)).then(|| {
+        (precondition.imported.is_some() && !publishes(header)).then(|| {
             format!(
                 "note: the imported state is now frozen, and Terraform must no longer run on \
                  it{advice}"
@@ -322,8 +329,12 @@ pub fn creation_note(
 ) -> Option<String> {
     let is_destroy = (header.configuration.as_ref()).is_some_and(|settings| settings.destroy);
     let (place, name) = (Place::new(endpoints), &header.name);
-    (base_revision == 0 && !is_destroy && place != Place::Local)
-        .then(|| format!("this plan creates the new stack {name} with {place}."))
+    let place = match place {
+        Place::Cluster(members) => format!("on the cluster at {}", members.join(",")),
+        Place::StateDirectory(path) => format!("in the state directory {}", path.display()),
+        Place::Local => return None,
+    };
+    (base_revision == 0 && !is_destroy).then(|| format!("this plan creates stack {name} {place}."))
 }
 
 fn publishing_mode(header: &SubmitHeader) -> Option<Mode> {
@@ -334,23 +345,29 @@ fn publishes(header: &SubmitHeader) -> bool {
     publishing_mode(header).is_some_and(|mode| mode != Mode::Off)
 }
 
-impl Premise {
-    /// Stores the premise of a plan file in `header`, if whoever applies the review must check it.
+impl BackendPrecondition {
+    /// Stores the precondition of a plan file in `header`, if whoever applies the review must check it.
     /// The member itself reads the backend of a stack that starts to publish.
     pub fn attach_to_review(text: &str, header: &mut SubmitHeader) {
-        // A premise that is not understood stays attached, so that the apply is refused.
-        let is_needed = Self::from_json(text).map_or(true, |premise| premise.needs_directory);
+        // A precondition that is not understood stays attached, so that the apply is refused.
+        let is_needed =
+            Self::from_json(text).map_or(true, |precondition| precondition.needs_directory);
         if is_needed && publishing_mode(header) != Some(Mode::On) {
-            text.clone_into(&mut header.configuration.get_or_insert_default().premise);
+            text.clone_into(
+                &mut header
+                    .configuration
+                    .get_or_insert_default()
+                    .backend_precondition,
+            );
         }
     }
 
-    /// Encodes the premise for a plan file.
+    /// Encodes the precondition for a plan file.
     pub fn to_json(&self) -> String {
         serde_json::json!(self).to_string()
     }
 
-    /// Decodes the premise of a plan file. The text is empty in a plan of an earlier release.
+    /// Decodes the precondition of a plan file. The text is empty in a plan of an earlier release.
     ///
     /// # Errors
     ///

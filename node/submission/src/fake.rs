@@ -17,7 +17,7 @@ use bytes::Bytes;
 
 use crate::{
     error::SubmitError,
-    reader::{CurrentStack, DesiredPage, PAGE, StackReader},
+    reader::{AppliedObject, CurrentStack, DesiredPage, PAGE, StackReader},
 };
 
 /// Stores the single stack `default/web` and its revision history.
@@ -144,6 +144,14 @@ impl StackReader for FakeStore {
             has_pending_changes: false,
         };
         (self.revision > 0 && namespace == "default" && name == "web").then_some(now)
+    }
+
+    fn resource_names(&self, _: StackId) -> Vec<Text> {
+        self.desired.keys().cloned().collect()
+    }
+
+    fn applied_objects(&self, _: StackId, _: &str) -> Vec<AppliedObject> {
+        Vec::new()
     }
 
     fn is_converged(&self, _: StackId) -> bool {

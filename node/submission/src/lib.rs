@@ -61,4 +61,4 @@ pub use receive::{
     cluster_author, is_by_cluster, is_revert, namespace, request_id,
 };
 pub use replica::current_stack;
-pub use snapshot_data::{kept_snapshot_data, snapshot_stack};
+pub use snapshot_data::kept_snapshot_data;

@@ -111,14 +111,10 @@ pub trait StackReader: Send + Sync {
     fn may_exist(&self, stack: StackId, resource: &str) -> bool;
 
     /// Returns the names of the stack's resources, including removed ones that still have objects.
-    fn resource_names(&self, _stack: StackId) -> Vec<Text> {
-        Vec::new()
-    }
+    fn resource_names(&self, stack: StackId) -> Vec<Text>;
 
     /// Returns the current and deposed objects of `resource`, except for an `external_id`.
-    fn applied_objects(&self, _stack: StackId, _resource: &str) -> Vec<AppliedObject> {
-        Vec::new()
-    }
+    fn applied_objects(&self, stack: StackId, resource: &str) -> Vec<AppliedObject>;
 
     /// Returns the ids of the stack's snapshots that saved images or backups.
     fn snapshots_with_data(&self, _stack: StackId) -> Vec<String> {

@@ -2,14 +2,9 @@
 //! stack, which only the Heat API deletes together with the snapshot.
 
 use anneal_definition::ProblemCode;
-use anneal_proto::v1;
+use anneal_proto::{snapshot_stack, v1};
 
 use crate::reader::StackReader;
-
-/// Returns the name of the stack in which Heat's API keeps the data of a snapshot.
-pub fn snapshot_stack(id: &str) -> String {
-    format!("snapshot-{id}")
-}
 
 /// Returns a warning for each stack of snapshot data that remains if the stack `name` is deleted
 /// or, with `only`, if that one snapshot is deleted.

@@ -319,7 +319,8 @@ impl StateMachine {
     }
 
     /// Returns when a stack next retries a failed action that an engine can run, in milliseconds on
-    /// the state machine's clock. Such retries do not count as progress.
+    /// the state machine's clock. `can_progress` ignores these retries, so callers check this
+    /// time too.
     pub fn failed_retry_ms(&self, id: StackId) -> Option<u64> {
         let stack = self.state.stacks.get(&id)?;
         if stack.blocker().is_some() || stack.lanes.iter().all(|lane| lane.failed == 0) {

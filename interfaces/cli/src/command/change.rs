@@ -146,11 +146,11 @@ pub(crate) fn check_cleared_parameters(options: &SubmitOptions) -> Outcome {
 /// Options for importing existing objects.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub(crate) struct Imports {
-    /// Import the existing object ID as RESOURCE instead of creating a new object. May be repeated
+    /// Manage the existing object ID as RESOURCE of a template. May be repeated
     #[arg(long = "import", value_name = "RESOURCE=ID", value_parser = parse_import)]
     imports: Vec<(String, String)>,
 
-    /// Adopt the objects that a lost cluster created for these resources, and create the rest
+    /// After the loss of a cluster, find the objects that it created, and create the rest
     #[arg(long)]
     adopt: bool,
 }

@@ -11,7 +11,6 @@ use anneal_client::{Client, Read, StackName, v1};
 use anneal_template::Limits;
 
 use super::plan::request::PlanRequest;
-use super::target::is_template;
 use crate::client_error::with_sources;
 use crate::confirm::{self, Confirmation};
 use crate::context::{CliContext, Session};
@@ -124,7 +123,6 @@ pub(super) async fn warn_about_template(
 fn warning(mismatch: Mismatch, request: &PlanRequest, deleted: u64) -> String {
     let (file, stack) = (&request.submission.document.name, request.stack());
     let deleted = text::pluralize(deleted, "resource");
-    let flag = if is_template(file) { "" } else { "-f " };
     match mismatch {
         Mismatch::Empty => format!(
             "warning: {file} declares no resources\n  \
@@ -133,7 +131,7 @@ fn warning(mismatch: Mismatch, request: &PlanRequest, deleted: u64) -> String {
         Mismatch::Unrelated => format!(
             "warning: stack {stack} already exists, and may belong to another project\n  \
              applying {file} deletes {deleted} from the existing stack\n  \
-             to create a separate stack, run `anneal apply {flag}{file} --stack NAME`"
+             to create a separate stack, run `anneal apply {file} --stack NAME`"
         ),
     }
 }

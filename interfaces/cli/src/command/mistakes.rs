@@ -1,12 +1,16 @@
 //! Explains arguments that were probably meant as a path, but are not a template or a directory of
 //! `.tf` files.
 
+use std::fs::File;
+use std::io::Read as _;
 use std::path::Path;
 
+use anneal_tfconfig::SAVED_PLAN_MAGIC;
 use anneal_tfconfig::run::{is_configuration, is_module_file};
 
 use super::target::{
-    Intent, could_be_stack_name, has_default_template, has_template_extension, is_template,
+    Intent, TEMPLATE_EXTENSIONS, could_be_stack_name, has_default_template, has_template_extension,
+    is_template,
 };
 use crate::exit::Failure;
 
@@ -27,7 +31,19 @@ pub(super) fn mistaken_path(argument: &str, intent: Intent) -> Option<Failure> {
         return None;
     }
     if path.exists() {
-        return Some(wrong_path(path).map_or_else(no_template, Failure::Usage));
+        return Some(Failure::Usage(wrong_path(path).unwrap_or_else(|| {
+            format!("{argument} is not a template\n  to apply a saved plan, run: anneal apply {argument}")
+        })));
+    }
+    let mut siblings = TEMPLATE_EXTENSIONS
+        .into_iter()
+        .map(|extension| format!("{argument}.{extension}"));
+    if intent == Intent::Submit
+        && let Some(file) = siblings.find(|file| is_template(file))
+    {
+        return Some(Failure::Usage(format!(
+            "cannot find {argument}\n  did you mean {file}?"
+        )));
     }
     match did_you_mean(argument, is_configuration) {
         Some(hint) => Some(Failure::with_hint(no_configuration(path), hint)),
@@ -36,11 +52,20 @@ pub(super) fn mistaken_path(argument: &str, intent: Intent) -> Option<Failure> {
     }
 }
 
+/// Returns `true` if the file at `path` starts like a saved plan, even a truncated one, or like a
+/// zip archive, which is the format of Terraform's plans.
+pub(super) fn may_be_plan(path: &Path) -> bool {
+    let (magic, mut start) = (SAVED_PLAN_MAGIC.as_bytes(), Vec::new());
+    let read =
+        File::open(path).and_then(|file| file.take(magic.len() as u64).read_to_end(&mut start));
+    read.is_ok() && (magic.starts_with(&start) || start.starts_with(b"PK\x03\x04"))
+}
+
 /// Builds the error for a command that needs a template or `.tf` files, and has neither.
 pub(crate) fn no_template() -> Failure {
     Failure::Usage(
-        "no template specified and no anneal.yaml in this directory; pass a .yaml or .json file \
-         or a directory of .tf files, or use -f FILE for a file with any other name"
+        "no template specified and no anneal.yaml in this directory; pass a template file or a \
+         directory of .tf files"
             .into(),
     )
 }

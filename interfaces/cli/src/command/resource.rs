@@ -32,11 +32,11 @@ pub(crate) enum Resource {
     Explain(Explain),
     /// Show the output of a resource's commands or process
     Logs(logs::Logs),
-    /// Clear a resource's failure and retry immediately
+    /// Retry one failed resource now, without submitting a change
     Retry(Retry),
     /// Restart a resource's process without changing its definition
     Restart(Restart),
-    /// Resolve a resource that is on hold because its provider cannot read its state
+    /// Report whether an interrupted action left an object, when Anneal cannot tell
     Resolve(Resolve),
     /// Send a signal to a resource, such as a wait condition
     Signal(signal::Signal),
@@ -44,7 +44,7 @@ pub(crate) enum Resource {
     Metadata(signal::Metadata),
     /// Continue a resource that is paused at a hook
     ClearHook(signal::ClearHook),
-    /// Mark a resource as unhealthy so that it is replaced
+    /// Report an object's health, as a monitor does. Drift repair replaces an unhealthy object
     Mark(Mark),
 }
 
@@ -267,7 +267,7 @@ async fn change_resource(
     ctx: &CliContext,
     target: &ResourceArgs,
     wait: &WaitArgs,
-    verb: &'static str,
+    verb: &str,
     ask: impl AsyncFnOnce(&Client, &RequestId, &ResourceName) -> Result<v1::ChangeReply, Error>,
 ) -> Outcome {
     let session = ctx.open_to_change(wait).await?;
@@ -326,11 +326,12 @@ impl Restart {
 impl Mark {
     async fn run(self, ctx: &CliContext) -> Outcome {
         let (target, wait) = (&self.target, &self.wait);
+        let health = if self.healthy { "healthy" } else { "unhealthy" };
         change_resource(
             ctx,
             target,
             wait,
-            "marked",
+            &format!("marked {} {health}", target.resource),
             async |client, request, resource| {
                 let marked = client.mark_resource(request, resource, !self.healthy, &self.reason);
                 marked.await

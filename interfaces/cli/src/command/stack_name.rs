@@ -12,7 +12,7 @@ pub(crate) fn default_stack_name(file: &Path) -> Outcome<String> {
     if file == Path::new("-") {
         return Err(Failure::Usage(
             "a stack name is required when the template is read from standard input: `anneal \
-             apply -f - --stack NAME`"
+             apply - --stack NAME`"
                 .into(),
         ));
     }

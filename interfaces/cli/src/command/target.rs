@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 
 use anneal_client::{Client, StackName};
 use anneal_node::submit::check_name;
-use anneal_tfconfig::run::is_configuration;
+use anneal_tfconfig::run::{is_configuration, is_module_file};
 
 use super::configuration::{self, Variables, find_stack};
-use super::mistakes::mistaken_path;
 pub(crate) use super::mistakes::{
     ambiguous_directory, did_you_mean, no_configuration, no_template, wrong_path,
 };
+use super::mistakes::{may_be_plan, mistaken_path};
 pub(crate) use super::stack_name::{default_stack_name, name_origin};
 use crate::client_error::failure;
 use crate::context::{CliContext, Session};
@@ -23,6 +23,9 @@ use crate::exit::{Failure, Outcome};
 
 /// Template file used when no file is specified.
 pub(crate) const DEFAULT_TEMPLATE: &str = "anneal.yaml";
+
+/// The extensions by which every command recognizes a template file.
+pub(super) const TEMPLATE_EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
 
 /// What the arguments of a command refer to.
 #[derive(Debug)]
@@ -124,6 +127,20 @@ impl Target {
 pub(crate) async fn resolve(ctx: &CliContext, argument: &str, intent: Intent) -> Outcome<Target> {
     let stack = Target::Stack(argument.to_owned());
     let Some(path) = Target::of_path(argument) else {
+        if intent != Intent::Manage && may_be_template(argument) {
+            // Without the extension of a template, a file never wins over a stack's name.
+            let is_stack = could_be_stack_name(argument)
+                && match intent {
+                    Intent::Submit if has_default_template() => true,
+                    Intent::Submit => !languages(ctx, Some(argument)).await?.is_empty(),
+                    _ => may_be_stack(ctx, argument).await,
+                };
+            return Ok(if is_stack {
+                stack
+            } else {
+                Target::template(argument, None)
+            });
+        }
         let mistake = (intent != Intent::Manage).then(|| mistaken_path(argument, intent));
         return match mistake.flatten() {
             Some(mistake) if !may_be_stack(ctx, argument).await => Err(mistake),
@@ -178,6 +195,7 @@ pub(crate) async fn select(
         (Some(path), None, Some(_)) => match Target::of_path(path) {
             Some(Target::Template { file, .. }) => Ok(Target::template(file, stack)),
             Some(directory) => Ok(directory),
+            None if may_be_template(path) => Ok(Target::template(path, stack)),
             None => Err(mistaken_path(path, intent).unwrap_or(unexpected(path, named_twice))),
         },
         (Some(argument), None, None) => Ok(match resolve(ctx, argument, intent).await? {
@@ -314,13 +332,15 @@ pub(crate) fn is_template(argument: &str) -> bool {
     has_template_extension(argument) && Path::new(argument).is_file()
 }
 
+/// Returns `true` if a command that plans can read `argument` as a template, whatever its extension.
+pub(crate) fn may_be_template(argument: &str) -> bool {
+    let path = Path::new(argument);
+    argument == "-" || (path.is_file() && !is_module_file(path) && !may_be_plan(path))
+}
+
 pub(super) fn has_template_extension(argument: &str) -> bool {
     let extension = Path::new(argument).extension();
-    extension.is_some_and(|extension| {
-        ["yaml", "yml", "json"]
-            .iter()
-            .any(|known| extension == *known)
-    })
+    extension.is_some_and(|extension| TEMPLATE_EXTENSIONS.iter().any(|known| extension == *known))
 }
 
 pub(super) fn has_default_template() -> bool {

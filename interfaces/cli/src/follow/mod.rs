@@ -62,7 +62,7 @@ pub(crate) struct CommittedChange<'a> {
     /// `false` if the request was a no-op.
     pub(crate) changed: bool,
     /// The word that the CLI prints for this change, such as `created` or `paused`.
-    pub(crate) verb: &'static str,
+    pub(crate) verb: &'a str,
     /// Whether to run a final drift check before reporting success. The check is skipped unless an
     /// external object was read during the change. An external object is used by the stack, but not
     /// managed by it.
@@ -77,11 +77,7 @@ pub(crate) struct CommittedChange<'a> {
 impl<'a> CommittedChange<'a> {
     /// Builds a `CommittedChange` from the cluster's reply to an operation such as pause or retry.
     /// `verb` names the operation in the output, such as `paused`.
-    pub(crate) fn from_reply(
-        stack: &'a StackName,
-        reply: v1::ChangeReply,
-        verb: &'static str,
-    ) -> Self {
+    pub(crate) fn from_reply(stack: &'a StackName, reply: v1::ChangeReply, verb: &'a str) -> Self {
         Self {
             stack,
             id: reply.stack_id,

@@ -259,7 +259,7 @@ fn a_state_that_terraform_wrote_or_a_stack_elsewhere_stops_a_command() {
     mistyped.env("ANNEAL_STATE_DIR", estate.0.path().join("typo"));
     expect(finish(mistyped.spawn().unwrap()), 1, "existing directory");
 
-    warns(run("plan -out=saved"), "creates the new stack");
+    warns(run("plan -out=saved"), "this plan creates stack");
     write(1);
     expect(run("apply saved"), 1, "has changed since the plan");
     expect(run("plan -import-state -out=saved"), 0, "");

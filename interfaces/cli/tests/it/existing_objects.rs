@@ -123,8 +123,8 @@ resources:
     assert_refused("apply shop.yaml --yes");
     assert_refused("stack update shop -f shop.yaml");
     assert_eq!(runs(), 1);
-    assert!(!run("plan shop.yaml --adopt --import blind=1", 0).contains("creates blind"));
-    assert!(run("plan shop.yaml --adopt --out saved", 0).contains("creates blind"));
+    assert!(!run("plan shop.yaml --adopt --import blind=1", 0).contains("blind may already"));
+    assert!(run("plan shop.yaml --adopt --out saved", 0).contains("blind may already"));
     run("apply saved --yes", 0);
     assert_eq!(runs(), 2);
 }

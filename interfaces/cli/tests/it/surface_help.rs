@@ -32,7 +32,8 @@ fn hidden_flags_are_accepted_but_not_listed() {
         let help = anneal(&Vec::from_iter(line.split(' ')));
         assert_eq!(help.code, 0, "{line}: {}", help.stderr);
         let name = flag.split(' ').next().unwrap();
-        assert!(!help.stdout.contains(name), "{line}: {}", help.stdout);
+        let mut words = help.stdout.split([' ', ',', ']', '\n']);
+        assert!(!words.any(|word| word == name), "{line}: {}", help.stdout);
     }
 }
 

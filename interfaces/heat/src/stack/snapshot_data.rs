@@ -56,10 +56,6 @@ const SERVER: SavedType = SavedType {
 };
 const SAVED_TYPES: [&SavedType; 2] = [&VOLUME, &SERVER];
 
-fn data_stack_name(snapshot: &str) -> String {
-    format!("snapshot-{snapshot}")
-}
-
 /// The volume backups and server images of a snapshot, which are stored as the resources of a
 /// hidden stack.
 pub(super) enum SnapshotData {
@@ -102,7 +98,7 @@ impl SnapshotData {
 async fn find(call: &Call, snapshot: &str) -> Result<Option<HeatStack>, ApiError> {
     let reference = v1::StackRef {
         namespace: call.project.clone(),
-        name: data_stack_name(snapshot),
+        name: anneal_proto::snapshot_stack(snapshot),
         hide_values_only: true,
         ..Default::default()
     };
@@ -181,7 +177,7 @@ pub(super) async fn save(call: &Call, stack: &HeatStack, snapshot: &str) -> Resu
         });
         body["files"] = export["files"].clone();
     }
-    let name = data_stack_name(snapshot);
+    let name = anneal_proto::snapshot_stack(snapshot);
     let submission = Submission::from_body(call, into_object(body), &name, SubmitMode::Create)?;
     call.member.stacks().submit(submission.chunks()).await?;
     Ok(true)

@@ -32,15 +32,20 @@ impl StackIdentity {
 
     /// Adds the `stacks` whose directory is gone to `selection.related`, the most similar first.
     pub fn relate_moved(&self, stacks: &[Stack], selection: &mut Selection) {
-        let mut moved = Vec::from_iter(stacks.iter().filter(|stack| self.is_gone(stack)));
+        let mut moved = Vec::from_iter(
+            stacks
+                .iter()
+                .filter(|stack| self.may_have_moved_from(stack)),
+        );
         moved.sort_by_key(|stack| stack.name != self.default_name());
         let names = Vec::from_iter(moved.iter().map(|stack| stack.name.as_str()));
         let Some(first) = moved.first() else {
             return;
         };
-        let mut origin = format!("{}, which has no .tf files here", describe(first));
+        let mut origin = describe(first);
         if names.len() > 1 {
-            origin += &format!("; nor have the directories of {}", names[1..].join(", "));
+            let others = names[1..].join(", ");
+            origin += &format!(". The directories of these stacks are missing too: {others}");
         }
         let related = &mut selection.related;
         related.retain(|stack| !names.contains(&stack.name.as_str()));
@@ -50,19 +55,20 @@ impl StackIdentity {
             is_selectable: false,
             is_other_environment: false,
             is_distinct: false,
+            is_missing: true,
         };
         related.insert(0, stack);
     }
 
     /// Returns whether `stack` may have had this identity in a directory that is now gone.
-    fn is_gone(&self, stack: &Stack) -> bool {
+    fn may_have_moved_from(&self, stack: &Stack) -> bool {
         let Some(source) = value(stack, SOURCE_TAG) else {
             return false;
         };
         let workspace = readable(&self.module.workspace);
         let suffix = format!("@{workspace}");
         let location = source.strip_suffix(&suffix).unwrap_or(source);
-        if let Some(directory) = self.proven_directory(stack, location) {
+        if let Some(directory) = self.directory_matching_identity(stack, location) {
             return !has_configuration(&directory);
         }
         // The tag cannot be trusted to spell the path, because tags are short and ASCII.
@@ -75,16 +81,16 @@ impl StackIdentity {
         let is_same_kind = backend.is_none_or(|state| state.split(':').next() == kind);
         let is_pathless = matches!(self.scope, Scope::Directory(_))
             && identity.is_some_and(|tag| tag.contains(NAMED));
-        let is_other = is_pathless
+        let is_unrelated = is_pathless
             || workspace_of(stack).unwrap_or(DEFAULT_WORKSPACE) != workspace
             || !(is_same_state || is_same_kind)
             || (identity.is_some() && is_same_state && is_exact);
-        !is_other && self.is_missing(location, is_truncated)
+        !is_unrelated && self.lacks_configuration(location, is_truncated)
     }
 
     /// Returns the directory that `location` names, if this configuration would have the identity of
     /// `stack` in that directory.
-    fn proven_directory(&self, stack: &Stack, location: &str) -> Option<PathBuf> {
+    fn directory_matching_identity(&self, stack: &Stack, location: &str) -> Option<PathBuf> {
         let tag = identity_of(stack)?;
         let at = |scope| {
             let mut identity = self.clone();
@@ -105,7 +111,7 @@ impl StackIdentity {
 
     /// Returns whether `location` may name a directory of this repository or host, but no such
     /// directory has a configuration.
-    fn is_missing(&self, location: &str, is_truncated: bool) -> bool {
+    fn lacks_configuration(&self, location: &str, is_truncated: bool) -> bool {
         let own = readable(&self.module.location());
         let (name, _) = own.split_once('/').unwrap_or((&own, ""));
         let top = repository_root(self.module.home()).filter(|_| !name.is_empty());
@@ -115,7 +121,7 @@ impl StackIdentity {
                 && contains_configuration(top.unwrap_or(Path::new("/")), &Vec::from_iter(names))
         };
         if is_truncated {
-            // Most directories nearby start with the same characters as this directory.
+            // The tag lost its start. Try each prefix of this directory's path in its place.
             return !(0..=own.len()).any(|end| exists(&format!("{}{location}", &own[..end])));
         }
         location.split('/').next() == Some(name) && !exists(location)

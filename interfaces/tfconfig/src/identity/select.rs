@@ -51,6 +51,8 @@ pub struct Related {
     /// Whether the stack has only a name or another environment in common with the configuration.
     /// Otherwise, the configuration's backend block may have been edited.
     pub is_distinct: bool,
+    /// Whether the stack's directory has no configuration in this checkout.
+    pub is_missing: bool,
 }
 
 /// The reason why no stack can be selected.
@@ -176,6 +178,7 @@ impl StackIdentity {
             is_distinct: !self.is_named(stack)
                 && identity_of(stack).is_some()
                 && (self.is_parameterized || !self.has_source(stack)),
+            is_missing: false,
         });
         Ok(Selection {
             related: related.collect(),

@@ -34,13 +34,13 @@ fn is_publisher(state: &State, stack: &Stack) -> bool {
 }
 
 /// The content of a stack's import tag.
-pub(super) struct Imported<'a> {
+pub(super) struct ImportTag<'a> {
     lineage_digest: &'a str,
     pub(super) serial: u64,
     is_from_backend: bool,
 }
 
-impl<'a> Imported<'a> {
+impl<'a> ImportTag<'a> {
     pub(super) fn of(stack: &'a Stack) -> Option<Self> {
         let mut tags = stack.tags.iter();
         let value = tags.find_map(|tag| tag.strip_prefix(TAG_PREFIX))?;
@@ -66,9 +66,9 @@ impl<'a> Imported<'a> {
 }
 
 /// A state that a new stack is about to import.
-pub struct Candidate(State);
+pub struct ImportableState(State);
 
-impl Candidate {
+impl ImportableState {
     /// Returns `None` if `bytes` is not a state file with a lineage.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let state = State::parse(bytes.to_vec()).ok();
@@ -133,7 +133,7 @@ impl Candidate {
             (Some(Stack { name, .. }), _) => (
                 format!("Terraform's state lists the objects of stack {name}, which was destroyed"),
                 format!(
-                    "to create the objects again, pass --start-empty instead of --import-state\n  \
+                    "to create the objects again, pass --start-empty without --import-state\n  \
                      if the objects still exist, {IMPORT_FILE}"
                 ),
             ),

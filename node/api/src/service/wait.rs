@@ -70,7 +70,7 @@ pub(super) fn wait_message(
         (WaitReason::OutOfService, Some(stack)) => out_of_service(state, &stack.row.name),
         (WaitReason::Ready, Some(stack)) if blocking_outcome(state, stack.id).is_some() => {
             let stack = stack.row.name.clone();
-            Message::StateNotPublished { stack }
+            Message::WaitingForBackendLock { stack }
         }
         (WaitReason::Ready, _) => {
             let policy = Policy::of_stack(state, view.stack);

@@ -1,13 +1,12 @@
-//! Previews an import: reads the object by id from this member and compares it with the resource's
-//! definition. Has no side effects.
+//! Previews `anneal stack import`: reads the object by id from this member and compares it with the
+//! resource's definition. Has no side effects.
 
-use std::{collections::HashMap, time::Duration};
+use std::time::Duration;
 
 use anneal_definition::Evaluator;
 use anneal_proto::v1;
 use anneal_provider_core::{
     BootTime, CallContext, Observed, PlanRequest, PlannedAction, Prior, PropertyPath, Registry,
-    shown_id,
 };
 use anneal_resource::{
     computed::ConfigSources,
@@ -18,7 +17,7 @@ use anneal_resource::{
     secrets,
     tokens::TokenCache,
 };
-use anneal_statemachine::{command::Difference, id::StackId, outcome::Rejection};
+use anneal_statemachine::{id::StackId, outcome::Rejection};
 use anneal_store::replica::Replica;
 use anneal_submission::{
     StackReader as _, SubmitError,
@@ -30,33 +29,6 @@ use super::read_call::{read_only_context, resolve_prepared};
 
 /// Timeout for reading the object.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Returns the physical ids that a change imports, by resource name.
-pub(super) fn imported_ids(difference: &Difference) -> HashMap<String, String> {
-    let imports = difference.imports.iter();
-    imports
-        .filter(|import| !import.object.is_leftover() && import.object.private.is_empty())
-        .map(|it| {
-            (
-                it.resource.to_string(),
-                shown_id(&it.object.physical_id).into(),
-            )
-        })
-        .collect()
-}
-
-/// Changes the displayed action from create to import for resources that import an object by id.
-pub(super) fn label_imports(
-    imported: &HashMap<String, String>,
-    resources: &mut [v1::PreviewResource],
-) {
-    for resource in resources.iter_mut().filter(|it| it.action == "create") {
-        if let Some(id) = imported.get(&resource.name) {
-            resource.action = "import".to_owned();
-            resource.because = format!("{id} will be imported if it matches the template");
-        }
-    }
-}
 
 /// Reads the object `id` and reports how it differs from the definition of `resource`.
 ///

@@ -22,7 +22,7 @@ use anneal_statemachine::{
 };
 use anneal_store::replica::Replica;
 use anneal_submission::{
-    PAGE, StackReader as _, SubmitError, read_parameters,
+    PAGE, StackReader as _, SubmitError, list_names, read_parameters,
     values::{SecretScope, StackValues},
 };
 use futures_util::{StreamExt as _, stream};
@@ -38,9 +38,6 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 /// be reached before the timeout.
 const MAX_SEARCH_TARGETS: usize = 10_000;
 const SEARCH_TIMED_OUT: &str = "the search timed out";
-
-/// Maximum number of names in the warning about duplicates. The plan marks every such resource.
-const MAX_LISTED_NAMES: usize = 20;
 
 /// A prepared search for objects that were created before a disaster recovery and are missing from
 /// the state. `targets` lists the resources to search for. `results` initially holds the outcomes
@@ -282,15 +279,12 @@ impl LeftoverSearch {
 }
 
 fn duplicate_warning(names: &[String]) -> v1::Problem {
-    let mut listed = names[..names.len().min(MAX_LISTED_NAMES)].join(", ");
-    if names.len() > MAX_LISTED_NAMES {
-        listed += &format!(" and {} more", names.len() - MAX_LISTED_NAMES);
-    }
+    let listed = list_names(names);
     v1::Problem {
         severity: "warning".to_owned(),
         code: ProblemCode::PossibleDuplicate.to_string(),
         message: format!(
-            "this plan creates {listed} even if the lost cluster already did; to use an existing \
+            "{listed} may already exist, so applying may create a duplicate; to use an existing \
              object, pass --import RESOURCE=ID"
         ),
         arguments: [("resources".to_owned(), listed)].into(),

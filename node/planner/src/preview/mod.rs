@@ -13,9 +13,11 @@ mod groups;
 mod guards;
 mod ignored;
 mod import;
+mod import_by_id;
 mod imported;
 mod leftover;
 mod observe;
+mod options;
 mod pending;
 mod permits;
 mod planned_change;
@@ -135,7 +137,7 @@ pub(crate) struct Draft {
     pub(crate) questions: ConstraintChecks,
     /// The search for objects that a lost cluster left behind. The caller still has to run this
     /// search.
-    pub(crate) left: LeftoverSearch,
+    pub(crate) leftovers: LeftoverSearch,
 }
 
 /// The providers, state and observations from which plans are computed. All methods block.
@@ -154,12 +156,13 @@ impl PlanSources<'_> {
             check_removals(replica, current, &prepared.difference)?;
         }
         let questions = std::mem::take(&mut prepared.constraint_checks);
-        let left = self.leftover_search(&prepared)?;
+        let leftovers = self.leftover_search(&prepared)?;
         reserve_memory(received, replica, &prepared)?;
         let base = prepared.base.as_ref();
         let mut summary = v1::PreviewSummary {
             base_revision: base.map_or(0, |now| now.revision.0),
             warnings: prepared.warnings.clone(),
+            changed_options: options::changed(&prepared),
             observed_ms: self.observed_ms(&prepared).unwrap_or_default(),
             has_changes: prepared.difference != Difference::default()
                 || header.verb() == v1::Verb::Delete
@@ -173,7 +176,7 @@ impl PlanSources<'_> {
             full::describe(&mut summary, &prepared, replica)?;
         }
         let declared = header.in_full.then(|| PreviewDetails::of(&prepared));
-        let imported = import::imported_ids(&prepared.difference);
+        let imported = import_by_id::imported_ids(&prepared.difference);
         let refresh = self.default_refresh(header, &prepared);
         let (record, plan) = self.plan(header, prepared, refresh)?;
         summary.plan_id = record.id();
@@ -187,12 +190,12 @@ impl PlanSources<'_> {
         if let Some(declared) = declared {
             resources = declared.complete(compiler, replica, resources)?;
         }
-        import::label_imports(&imported, &mut resources);
+        import_by_id::label_imports(&imported, &mut resources);
         Ok(Draft {
             summary,
             resources,
             questions,
-            left,
+            leftovers,
         })
     }
 
@@ -246,8 +249,10 @@ impl PlanSources<'_> {
         }
         let mut record = Record::new(plan_base(self.replica, header, &prepared));
         let id = plan_id(&header.namespace, &header.name, &prepared);
+        let imports = import_by_id::imported_ids(&prepared.difference);
         let options = PlanOptions {
             refresh,
+            imports: &imports,
             replace: &header.replace,
             monitor: self.monitor,
         };
@@ -278,36 +283,46 @@ impl PlanSources<'_> {
     fn leftover_search(&self, prepared: &PreparedChange) -> Result<LeftoverSearch, SubmitError> {
         let (frontend, replica) = (&*self.compiler.frontend, self.replica);
         let registry = &self.compiler.registry;
-        let values = prepared.base.as_ref().map(|now| StackValues {
+        let values = prepared.base.as_ref().map(|base| StackValues {
             replica,
             registry,
-            stack: now.id,
+            stack: base.id,
             secret: SecretScope::Any,
         });
         let values = values.as_ref().map(|values| values as &dyn Lookup);
         let values = values.unwrap_or(&UnknownValues);
-        let left =
+        let new_search =
             LeftoverSearch::for_change(frontend, registry, replica, &prepared.difference, values)?;
         // Also cover the resources of earlier submissions: those that this change lets adopt an
         // object without redefining them, and those whose adoption waits for a paused cluster.
         let (difference, is_paused) = (&prepared.difference, replica.read(StateMachine::is_paused));
         let needs_search = is_paused || !difference.imports.is_empty();
-        let Some(now) = prepared.base.as_ref().filter(|_| needs_search) else {
-            return Ok(left);
+        let Some(base) = prepared.base.as_ref().filter(|_| needs_search) else {
+            return Ok(new_search);
         };
         let imports = difference.imports.iter();
-        let mut adopts: std::collections::HashMap<_, _> = imports
+        let mut should_search: HashMap<_, _> = imports
             .map(|import| (&import.resource, import.object.is_leftover()))
             .collect();
         for set in difference.set.iter().filter(|set| set.definition.is_some()) {
-            // `left` already has the new definition.
-            adopts.entry(&set.name).and_modify(|adopts| *adopts = false);
+            // `new_search` already has the new definition.
+            should_search
+                .entry(&set.name)
+                .and_modify(|search| *search = false);
         }
-        adopts.extend(difference.remove.iter().map(|name| (name, false)));
-        let earlier =
-            LeftoverSearch::for_stack(frontend, registry, replica, now.id, &|name, is_pending| {
-                adopts.get(name).copied().unwrap_or(is_pending && is_paused)
-            })?;
-        Ok(left.merge(earlier))
+        should_search.extend(difference.remove.iter().map(|name| (name, false)));
+        let earlier = LeftoverSearch::for_stack(
+            frontend,
+            registry,
+            replica,
+            base.id,
+            &|name, is_pending| {
+                should_search
+                    .get(name)
+                    .copied()
+                    .unwrap_or(is_pending && is_paused)
+            },
+        )?;
+        Ok(new_search.merge(earlier))
     }
 }

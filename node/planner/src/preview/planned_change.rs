@@ -54,6 +54,8 @@ pub(super) struct PlannedChange {
     /// Digest of the new property values, if they depend on the result of a read-only resource.
     /// Such a result can change between a plan and its apply.
     pub(super) volatile_inputs: Option<Digest>,
+    /// Digest of the names of the properties in which an object to import differs, if it was read.
+    pub(super) import_digest: Option<Digest>,
     /// Whether the replaced object is already being deleted.
     pub(super) recreates_deleted: bool,
     pub(super) is_read_only: bool,

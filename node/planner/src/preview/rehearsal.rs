@@ -32,7 +32,7 @@ use super::{
 
 /// The only provider that supports dry-run imports. Its `import` modifies nothing when called with
 /// a read-only context.
-const REHEARSING_SOURCE: &str = "openstack";
+pub(super) const REHEARSING_SOURCE: &str = "openstack";
 /// Placeholder for the stack's id when previewing the adoption of an exported stack.
 ///
 /// Adoption assigns a new id, which is not known yet. With the placeholder, the preview correctly

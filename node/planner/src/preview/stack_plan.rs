@@ -17,6 +17,7 @@ use anneal_submission::{PAGE, SubmitError};
 use super::{
     effects::PlanEffects,
     groups,
+    import_by_id::ImportedIds,
     observe::{DriftMonitor, Observations},
     pending::LiveState,
     planned_change::PlannedChange,
@@ -40,6 +41,7 @@ pub(super) struct PlanOptions<'a> {
     pub(super) refresh: Refresh,
     /// Resources or groups to replace even if their definitions are unchanged.
     pub(super) replace: &'a [String],
+    pub(super) imports: &'a ImportedIds,
     pub(super) monitor: Option<&'a dyn DriftMonitor>,
 }
 
@@ -105,6 +107,7 @@ impl<'a> Planner<'a> {
             self.propagate(drifted)?;
         }
         self.reread_changed()?;
+        self.describe_imports(options.imports, options.monitor)?;
         self.plan_removals(obsolete);
         self.plan_remaining(kept);
         let unknown_groups = self.plan_unknown_members();
@@ -257,6 +260,7 @@ impl StackPlan {
         let varies = recreates
             || is_terraform
             || change.volatile_inputs.is_some()
+            || change.import_digest.is_some()
             || change.action == "replace";
         // Leave read-only resources out of the plan id, because a result such as the current time
         // differs on every read. A result affects the id only through the changes that use it.
@@ -267,6 +271,7 @@ impl StackPlan {
                 self.value_digests.extend(change.value_digest);
             }
             self.value_digests.extend(change.volatile_inputs);
+            self.value_digests.extend(change.import_digest);
             self.varying.push(action);
         }
         self.resources.push(resource);

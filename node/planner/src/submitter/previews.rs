@@ -31,7 +31,7 @@ pub async fn preview(
         mut summary,
         mut resources,
         questions: checks,
-        left: leftovers,
+        leftovers,
     } = submitter
         .run_submission_job(&received, move |compiler, replica| {
             let sources = PlanSources {

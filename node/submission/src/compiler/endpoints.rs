@@ -273,11 +273,10 @@ impl Settings {
         })
     }
 
-    /// Returns a setting in a form that ignores case and trailing slashes.
     fn get(&self, pointer: &str) -> Option<String> {
         match self.constants.pointer(pointer)? {
             Value::Null => None,
-            Value::String(text) => Some(text.trim_end_matches('/').to_ascii_lowercase()),
+            Value::String(text) => Some(normalize(pointer, text)),
             other => Some(other.to_string()),
         }
     }
@@ -289,13 +288,26 @@ impl Settings {
     }
 }
 
+/// Removes the differences that cannot select another server: trailing slashes, and the case of a
+/// scheme, a host name or an account. A path and the name of a context are case-sensitive.
+fn normalize(pointer: &str, text: &str) -> String {
+    if pointer == "/config_context" {
+        return text.to_owned();
+    }
+    let text = text.trim_end_matches('/');
+    let host_start = text.find("://").map_or(0, |end| end + "://".len());
+    let path = text[host_start..].find(['/', '?']);
+    let (host, path) = text.split_at(path.map_or(text.len(), |start| host_start + start));
+    host.to_ascii_lowercase() + path
+}
+
 impl EndpointChange {
     fn describe(&self, resources: &[String]) -> String {
         format!(
-            "this change gives provider {} a new `{}`, where the ids of these resources may name \
-             unrelated objects: {}",
-            self.provider,
+            "this submission changes `{}` of provider {}. On another server, the stored ids of {} \
+             may identify other objects",
             &self.pointer[1..],
+            self.provider,
             list_names(resources)
         )
     }
@@ -304,12 +316,12 @@ impl EndpointChange {
         let other_server = if self.is_overwritten {
             "first remove the resources while the hidden value is unchanged"
         } else {
-            "add `--replace RESOURCE` for each of them"
+            "add `--replace RESOURCE` for each resource"
         };
         SubmitError::Argument(format!(
             "{}. If the same server has a new address, run `anneal apply` with `--import \
-             RESOURCE=ID` for one of them (`anneal resource list` shows the ids). For another \
-             server, {other_server}",
+             RESOURCE=ID` for one of these resources (`anneal stack resources STACK` shows the \
+             ids). For another server, {other_server}",
             self.describe(resources)
         ))
     }
@@ -319,7 +331,7 @@ impl EndpointChange {
             severity: "warning".to_owned(),
             code: ProblemCode::GuardRemoved.to_string(),
             message: format!(
-                "{}. The import confirms that the server is the same, so they keep their ids",
+                "{}. The import confirms that the server is the same, so the ids are kept",
                 self.describe(resources)
             ),
             ..Default::default()
@@ -329,4 +341,34 @@ impl EndpointChange {
 
 fn names(objects: &[(Text, AppliedObject)]) -> Vec<String> {
     objects.iter().map(|(name, _)| name.to_string()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::normalize;
+
+    #[test]
+    fn only_schemes_and_hosts_ignore_case() {
+        for (pointer, old, new, is_same) in [
+            ("/url", "HTTPS://Db.test/v1/", "https://db.test/v1", true),
+            ("/host", "Db.test:5432", "db.test:5432", true),
+            (
+                "/url",
+                "https://db.test/Blue",
+                "https://db.test/blue",
+                false,
+            ),
+            (
+                "/url",
+                "https://db.test?db=A",
+                "https://db.test?db=a",
+                false,
+            ),
+            ("/host", "unix:///run/A.sock", "unix:///run/a.sock", false),
+            ("/config_context", "Prod", "prod", false),
+        ] {
+            let is_equal = normalize(pointer, old) == normalize(pointer, new);
+            assert_eq!(is_equal, is_same, "{old}");
+        }
+    }
 }

@@ -215,6 +215,12 @@ fn apply_does_not_duplicate_the_objects_of_a_terraform_state() {
     assert!(result.status.success(), "{result:?}");
     assert_eq!(project.output("id"), "old-id");
     assert!(!project.apply().out.contains("does not use the state"));
+
+    ok(&project, "destroy --yes");
+    assert_contains(&ok(&project, "plan"), "which was destroyed");
+    assert_fails(&project, "apply --yes", "which was destroyed");
+    assert_fails(&project, "plan --import-state .", "put the directory first");
+    ok(&project, "apply --yes --start-empty");
 }
 
 #[test]

@@ -136,9 +136,16 @@ fn renamed_directory_does_not_duplicate_its_stack_in_a_fresh_clone() {
     ok(&project, "apply ./before/network --yes");
 
     let way_out = "--stack network --move-identity";
-    assert!(ok(&project, "plan ./after/core/vpc").contains(way_out));
+    let planned = ok(&project, "plan ./after/core/vpc");
+    let refused = project.fails(&["apply", "./after/core/vpc", "--yes"]);
+    for text in [planned, refused] {
+        assert!(
+            text.contains(way_out) && text.contains("anneal destroy network"),
+            "{text}"
+        );
+        assert!(!text.contains("--import-state"), "{text}");
+    }
     for (line, expected) in [
-        ("apply ./after/core/vpc --yes", way_out),
         ("apply ./after/core/vpc --yes --stack vpc", "--start-empty"),
         ("tofu -chdir=after/core/vpc apply -auto-approve", way_out),
     ] {

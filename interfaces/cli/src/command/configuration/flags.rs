@@ -144,9 +144,22 @@ impl StateFlags {
         self.import_state.as_ref()?.as_deref()
     }
 
+    /// Fails if `--import-state` has taken the command's directory as its file.
+    pub(crate) fn reject_directory(&self) -> Outcome {
+        let Some(path) = self.file().filter(|path| path.is_dir()) else {
+            return Ok(());
+        };
+        let path = path.display();
+        Err(Failure::Usage(format!(
+            "--import-state takes a state file, but {path} is a directory\n  to read the backend \
+             of that directory, put the directory first: {path} --import-state"
+        )))
+    }
+
     /// Fails if any of these flags was given. Call this when planning a template, because the flags
     /// apply only to `.tf` files.
     pub(crate) fn reject_for_template(&self) -> Outcome {
+        self.reject_directory()?;
         if self.publish_state.is_some() {
             return Err(needs_configuration("--publish-state"));
         }

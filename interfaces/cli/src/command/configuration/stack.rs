@@ -110,10 +110,18 @@ pub(crate) fn related_hint(stack: &Related) -> String {
     if stack.is_other_environment {
         return format!("stack {name} holds another environment: {}", stack.origin);
     }
+    let (origin, link) = (
+        &stack.origin,
+        format!("pass --stack {name} --move-identity to `anneal apply`"),
+    );
+    if stack.is_missing {
+        return format!(
+            "the directory of stack {name} is missing: {origin}\n  if that directory has moved \
+             here, {link}\n  if stack {name} and its objects are obsolete, run: anneal destroy {name}"
+        );
+    }
     format!(
-        "stack {name} belongs to {}\n  only if that directory or backend has moved here, run: anneal \
-         apply --stack {name} --move-identity",
-        stack.origin
+        "stack {name} belongs to {origin}\n  only if that directory or backend has moved here, {link}"
     )
 }
 

@@ -54,8 +54,8 @@ pub(super) struct Execution {
     mut_arg("destroy", |flag| flag.hide(true))
 )]
 pub(crate) struct Apply {
-    /// Template file, directory of .tf files, name of a stack, or file written by `anneal plan
-    /// --out` [default: anneal.yaml, or else the .tf files in this directory]
+    /// Template file (`-` for standard input), directory of .tf files, name of a stack, or file
+    /// written by `anneal plan --out` [default: anneal.yaml, or else the .tf files in this directory]
     #[arg(value_name = "FILE|DIR|STACK")]
     source: Option<String>,
 
@@ -71,7 +71,7 @@ pub(crate) struct Apply {
 
 impl Apply {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        if let Some(path) = self.plan_path() {
+        if let Some(path) = self.plan_path(ctx) {
             return self.apply_saved(ctx, path).await;
         }
         let (change, flags) = (&self.change, &self.configuration);
@@ -89,11 +89,12 @@ impl Apply {
 
     /// Returns the positional argument if it is a saved plan, or a file that can only be a damaged
     /// plan.
-    fn plan_path(&self) -> Option<&Path> {
+    fn plan_path(&self, ctx: &CliContext) -> Option<&Path> {
         let source = self.source.as_ref()?;
         let path = Path::new(source);
         let is_other = self.change.selection.file.is_some()
             || target::is_template(source)
+            || (ctx.compatible.is_none() && target::may_be_template(source))
             || target::wrong_path(path).is_some();
         (file::is_plan_file(path) || (path.exists() && !is_other)).then_some(path)
     }
@@ -102,7 +103,11 @@ impl Apply {
     /// Otherwise a mistyped plan file would apply the default template instead of the reviewed plan.
     async fn check_stack_name(&self, ctx: &CliContext, target: &Target) -> Outcome {
         let source = self.source.as_ref();
-        let has_file = |source| self.change.selection.file.is_some() || target::is_template(source);
+        let has_file = |source| {
+            self.change.selection.file.is_some()
+                || target::is_template(source)
+                || matches!(target, Target::Template { file, .. } if file == Path::new(source))
+        };
         let Some(name) = source
             .map(String::as_str)
             .filter(|source| !has_file(source))
@@ -110,6 +115,12 @@ impl Apply {
             return Ok(());
         };
         if !target::may_be_stack(ctx, name).await {
+            if target::may_be_template(name) {
+                return Err(Failure::with_hint(
+                    format!("beside anneal.yaml, {name} names a stack, and no such stack exists"),
+                    format!("to apply the file, pass ./{name}"),
+                ));
+            }
             let hint = target::did_you_mean(name, |other| {
                 file::is_plan_file(other) || other.to_str().is_some_and(target::is_template)
             });

@@ -18,14 +18,13 @@ use crate::exit::{Failure, Outcome};
 /// Flags that select the stack and its template.
 #[derive(Debug, Args)]
 pub(crate) struct Selection {
-    /// Read the template from standard input (`-`), or from a file whose name does not end in
-    /// .yaml, .yml or .json
     #[arg(
         short,
         long,
         value_name = "FILE",
         short_alias = 't',
-        alias = "template"
+        alias = "template",
+        hide = true
     )]
     pub(super) file: Option<PathBuf>,
 
@@ -50,7 +49,7 @@ pub(crate) struct ChangeArgs {
     #[arg(long)]
     pub(super) destroy: bool,
 
-    /// Replace RESOURCE even if its definition is unchanged. May be repeated
+    /// Replace RESOURCE as part of this change, even if its definition is unchanged. May be repeated
     #[arg(long, value_name = "RESOURCE")]
     pub(super) replace: Vec<String>,
 
@@ -116,7 +115,7 @@ pub(super) async fn open_deletion(
             && !found.language.is_empty()
         {
             return Err(Failure::Usage(format!(
-                "--var needs the directory of stack {stack}, not its name; nothing was deleted"
+                "a variable needs the directory of stack {stack}, not its name; nothing was deleted"
             )));
         }
         let mut request = PlanRequest::new(Submission::delete(stack), SubmitOptions::default());

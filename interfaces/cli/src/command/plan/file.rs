@@ -14,7 +14,7 @@ use anneal_client::{
     Text, v1,
 };
 use anneal_tfconfig::SAVED_PLAN_MAGIC as MAGIC;
-use anneal_tfconfig::origin::Premise;
+use anneal_tfconfig::origin::BackendPrecondition;
 use bytes::Bytes;
 use prost::Message;
 
@@ -65,7 +65,7 @@ pub(super) struct SavedPlan {
     pub(super) messages: Bytes,
     /// What the plan assumes about Terraform's state, as JSON.
     #[prost(string, tag = "14")]
-    pub(super) premise: String,
+    pub(super) backend_precondition: String,
     /// The names of the configuration's providers, for warnings.
     #[prost(string, repeated, tag = "20")]
     pub(super) providers: Vec<String>,
@@ -283,7 +283,10 @@ impl SavedPlan {
             Some(request) => request.submission.review_request(&request.options),
             None => {
                 let mut request = self.configuration().0;
-                Premise::attach_to_review(&self.premise, &mut request.header);
+                BackendPrecondition::attach_to_review(
+                    &self.backend_precondition,
+                    &mut request.header,
+                );
                 v1::CreateReviewRequest {
                     ephemeral_variables: self.ephemeral_variables.clone(),
                     ..request.review_request()

@@ -42,8 +42,8 @@ use crate::output::Out;
      Terraform's plan format. Terraform's flags also work with a single dash."
 )]
 pub(crate) struct Plan {
-    /// Template file, directory of .tf files or name of a stack [default: anneal.yaml, or else the
-    /// .tf files in this directory]
+    /// Template file (`-` for standard input), directory of .tf files or name of a stack [default:
+    /// anneal.yaml, or else the .tf files in this directory]
     #[arg(value_name = "FILE|DIR|STACK")]
     name: Option<String>,
 

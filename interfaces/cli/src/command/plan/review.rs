@@ -85,7 +85,7 @@ pub(crate) enum Review {
     Reject(Decision),
     /// Apply an approved plan and wait for the result
     #[command(
-        after_help = "--var and --var-file can set only ephemeral variables, which are not saved \
+        after_help = "-p and --var-file can set only ephemeral variables, which are not saved \
                       with the plan."
     )]
     Apply {
@@ -321,11 +321,11 @@ async fn apply(
     let mut watch = None;
     if let Some(plan) = &details.plan {
         variables.add_ephemeral(&mut message.variables, &plan.ephemeral_variables)?;
-        if plan.has_premise {
+        if plan.has_backend_precondition {
             let details = target.fetch(ctx, session, true).await?;
             let check = check_review(ctx, details, &message.variables);
             session.unless_interrupted(check).await??;
-            message.is_premise_checked = true;
+            message.is_backend_precondition_checked = true;
         }
         if reviewed.deletes_stack {
             watch = watch_before_delete(client, stack, wait.mode()).await?;

@@ -34,7 +34,7 @@ pub(crate) enum Stack {
     /// Update a stack; fails if the stack does not exist. Use `anneal apply` instead
     #[command(hide = true)]
     Update(submit::Update),
-    /// Set or remove individual resources without resubmitting the whole template
+    /// Edit a few resources of a stack that is too large to resubmit with `anneal apply`
     Patch(submit::Patch),
     /// Show the changes of an update. Use `anneal plan` or `anneal stack patch --preview` instead
     #[command(hide = true)]
@@ -42,7 +42,7 @@ pub(crate) enum Stack {
     /// Import existing objects. Use `anneal apply` with --import or --import-state instead
     #[command(hide = true)]
     Import(import::Import),
-    /// Create a stack from an export, adopting the existing objects
+    /// Move a whole stack here from Heat or another cluster, using its export
     Adopt(submit::Adopt),
     /// Export a stack and its object IDs in Heat's format
     Export(show::Export),
@@ -81,17 +81,17 @@ pub(crate) enum Stack {
     Explain(show::Explain),
     /// Pause a stack until it is resumed or updated; running actions still finish
     Pause(verb::StackActionArgs),
-    /// Resume a paused stack, or the servers of a suspended stack
+    /// Continue a paused, suspended or interrupted stack, without submitting a change
     Resume(verb::StackActionArgs),
     /// Suspend a stack's servers, leaving other resources unchanged
     Suspend(verb::StackActionArgs),
-    /// Cancel the change in progress, and pause or roll back the stack
+    /// Stop the change in progress, and pause the stack
     Cancel(verb::Cancel),
     /// Send a named signal to a flow
     Signal(verb::Signal),
-    /// Roll back to the last settled revision or a given revision
+    /// Undo an unfinished change, or return to a recent revision
     Rollback(rollback::Rollback),
-    /// Manage snapshots of a stack's template and inputs
+    /// Keep a revision for longer than the history does, and return to it later
     #[command(subcommand)]
     Snapshot(snapshot::Snapshot),
 }

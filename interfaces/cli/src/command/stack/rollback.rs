@@ -28,7 +28,7 @@ pub(crate) struct Rollback {
     #[arg(long, value_name = "N")]
     to: Option<u64>,
 
-    /// Show the planned changes without applying them
+    /// Show the rollback's plan and the ID for --plan, without applying the plan
     #[arg(long, alias = "dry-run", conflicts_with_all = ["wait", "plan"])]
     preview: bool,
 

@@ -23,7 +23,7 @@ pub(crate) enum Snapshot {
     Take(Take),
     /// List a stack's snapshots
     List(List),
-    /// Restore a stack to a snapshot
+    /// Return to the revision that a snapshot keeps
     Restore(Restore),
     /// Delete a snapshot
     Delete(Delete),
@@ -172,8 +172,8 @@ impl Delete {
 }
 
 /// Runs `deletion`, which removes `stack` or `only` one of its snapshots, and names the stacks of
-/// images and backups that remain. The client discards the member's own warning, which older members
-/// do not send.
+/// images and backups that remain. The warning is computed here because the client drops response
+/// metadata, and older members send no warning.
 pub(crate) async fn warn_of_kept_data(
     client: &Client,
     stack: &StackName,
@@ -190,13 +190,17 @@ pub(crate) async fn warn_of_kept_data(
     });
     let reply = deletion.await?;
     for snapshot in snapshots {
-        let name = format!("snapshot-{}", snapshot.id);
+        let name = anneal_client::snapshot_stack(&snapshot.id);
         let data = StackName {
             name,
             ..stack.clone()
         };
         let shown = client.show_stack(&data, Read::default()).await;
-        if !matches!(shown, Err(Error::NotFound(_))) {
+        let is_kept = match shown {
+            Ok(shown) => shown.status != "deleting",
+            Err(error) => !matches!(error, Error::NotFound(_)),
+        };
+        if is_kept {
             let StackName { namespace, name } = data;
             output::note(&format!(
                 "warning: the images and backups of a snapshot are kept in the stack {name}\n  to \

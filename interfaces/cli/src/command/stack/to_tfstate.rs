@@ -121,14 +121,19 @@ fn write(state: &StateFile, to: &Path, has_previous: bool) -> Outcome {
             "wrote {} (contains secrets in plain text; readable only by you)",
             to.display()
         ));
-        output::note(&format!(
-            "note: if Terraform uses a remote backend, upload this state with: terraform \
-             state push {}{}",
-            // Terraform refuses to overwrite a state that has a different `lineage` id. A file
-            // written from scratch gets a new id, so pushing that file needs `-force`.
-            if has_previous { "" } else { "-force " },
+        let push = format!(
+            "upload this state with: terraform state push {}",
             to.display()
-        ));
+        );
+        // A new file has a new `lineage`, which Terraform pushes only over an empty state.
+        output::note(&if has_previous {
+            format!("note: if Terraform uses a remote backend, {push}")
+        } else {
+            format!(
+                "note: if Terraform uses an empty remote backend, {push}\n  if the backend has a \
+                 state, export onto a file from `terraform state pull` instead"
+            )
+        });
     }
     Ok(())
 }

@@ -186,8 +186,7 @@ pub(crate) struct Cancel {
     #[command(flatten)]
     pub(super) target: StackArgs,
 
-    /// Roll back to the last settled revision instead of pausing
-    #[arg(long)]
+    #[arg(long, hide = true)]
     rollback: bool,
 
     #[command(flatten)]

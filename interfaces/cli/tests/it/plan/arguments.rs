@@ -108,3 +108,32 @@ fn down_accepts_the_name_of_a_directorys_own_stack() {
     project.run("down net", 0);
     project.run("stack show net", 1);
 }
+
+#[test]
+fn any_file_or_standard_input_is_a_template_unless_a_stack_has_that_name() {
+    let (_directory, member) = member();
+    let project = Project::on(&member, SHOP);
+    assert_contains(
+        &project.run("plan shop", 1).stderr,
+        &["did you mean shop.yaml?"],
+    );
+    project.write_template("shop.template", SHOP);
+    project.run("plan shop.template --out saved", 0);
+    assert_contains(
+        &project.run("plan saved", 1).stderr,
+        &["anneal apply saved"],
+    );
+    project.run("apply shop.template --yes", 0);
+    let piped = project.terminal("plan - --stack shop -p greeting=hi <shop.template");
+    assert_contains(&piped.finish().1, &["hello → hi"]);
+
+    // The stack wins over a file with the same name, which would empty the stack.
+    project.write_template("shop", "\n");
+    assert_contains(&project.run("apply shop --yes", 0).stdout, &["No changes"]);
+    assert_contains(&project.run("plan ./shop", 0).stdout, &["2 to destroy"]);
+    project.write_template("anneal.yaml", "\n");
+    let refused = project.run("apply shop.template --yes", 1);
+    assert_contains(&refused.stderr, &["pass ./shop.template"]);
+    project.run("destroy shop.template --yes", 0);
+    assert!(!project.has("data"));
+}

@@ -41,6 +41,11 @@ fn advice_for_a_protected_stack_lifts_the_protection() {
         &result.stderr,
         &["`anneal apply --stack NAME --protect=false`"],
     );
-    project.run("apply --stack shop --protect=false --yes", 0);
+    let applied = project.run("apply --stack shop --protect=false --drift report --yes", 0);
+    let options = [
+        "option protect: true → false",
+        "option drift: heal → report",
+    ];
+    assert_contains(&applied.stdout, &options);
     project.run("destroy shop.yaml --yes", 0);
 }

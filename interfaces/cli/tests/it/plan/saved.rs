@@ -175,3 +175,38 @@ fn plan_file_matches_golden_bytes() {
     let lines: Vec<String> = lines.map(|line| line.escape_ascii().to_string()).collect();
     compare_with_golden("plan_file.txt", &(lines.join("\n") + "\n"));
 }
+
+#[test]
+fn plan_of_an_import_shows_the_update_and_is_stale_once_the_object_differs() {
+    let (_directory, member) = super::project::member();
+    let project = Project::on(&member, SHOP);
+    let import = format!("shop.yaml --import page={}", project.path("page").display());
+    let plan = |flags: &str| {
+        let text = project.run(&format!("plan {import} {flags}"), 0).stdout;
+        Vec::from_iter(text.split_whitespace()).join(" ")
+    };
+    assert_contains(&plan(""), &["updated if it differs", "no such object"]);
+    project.write("page", "hello");
+    let mode = std::os::unix::fs::PermissionsExt::from_mode(0o644);
+    fs::set_permissions(project.path("page"), mode).unwrap();
+    assert_contains(&plan("--out saved"), &["already matches the template"]);
+
+    project.write("page", "precious");
+    assert_contains(&project.run("apply saved --yes", 1).stderr, &["stale"]);
+    let shown = plan("--out saved");
+    assert_contains(
+        &shown,
+        &["then updated to match the template content: hello"],
+    );
+    assert!(!shown.contains("precious"), "{shown}");
+    assert_eq!(project.read("page"), "precious");
+
+    let applied = project.run("apply saved --yes", 0).stdout;
+    assert_eq!(project.read("page"), "hello");
+    let events = applied.lines().filter(|line| line.contains("Z  "));
+    let events = Vec::from_iter(events.filter(|line| line.contains("page")));
+    assert!(
+        matches!(events[..], [only] if only.ends_with("imported")),
+        "{applied}"
+    );
+}

@@ -17,11 +17,17 @@ pub(crate) const HIDDEN: [&str; 9] = [
 
 /// The flags that still work, but that the help does not list: the command, the flag, and what to
 /// use instead.
-pub(crate) const HIDDEN_FLAGS: [[&str; 3]; 8] = [
+pub(crate) const HIDDEN_FLAGS: [[&str; 3]; 14] = [
     ["plan", "--json", "-o json"],
     ["apply", "--json", "-o json"],
     ["apply", "--destroy", "anneal destroy"],
     ["destroy", "--json", "-o json"],
+    ["plan", "--file FILE", "anneal plan FILE"],
+    ["apply", "--file FILE", "anneal apply FILE"],
+    ["destroy", "--file FILE", "anneal destroy FILE"],
+    ["apply", "--auto-approve", "--yes"],
+    ["apply", "--var NAME=VALUE", "-p"],
+    ["stack cancel", "--rollback", "anneal stack rollback"],
     ["output", "--json", "-o json"],
     ["validate", "--json", "-o json"],
     ["validate", "--file FILE", "anneal validate FILE"],

@@ -10,7 +10,7 @@ use tonic::{Code, Status};
 
 use super::{
     create::add_variables,
-    plan::{has_premise, is_stale},
+    plan::{has_backend_precondition, is_stale},
     store::Entry,
     wrong_state,
 };
@@ -38,8 +38,8 @@ impl Api {
             entry.stored.apply_request_id = uuid::Uuid::now_v7().to_string();
         }
         let mut received = self.reviewed_submission(&entry).await?;
-        if has_premise(&received.header) && !message.is_premise_checked {
-            return Err(unchecked_premise(&entry.review));
+        if has_backend_precondition(&received.header) && !message.is_backend_precondition_checked {
+            return Err(unchecked_precondition(&entry.review));
         }
         add_variables(&mut received.header, message.variables);
         entry.stored.last_request_id = message.request_id;
@@ -88,14 +88,18 @@ impl Api {
     }
 }
 
-fn unchecked_premise(review: &v1::Review) -> Status {
+fn unchecked_precondition(review: &v1::Review) -> Status {
     let v1::Review { id, namespace, .. } = review;
     let message = format!(
-        "review {id} creates a stack, and Terraform's state may have changed since the plan: run \
+        "Terraform's state may have changed since the plan of review {id}: run \
          `anneal review apply {id} --namespace {namespace}` in the configuration's directory, which \
          reads that state again, or request a new review with --publish-state"
     );
-    status(Code::FailedPrecondition, "premise_unchecked", &message)
+    status(
+        Code::FailedPrecondition,
+        "backend_precondition_unchecked",
+        &message,
+    )
 }
 
 /// Returns the review's new state after its plan was submitted. Returns `None` if the outcome is

@@ -149,7 +149,7 @@ impl Api {
         let json = plan::document(&items, plan_document::Kind::ShowJson);
         let terraform_json_gzip = compress(json).await?;
         let mut plan = plan::collect(redactor.plan(items));
-        plan.has_premise = plan::has_premise(&header);
+        plan.has_backend_precondition = plan::has_backend_precondition(&header);
         plan.settings = plan::settings(&header);
         plan.settings.iter_mut().for_each(|it| redactor.text(it));
         Ok(Planned {

@@ -5,11 +5,11 @@
 
 use anneal_planner::submitter::{ChangeContext, SubmitOutcome};
 use anneal_policy::{Approval, Policy};
-use anneal_proto::v1;
+use anneal_proto::{snapshot_stack, v1};
 use anneal_statemachine::access::Role;
 use anneal_store::replica::LeadershipView;
 use anneal_submission::{
-    Operation, ReceivedSubmission, StackReader as _, SubmitError, require_operation, snapshot_stack,
+    Operation, ReceivedSubmission, StackReader as _, SubmitError, require_operation,
 };
 use tonic::{Request, Status};
 

@@ -173,7 +173,7 @@ impl Api {
         let content = self.review_content(&entry).unwrap_or_default();
         let submission = content.submission.filter(|_| show_secrets);
         let header = submission.as_ref().and_then(|whole| whole.header.as_ref());
-        let header = header.filter(|header| plan::has_premise(header));
+        let header = header.filter(|header| plan::has_backend_precondition(header));
         v1::ReviewDetails {
             configuration: header.and_then(|header| header.configuration.clone()),
             cannot_approve: conflict_of_interest(&entry, caller).unwrap_or_default(),

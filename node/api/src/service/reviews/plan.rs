@@ -57,8 +57,9 @@ pub(super) fn deletes_stack(header: &v1::SubmitHeader) -> bool {
 
 /// Returns whether the plan holds only while Terraform's state is unchanged. Only a client can
 /// check that, because the member has neither the backend's settings nor its credentials.
-pub(super) fn has_premise(header: &v1::SubmitHeader) -> bool {
-    (header.configuration.as_ref()).is_some_and(|settings| !settings.premise.is_empty())
+pub(super) fn has_backend_precondition(header: &v1::SubmitHeader) -> bool {
+    (header.configuration.as_ref())
+        .is_some_and(|settings| !settings.backend_precondition.is_empty())
 }
 
 /// Returns whether the plan may destroy an object or stop managing an object. Removing an object's
@@ -111,7 +112,7 @@ pub(super) fn settings(header: &v1::SubmitHeader) -> Vec<String> {
         ("roll back to", rollback),
         (
             "apply only in",
-            has_premise(header).then(|| "the configuration's directory".to_owned()),
+            has_backend_precondition(header).then(|| "the configuration's directory".to_owned()),
         ),
         ("on failure", variant(options.on_failure().as_str_name())),
         ("drift", variant(options.drift().as_str_name())),

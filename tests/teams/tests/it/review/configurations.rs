@@ -164,7 +164,10 @@ async fn review_that_creates_a_stack_reads_terraforms_state_again() {
         .apply_review(&RequestId::fresh(), request)
         .await
         .unwrap_err();
-    assert_eq!(error.refusal().unwrap().reason, "premise_unchecked");
+    assert_eq!(
+        error.refusal().unwrap().reason,
+        "backend_precondition_unchecked"
+    );
     ann.ok(&import);
 
     write(2);

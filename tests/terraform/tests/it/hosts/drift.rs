@@ -71,6 +71,26 @@ fn import_keeps_an_object_that_differs_only_in_ignored_attributes() {
         .anneal()
         .ok(&["stack", "abandon", "first", "--wait=60s"]);
     let import = format!("it={}", fixture.created()[0]);
+    for (ignored, properties, expected) in [
+        (
+            "[]",
+            "value: 2, place: north",
+            "then updated to match the template value: 2 Plan",
+        ),
+        ("[]", "value: 2, place: south", "the import may fail"),
+        (
+            "all",
+            "value: 2, place: south",
+            "already matches the template",
+        ),
+    ] {
+        fixture.declare("second", &thing(ignored, properties));
+        let plan = fixture
+            .anneal()
+            .ok(&["plan", "second.yaml", "--import", &import]);
+        let text = Vec::from_iter(plan.out.split_whitespace()).join(" ");
+        assert!(text.contains(expected), "{text}");
+    }
     let declared = thing("all", "value: 2, place: south");
     fixture.converge("second", &declared, &["--import", &import]);
     assert_eq!((fixture.created().len(), fixture.updated().len()), (1, 0));

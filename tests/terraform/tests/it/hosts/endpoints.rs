@@ -56,16 +56,16 @@ fn new_endpoint_needs_an_import_or_a_replacement() {
     let (alias, other) = (url(&fixture, "alias"), url(&fixture, "other"));
     let (alias, other) = (["-p", &alias], ["-p", &other]);
     for command in [APPLY, &["plan", "stack.yaml"], &["up", "stack.yaml"]] {
-        assert_refused(&fixture, &[command, &other], "a new `endpoint`");
+        assert_refused(&fixture, &[command, &other], "changes `endpoint`");
     }
     let wrong_id = ["--import", "one=unrelated"];
-    assert_refused(&fixture, &[APPLY, &other, &wrong_id], "objects: one, two");
+    assert_refused(&fixture, &[APPLY, &other, &wrong_id], "ids of one, two may");
     let partial = ["--replace", "one"];
-    assert_refused(&fixture, &[APPLY, &other, &partial], "objects: two");
+    assert_refused(&fixture, &[APPLY, &other, &partial], "ids of two may");
 
     let import = format!("one={}", original[0]);
     let kept = anneal.ok(&[APPLY, &alias, &["--import", &import]].concat());
-    assert!(kept.err.contains("a new `endpoint`"), "{kept:?}");
+    assert!(kept.err.contains("changes `endpoint`"), "{kept:?}");
     anneal.ok(&[APPLY, &alias].concat());
     assert_eq!(ids(&fixture, "old"), original);
 
@@ -73,7 +73,7 @@ fn new_endpoint_needs_an_import_or_a_replacement() {
     assert_eq!(ids(&fixture, "old"), [""; 0]);
     assert_eq!(ids(&fixture, "other").len(), 2);
     let rollback = ["stack", "rollback", "stack", "--to", "1"];
-    assert_refused(&fixture, &[&rollback], "a new `endpoint`");
+    assert_refused(&fixture, &[&rollback], "changes `endpoint`");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, Error, Goal, RequestId, StackName};
 use anneal_tfconfig::identity::state_directory;
-use anneal_tfconfig::origin::{LOCAL_STATE, LOCAL_STATE_HINT, Origin, Premise};
+use anneal_tfconfig::origin::{BackendPrecondition, LOCAL_STATE, LOCAL_STATE_HINT, Origin};
 use anneal_tfconfig::run::origin_of_plan;
 use anneal_tofu::text::Applied;
 
@@ -121,9 +121,10 @@ pub(in crate::command::plan) async fn apply_saved(
     };
     configuration::warn_about_unused_variables(ctx, &usage);
     configuration::warn_about_local_effects(ctx, &usage);
-    let mut premise = Premise::from_json(&saved.premise).map_err(Failure::new)?;
-    premise.depends_on_backend &= premise.imported.is_some() || !args.state.start_empty;
-    let origin = find_origin(ctx, &request, &premise, path)?;
+    let mut precondition =
+        BackendPrecondition::from_json(&saved.backend_precondition).map_err(Failure::new)?;
+    precondition.depends_on_backend &= precondition.imported.is_some() || !args.state.start_empty;
+    let origin = find_origin(ctx, &request, &precondition, path)?;
     // A compatible command must not use the `.anneal` of another directory.
     let may_leave = ctx.compatible.is_none() || state_directory().is_some();
     if let Some(local) = settings.filter(|it| may_leave && !it.local_directory.is_empty()) {
@@ -137,7 +138,7 @@ pub(in crate::command::plan) async fn apply_saved(
             return compatible::report_nothing_to_destroy();
         }
         applier.review(&request, &plan).await?;
-        let source = origin.as_ref().map(|origin| (origin, &premise));
+        let source = origin.as_ref().map(|origin| (origin, &precondition));
         match applier.submit(&request, &plan, source).await? {
             Submitted::Applied => applier.apply_deferred(&mut request, plan).await?,
             Submitted::Stale(failure) => return Err(failure),
@@ -154,7 +155,7 @@ pub(in crate::command::plan) async fn apply_saved(
 fn find_origin(
     ctx: &CliContext,
     request: &ConfigurationRequest,
-    premise: &Premise,
+    precondition: &BackendPrecondition,
     path: &Path,
 ) -> Outcome<Option<Origin>> {
     let find = |directory: &str| {
@@ -166,8 +167,8 @@ fn find_origin(
     if ctx.compatible.is_some() {
         return find(".").map(Some);
     }
-    match find(&premise.directory).or_else(|_| find(".")) {
-        Err(failure) if premise.needs_directory => Err(failure),
+    match find(&precondition.directory).or_else(|_| find(".")) {
+        Err(failure) if precondition.needs_directory => Err(failure),
         found => Ok(found.ok()),
     }
 }
@@ -208,7 +209,7 @@ pub(in crate::command::plan) fn refuse_duplicates(unused_state: Option<&str>) ->
             LOCAL_STATE_HINT
         } else {
             "to import the objects, pass --import-state, which reads the backend, or --import-state FILE, \
-         with a file from `terraform state pull` or `anneal stack export --tfstate`\n  to create new objects instead, pass --start-empty"
+         with a file from `terraform state pull` or `anneal stack export --tfstate`\n  to create new objects instead, as after a destroy, pass --start-empty"
         },
     ))
 }
@@ -295,7 +296,7 @@ impl<'a> Applier<'a> {
                 result => result.map_err(print::rejection)?,
             };
             self.review(&change.request, &plan).await?;
-            let source = Some((&change.origin, &change.premise()));
+            let source = Some((&change.origin, &change.backend_precondition()));
             match self.submit(&change.request, &plan, source).await? {
                 Submitted::Applied => return Ok(Some(plan)),
                 Submitted::Stale(failure) if attempt >= attempts => return Err(failure),
@@ -425,11 +426,12 @@ impl<'a> Applier<'a> {
         &self,
         request: &ConfigurationRequest,
         plan: &ConfigurationPlan,
-        source: Option<(&Origin, &Premise)>,
+        source: Option<(&Origin, &BackendPrecondition)>,
     ) -> Outcome<Submitted> {
         let (ctx, session, stack) = (self.ctx, self.session, &request.stack());
-        if let Some((origin, premise)) = source {
-            let checked = session.unless_interrupted(Box::pin(origin.check_premise(premise)));
+        if let Some((origin, precondition)) = source {
+            let checked =
+                session.unless_interrupted(Box::pin(origin.check_precondition(precondition)));
             checked.await?.map_err(refused)?;
         }
         let wait_mode = self.execution.wait.mode();
@@ -476,7 +478,7 @@ impl<'a> Applier<'a> {
             Some((origin, _)) if destroys_stack(request) => {
                 note(Box::pin(origin.forget(&request.header)).await);
             }
-            Some((origin, premise)) => note(origin.import_note(&request.header, premise)),
+            Some((origin, precondition)) => note(origin.import_note(&request.header, precondition)),
             None => {}
         }
         self.total

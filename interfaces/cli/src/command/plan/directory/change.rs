@@ -64,6 +64,7 @@ impl Change {
         flags: &PlanFlags,
     ) -> Outcome<Self> {
         check_flags(args)?;
+        args.state.reject_directory()?;
         let (state_file, limits) = (args.state.file(), ctx.template_limits());
         let state = state_file.map(|path| read_document(path, &limits));
         let (targets, excludes) = (flags.targets()?, flags.excludes()?);
@@ -166,6 +167,7 @@ impl Change {
                 purpose,
                 local_state,
                 has_objects: None,
+                destroyed: None,
             },
             origin,
             creation_refusal,
@@ -262,7 +264,26 @@ impl Change {
     /// Fails if creating the stack could duplicate existing objects.
     pub(super) fn refuse_duplicates(&self) -> Outcome {
         self.refuse_other_place()?;
-        refuse_duplicates(self.unused_state().as_deref()).map_err(|failure| self.add_hint(failure))
+        self.refuse_destroyed_state()?;
+        refuse_duplicates(self.unused_state().as_deref()).map_err(|failure| {
+            match (failure, self.related_advice()) {
+                (Failure::General { message, .. }, Some(hint)) => Failure::with_hint(message, hint),
+                (failure, _) => self.add_hint(failure),
+            }
+        })
+    }
+
+    /// Returns how to continue if a related stack, and no state that could be imported, may have
+    /// the objects.
+    pub(super) fn related_advice(&self) -> Option<String> {
+        let stack = self
+            .related
+            .as_ref()
+            .filter(|_| self.other_state.is_none())?;
+        let hint = configuration::related_hint(stack);
+        Some(format!(
+            "{hint}\n  if this is a new stack, pass --start-empty"
+        ))
     }
 
     /// Returns how to find an existing stack that the user may have meant.
@@ -282,7 +303,7 @@ impl Change {
     pub(super) fn saved(&self, cluster_id: String, plan: &ConfigurationPlan) -> SavedPlan {
         let mut saved = SavedPlan::of_configuration(cluster_id, &self.request, plan);
         saved.unused_state = self.unused_state();
-        saved.premise = self.premise().to_json();
+        saved.backend_precondition = self.backend_precondition().to_json();
         saved.providers.clone_from(&self.usage.providers);
         saved.has_local_effects = self.usage.has_local_effects;
         // A plan in Terraform's JSON format contains secrets, and `anneal apply FILE` would print

@@ -23,10 +23,16 @@ const UNUSED_STATE: &str = "The plan therefore proposes to create objects that T
 pub(super) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) -> Outcome {
     let mut out = Out::new();
     let hint = change.selection_hint().map(|hint| format!("\n  {hint}"));
-    let advice = format!("{UNUSED_STATE}{}", hint.unwrap_or_default());
+    let advice = match change.related_advice() {
+        Some(hint) => format!("The plan may therefore duplicate that stack's objects.\n  {hint}"),
+        None => format!("{UNUSED_STATE}{}", hint.unwrap_or_default()),
+    };
     let note = |state| format!("the plan does not use {state}.\n{advice}");
     let mut note = change.unused_state().map(note);
-    if let Err(Failure::General { message, hint, .. }) = change.refuse_other_place() {
+    let refusal = change
+        .refuse_other_place()
+        .and(change.refuse_destroyed_state());
+    if let Err(Failure::General { message, hint, .. }) = refusal {
         note = Some(format!("{message}\n  {hint}"));
     }
     match ctx.output_choice() {

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anneal_client::v1;
-use anneal_tfconfig::origin::{Origin, Premise, REVIEW_HINT};
+use anneal_tfconfig::origin::{BackendPrecondition, Origin, REVIEW_HINT};
 use anneal_tfconfig::run::origin_of_plan;
 
 use crate::command::configuration::{self, Variables, refused};
@@ -18,8 +18,12 @@ pub(in crate::command::plan) async fn check_review(
     variables: &[v1::VariableSource],
 ) -> Outcome {
     let (review, settings) = (details.review.unwrap_or_default(), details.configuration);
-    let what = format!("review {}", review.id);
-    let closed = || Failure::new(format!("{what} is no longer open; nothing was changed"));
+    let plan_label = format!("review {}", review.id);
+    let closed = || {
+        Failure::new(format!(
+            "{plan_label} is no longer open; nothing was changed"
+        ))
+    };
     let mut settings = settings.ok_or_else(closed)?;
     settings.variables.splice(..0, variables.iter().cloned());
     let header = v1::SubmitHeader {
@@ -27,7 +31,11 @@ pub(in crate::command::plan) async fn check_review(
         configuration: Some(settings),
         ..Default::default()
     };
-    check(&find(ctx, &header, &what)?, &header).await
+    check_backend_unchanged(
+        &origin_in_working_directory(ctx, &header, &plan_label)?,
+        &header,
+    )
+    .await
 }
 
 /// Fails early if the plan of `message` is already stale. The requester needs no checkout, because
@@ -37,31 +45,36 @@ pub(in crate::command::plan) async fn check_request(
     message: &v1::CreateReviewRequest,
 ) -> Outcome {
     let header = (message.submission.as_ref()).and_then(|whole| whole.header.as_ref());
-    let Some(header) = header.filter(|header| !premise(header).is_empty()) else {
+    let Some(header) = header.filter(|header| !precondition(header).is_empty()) else {
         return Ok(());
     };
-    match find(ctx, header, "the file") {
-        Ok(origin) => check(&origin, header).await,
+    match origin_in_working_directory(ctx, header, "the file") {
+        Ok(origin) => check_backend_unchanged(&origin, header).await,
         Err(_) => Ok(()),
     }
 }
 
 /// Uses only the working directory, because the plan's author must not choose which files another
 /// user's credentials are used with.
-fn find(ctx: &CliContext, header: &v1::SubmitHeader, what: &str) -> Outcome<Origin> {
+fn origin_in_working_directory(
+    ctx: &CliContext,
+    header: &v1::SubmitHeader,
+    plan_label: &str,
+) -> Outcome<Origin> {
     let (variables, limits) = (Variables::default(), ctx.template_limits());
     let invocation = configuration::invocation(ctx, Path::new("."), &variables, limits);
-    let find = || origin_of_plan(&invocation, ctx.endpoints(), header, Path::new(what));
+    let find = || origin_of_plan(&invocation, ctx.endpoints(), header, Path::new(plan_label));
     tokio::task::block_in_place(find)
         .map_err(|refusal| Failure::with_hint(refusal.message, REVIEW_HINT))
 }
 
-async fn check(origin: &Origin, header: &v1::SubmitHeader) -> Outcome {
-    let premise = Premise::from_json(premise(header)).map_err(Failure::new)?;
-    let checked = Box::pin(origin.check_premise(&premise));
+async fn check_backend_unchanged(origin: &Origin, header: &v1::SubmitHeader) -> Outcome {
+    let precondition =
+        BackendPrecondition::from_json(precondition(header)).map_err(Failure::new)?;
+    let checked = Box::pin(origin.check_precondition(&precondition));
     checked.await.map_err(refused)
 }
 
-fn premise(header: &v1::SubmitHeader) -> &str {
-    (header.configuration.as_ref()).map_or("", |settings| &settings.premise)
+fn precondition(header: &v1::SubmitHeader) -> &str {
+    (header.configuration.as_ref()).map_or("", |settings| &settings.backend_precondition)
 }

@@ -1,8 +1,8 @@
 //! Consults Terraform's backend about the objects with which a new stack starts.
 
-use anneal_client::{Client, Text};
+use anneal_client::{Client, Text, v1};
 use anneal_tfconfig::identity::Refusal;
-use anneal_tfconfig::origin::{Candidate, Premise, Version, is_import_tag};
+use anneal_tfconfig::origin::{BackendPrecondition, ImportableState, Version, is_import_tag};
 
 use super::{Change, has_setting};
 use crate::client_error::failure;
@@ -32,6 +32,8 @@ pub(super) struct Start {
     pub(super) local_state: Option<String>,
     /// Whether the backend has objects. `None` until the backend has been read.
     pub(super) has_objects: Option<bool>,
+    /// Set if a destroyed stack had imported the local state file, which cannot be imported again.
+    pub(super) destroyed: Option<Refusal>,
 }
 
 impl Change {
@@ -44,7 +46,7 @@ impl Change {
     ) -> Outcome {
         self.decide_start(client).await?;
         let state = self.request.terraform_state.as_ref();
-        if let Some(state) = state.and_then(|state| Candidate::parse(&state.data))
+        if let Some(state) = state.and_then(|state| ImportableState::parse(&state.data))
             && let Some(tags) = &mut self.request.header.tags
         {
             tags.tags.retain(|tag| !is_import_tag(tag));
@@ -81,7 +83,13 @@ impl Change {
             self.start.purpose = BackendUse::None;
         }
         let is_destroy = has_setting(&self.request, |settings| settings.destroy);
-        if self.stack_exists || self.start.purpose == BackendUse::None {
+        if self.stack_exists {
+            return Ok(());
+        }
+        if self.start.purpose == BackendUse::None {
+            if must_read && !is_destroy && !self.is_start_decided && self.other_state.is_some() {
+                self.start.destroyed = self.destroyed_state(client).await;
+            }
             return Ok(());
         }
         if is_destroy {
@@ -109,14 +117,47 @@ impl Change {
         refusal.map_or(Ok(()), |refusal| Err(refused(refusal)))
     }
 
+    /// Fails if the unused state lists the objects of a destroyed stack.
+    pub(in crate::command::plan::directory) fn refuse_destroyed_state(&self) -> Outcome {
+        let refusal = self.start.destroyed.clone().filter(|_| !self.stack_exists);
+        refusal.map_or(Ok(()), |refusal| Err(refused(refusal)))
+    }
+
+    /// Returns why an import would be refused, if a destroyed stack had the state. Ignores errors,
+    /// because the result only selects the advice of a refusal.
+    async fn destroyed_state(&self, client: Option<&Client>) -> Option<Refusal> {
+        let bytes = self.origin.location.read_objects().await.ok()??;
+        let state = ImportableState::parse(&bytes)?;
+        let stacks = self.stacks_with_state(&state, client).await.ok()?;
+        let is_destroyed = |stack: &v1::Stack| stack.deleted_ms != 0 && !stack.abandoned;
+        state
+            .check(&stacks)
+            .err()
+            .filter(|_| stacks.iter().any(is_destroyed))
+    }
+
+    async fn stacks_with_state(
+        &self,
+        state: &ImportableState,
+        client: Option<&Client>,
+    ) -> Outcome<Vec<v1::Stack>> {
+        let mut stacks = Vec::new();
+        if let Some(client) = client {
+            for query in state.queries(&self.request.header.namespace) {
+                stacks.extend(client.find_stacks(query).all().await.map_err(failure)?);
+            }
+        }
+        Ok(stacks)
+    }
+
     /// Returns what a plan of this change assumes about Terraform's state.
-    pub(in crate::command::plan::directory) fn premise(&self) -> Premise {
+    pub(in crate::command::plan::directory) fn backend_precondition(&self) -> BackendPrecondition {
         let creates_stack =
             !self.stack_exists && !has_setting(&self.request, |settings| settings.destroy);
         let was_read = creates_stack && self.start.has_objects.is_some();
         let has_no_state = creates_stack && !self.is_start_decided && self.other_state.is_none();
         let state = self.request.terraform_state.as_ref();
-        Premise {
+        BackendPrecondition {
             directory: self.origin.location.directory().display().to_string(),
             depends_on_backend: was_read || has_no_state,
             needs_directory: was_read,
@@ -145,13 +186,8 @@ impl Change {
             self.other_state = (self.start.local_state.take()).or(self.origin.location.leftover());
             return Ok(false);
         };
-        if let Some(state) = Candidate::parse(&bytes) {
-            let mut stacks = Vec::new();
-            if let Some(client) = client {
-                for query in state.queries(&self.request.header.namespace) {
-                    stacks.extend(client.find_stacks(query).all().await.map_err(failure)?);
-                }
-            }
+        if let Some(state) = ImportableState::parse(&bytes) {
+            let stacks = self.stacks_with_state(&state, client).await?;
             state.check(&stacks).map_err(refused)?;
         }
         if !imports {
