@@ -301,6 +301,7 @@ pub(crate) fn digest_inputs(
         terraform_json: false,
         extra_documents: Vec::new(),
         accept_changes: false,
+        is_auto_approved: false,
         executables: Vec::new(),
         variables: Vec::new(),
         ..it

@@ -218,6 +218,8 @@ impl Run<'_> {
         let (mut document, mut resources) = (Vec::new(), Vec::new());
         let mut extra_documents = Vec::new();
         if let Some(reviewed) = reviewed {
+            // No other plan may use these processes, and the engine is about to start its own.
+            plugins.stop_on_drop();
             self.approve(&plan, &record, reviewed)?;
             self.stage_directory(&loaded.config, changes.as_mut())?;
             if let Some((inputs, settings)) = self.late.zip(late) {
@@ -300,6 +302,9 @@ impl Run<'_> {
             files: self.files.clone(),
             host_dir: self.host_directory.to_owned(),
             plan: record.seed().into(),
+            // An unfinished apply may change objects between the preview and this plan's apply.
+            reuses_reads: self.configuration.is_auto_approved
+                && self.request.stack.is_none_or(|stack| stack.is_converged),
             ..PluginOptions::for_directory(&self.directory.plan_root)
         };
         let parallelism = self.request.header.options.and_then(|it| it.parallelism);

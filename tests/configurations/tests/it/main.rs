@@ -1,6 +1,7 @@
 //! Applies Terraform configurations with the `anneal` binary.
 
 mod audit;
+mod calls;
 mod cluster;
 mod commands;
 mod converter;

@@ -53,6 +53,9 @@ pub(in crate::command::plan) async fn apply(
     execution: &Execution,
 ) -> Outcome {
     let mut change = Change::load(ctx, directory, args, flags)?;
+    if let Some(settings) = &mut change.request.header.configuration {
+        settings.is_auto_approved = execution.confirmation.yes;
+    }
     configuration::warn_about_local_effects(ctx, &change.usage);
     if !ctx.has_endpoints() && !Embedded::exists() {
         change.consult_backend(None).await?;
