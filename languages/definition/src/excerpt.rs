@@ -4,7 +4,7 @@ use crate::problem::Position;
 
 /// A template's text, split into its resources without running the parser.
 ///
-/// The split may be wrong. Rely on it only after [`ExcerptContext::start`] has compared it with the
+/// The split may be wrong. Rely on it only after [`Self::matches`] has compared it with the
 /// names and positions that the parser found.
 #[derive(Debug, Default)]
 pub struct SourceLayout<'t> {
@@ -92,46 +92,4 @@ fn pad(text: &mut String, byte: &str, count: usize) {
         text.push_str(&block);
     }
     text.push_str(&block[..count % BLOCK_BYTES]);
-}
-
-/// A resource that was left out of the source for an incremental compilation. Holds just enough
-/// information to compile references to that resource.
-#[derive(Clone, Copy, Debug)]
-pub enum OmittedResource<'a> {
-    /// The template declares the resource, but its `condition` is false, so the resource is not
-    /// created.
-    Disabled,
-    /// The resource is enabled. Holds its type name, after resolving any alias from the
-    /// environment.
-    Defined(&'a str),
-}
-
-/// Callbacks for compiling an *excerpt*, which is a template with its unchanged resources left out.
-///
-/// The compiler uses this trait to look up the missing resources, and to report which resources may
-/// be left out next time. A complete template is handled as an excerpt with no missing resources.
-pub trait ExcerptContext {
-    /// Returns `true` if some resources were left out of the source that is being compiled.
-    fn is_partial(&self) -> bool;
-
-    /// If the resource `name` was left out of the source that is being compiled, returns the
-    /// information needed to compile references to it. Returns `None` otherwise.
-    fn omitted(&self, name: &str) -> Option<OmittedResource<'_>>;
-
-    /// Returns the names of all resources in source order, for spelling suggestions.
-    fn names(&self) -> Box<dyn Iterator<Item = &str> + '_>;
-
-    /// Called by the compiler after parsing. `keys` yields the name and position of each parsed
-    /// resource. `shared` is the normalized text of the sections that affect every resource.
-    ///
-    /// The call is made only if resources can be compiled separately. Each resource must need only
-    /// its own source, the shared sections, and the types of the other resources.
-    fn start(&self, shared: &str, keys: &mut dyn Iterator<Item = (&str, Position)>);
-
-    /// Marks the resource at `position` to be recompiled every time, even if its source is
-    /// unchanged.
-    ///
-    /// The compiler calls this method if the resource uses a name that is not tracked as one of its
-    /// dependencies.
-    fn pin(&self, position: Position);
 }

@@ -8,7 +8,6 @@ use serde_json::Value as Json;
 use crate::Limits;
 use crate::definition::{Compiled, CompiledPatch, ParameterValues};
 use crate::evaluation::{EvaluateError, Evaluated, EvaluatedOutput, Lookup, PartlyEvaluated};
-use crate::excerpt::SourceLayout;
 use crate::incremental::{CompileIndex, Incremental};
 use crate::input::{Input, PatchInput, PatchedTemplate, RenderError, SourceText, StoredText};
 use crate::locate::Locator;
@@ -101,6 +100,9 @@ pub trait Frontend: Evaluator {
     /// Like [`Self::compile`], but may leave out resources that are the same as in the compilation
     /// that returned `earlier`. Both compilations must use the same built-in types and limits.
     ///
+    /// `seed` must be random and secret, so that the author of a template cannot make its hashes
+    /// collide. The seed does not affect the result.
+    ///
     /// # Errors
     /// Returns the same problems as [`Self::compile`].
     fn compile_incremental(
@@ -108,15 +110,9 @@ pub trait Frontend: Evaluator {
         input: &Input<'_>,
         deployed: Option<&dyn DeployedGroups>,
         _earlier: Option<Arc<dyn CompileIndex>>,
+        _seed: u64,
     ) -> Result<Incremental, Problems> {
         self.compile(input, deployed).map(Incremental::from)
-    }
-
-    /// Finds where each resource begins and ends in `source`. The planner uses these boundaries to
-    /// compile an [excerpt](crate::excerpt), a copy of the source that omits unchanged resources.
-    /// Returns `None` if the whole source must be compiled.
-    fn layout<'t>(&self, _source: &'t str, _limits: &Limits) -> Option<SourceLayout<'t>> {
-        None
     }
 
     /// Returns whether `patch` requires recompiling the whole stack, because it may affect

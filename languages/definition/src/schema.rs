@@ -5,7 +5,6 @@ use std::rc::Rc;
 
 use serde_json::Value as Json;
 
-use crate::excerpt::ExcerptContext;
 use crate::source_stack::SourceStack;
 
 /// The key of the map that wraps binary file contents, as in `{base64: …}`.
@@ -35,13 +34,6 @@ pub trait Catalog {
     /// Looks up a value for the template parameter `name` among the secrets stored in the stack's
     /// namespace.
     fn secret_parameter(&self, _name: &str) -> Option<String> {
-        None
-    }
-
-    /// Returns a context for looking up the resources that are missing from an
-    /// [excerpt](crate::excerpt). An excerpt is a template with its unchanged resources removed.
-    /// Returns `None` if the caller compiles complete templates.
-    fn excerpt(&self) -> Option<&dyn ExcerptContext> {
         None
     }
 

@@ -26,17 +26,17 @@ use anneal_definition::order::sort_topologically;
 use anneal_definition::problem::{Collector, SourceId};
 use anneal_definition::{
     Compiled, CompiledOutput, CompiledResource, Head, Input, Moved, ParameterValue, Position,
-    Problem, ProblemCode, Problems,
+    Problem, ProblemCode, Problems, SourceText,
 };
 
-use self::blocks::Blocks;
+use self::blocks::{Blocks, Selection};
 use self::condition::Conditions;
 use self::excerpt::{ExcerptResources, omitted_in_moved};
 use self::fold::{Folder, Neighbour, Neighbours, Scope, Uses};
 use self::inputs::{add_parameters, environment};
 use self::nested::{
-    Deployed, ExpandedResources, InspectionTarget, MEMBER_PREFIX, NestingLevel, SizeEstimator,
-    former_names, join, keep_processed_signals,
+    Deployed, ExpandedResources, InspectionTarget, MEMBER_PREFIX, NestingLevel, Pages,
+    SizeEstimator, former_names, join, keep_processed_signals,
 };
 use self::resource::{Outline, ResourceCompiler, ResourceKind, StackContext};
 use self::root::RootTemplate;
@@ -61,19 +61,27 @@ pub(crate) fn compile_update(
     input: &Input<'_>,
     deployed: Option<&dyn DeployedGroups>,
 ) -> Result<Compiled, Problems> {
-    compile_with_blocks(input, deployed, &mut Blocks::default())
+    compile_with_blocks(input, deployed, &mut Blocks::default(), None)
 }
 
 /// Compiles a template, possibly incrementally. `blocks` decides which nested templates and group
-/// members are unchanged, and those are left out of the result.
+/// members are unchanged, and `selection` does so for the root template's resources. Those are left
+/// out of the result.
 fn compile_with_blocks(
     input: &Input<'_>,
     deployed: Option<&dyn DeployedGroups>,
     blocks: &mut Blocks,
+    selection: Option<&Selection<'_>>,
 ) -> Result<Compiled, Problems> {
+    let excerpt = selection.and_then(Selection::excerpt);
+    let template = SourceText {
+        text: excerpt.as_deref().unwrap_or(input.template.text),
+        ..input.template
+    };
+    let input = &Input { template, ..*input };
     budget::metered(input.limits, || {
         let mut collector = Collector::new(input.limits.problems);
-        let compiled = compile_into(input, None, deployed, blocks, &mut collector);
+        let compiled = compile_into(input, None, deployed, blocks, selection, &mut collector);
         finish(collector, compiled, |compiled, warnings| {
             compiled.warnings = warnings
         })
@@ -90,7 +98,7 @@ pub fn inspect_nested(input: &Input<'_>, resource: &str) -> Result<Option<Nested
     let compiled = budget::metered(input.limits, || {
         let mut collector = Collector::new(input.limits.problems);
         let blocks = &mut Blocks::default();
-        let compiled = compile_into(input, Some(&target), None, blocks, &mut collector);
+        let compiled = compile_into(input, Some(&target), None, blocks, None, &mut collector);
         finish(collector, compiled, |_, _| {})
     })?;
     Ok(target.finish(compiled.resources))
@@ -101,6 +109,7 @@ fn compile_into(
     target: Option<&InspectionTarget>,
     deployed: Option<&dyn DeployedGroups>,
     blocks: &mut Blocks,
+    selection: Option<&Selection<'_>>,
     collector: &mut Collector,
 ) -> Option<Compiled> {
     let source = collector.source(input.template.name);
@@ -157,9 +166,8 @@ fn compile_into(
             former_names: Some(&former_names),
         },
     };
-    // Disable incremental compilation. Resolving a `moved` section, or a provider configuration
-    // that reads resources, requires the full list of resources.
-    if sections.moved.is_some() || providers.may_read_resources {
+    // A provider configuration that reads resources requires the full list of resources.
+    if providers.may_read_resources {
         blocks.reject_all();
     }
     blocks.start(input, &environment, collector);
@@ -169,12 +177,17 @@ fn compile_into(
         scope,
         conditions: &conditions,
         source,
+        selection,
     };
     let (mut expanded, mut uses) = (ExpandedResources::default(), Uses::default());
     expanded.blocks = std::mem::take(blocks);
     let outputs = template.compile(&mut compiler, &mut expanded, &mut uses);
     *blocks = expanded.finish_expansion();
     let outputs = outputs?;
+    // Renaming a nested template or group requires the full list of resources.
+    if sections.moved.is_some() && !expanded.composites.is_empty() {
+        blocks.reject_all();
+    }
     let rules = if expanded.composites.is_empty() {
         compiler.rules()
     } else {
@@ -182,12 +195,14 @@ fn compile_into(
     };
     let missing = match target {
         None => {
+            let pages = expanded.add_pages(&outputs, blocks);
             let readers = providers.secret_readers();
             let readers = readers.map(|readers| [&outputs[..], &[readers]].concat());
             let readers = readers.as_deref().unwrap_or(&outputs);
             let mut missing = join(
                 &mut expanded.resources,
                 &expanded.composites,
+                &pages,
                 readers,
                 blocks,
             );
@@ -204,6 +219,7 @@ fn compile_into(
             join(
                 &mut expanded.resources,
                 &expanded.composites,
+                &Pages::default(),
                 &target.extend_outputs(&outputs),
                 blocks,
             );
@@ -232,7 +248,8 @@ fn compile_into(
     providers.add_files(&mut uses);
     providers.ignore_renewals(&mut resources, input.catalog);
     uses.verbatim_nodes.sort_unstable();
-    let omitted = omitted_in_moved(sections.moved, input.catalog);
+    let is_omitted = |name: &str| selection.is_some_and(|it| it.omitted(name).is_some());
+    let omitted = omitted_in_moved(sections.moved, is_omitted);
     let mut moved = moved(
         sections.moved,
         resources.iter().map(|it| &*it.name).chain(omitted),
@@ -255,6 +272,12 @@ fn compile_into(
     // Free the tree early: with 10^6 resources it is as large as the compiled definitions.
     drop(tree);
     if !rules.is_empty() {
+        // A rule can read the definition of any resource in the root template.
+        if let Some(selection) = selection
+            && blocks.has_implicit_dependent(&resources, &rules)
+        {
+            selection.reject();
+        }
         match implicit::add(&mut resources, &rules, input.limits) {
             Ok(0) => blocks.record_implicit(&resources, &rules),
             // Some implicit dependencies were dropped because they would form cycles. Finding those
@@ -288,7 +311,9 @@ fn compile_into(
     }
     parameters.append(&mut expanded.internal_state);
     keep_processed_signals(&mut parameters, input.previous, |policy| {
-        blocks.is_skipped(policy) || resources.iter().any(|it| it.name == policy)
+        blocks.is_skipped(policy)
+            || resources.iter().any(|it| it.name == policy)
+            || is_omitted(policy)
     });
     Some(Compiled {
         head,
@@ -430,6 +455,8 @@ pub(crate) struct TemplateCompiler<'x, 't, 'a> {
     pub(crate) scope: Scope<'a>,
     pub(crate) conditions: &'a Conditions,
     pub(crate) source: SourceId,
+    /// The resources to omit. Only the root template has a selection.
+    pub(crate) selection: Option<&'x Selection<'x>>,
 }
 
 impl<'t, 'a> TemplateCompiler<'_, 't, 'a> {
@@ -443,8 +470,8 @@ impl<'t, 'a> TemplateCompiler<'_, 't, 'a> {
     ) -> Option<Vec<CompiledOutput>> {
         let outlines = self.outlines(compiler)?;
         let present = TemplateResources::new(&outlines);
-        let root = (self.scope.level.depth == 0).then_some(self.sections);
-        let neighbourhood = ExcerptResources::new(&present, root, &outlines, compiler)?;
+        let blocks = &mut expanded.blocks;
+        let neighbourhood = ExcerptResources::new(&present, self, &outlines, compiler, blocks)?;
         let scope = Scope {
             neighbours: &neighbourhood,
             ..self.scope
@@ -456,7 +483,7 @@ impl<'t, 'a> TemplateCompiler<'_, 't, 'a> {
         expanded.positions.reserve(outlines.len());
         for outline in resource::in_compile_order(&outlines) {
             compiler.add(outline, scope, expanded);
-            neighbourhood.finish_resource(outline.position(), expanded.resources.last());
+            neighbourhood.finish_resource(outline, expanded.resources.last());
             compiler.charged(budget::spend(0), outline.entry)?;
         }
         // An output that reads an unknown attribute of a nested template is an error only in a new

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anneal_definition::excerpt::SourceLayout;
 use anneal_definition::nested::{DeployedGroups, NestedView};
 use anneal_definition::{
     CompileIndex, Compiled, CompiledPatch, EvaluateError, Evaluated, EvaluatedOutput, Evaluator,
@@ -23,7 +22,6 @@ use crate::introspect::declared_parameters;
 use crate::locate::SourceLocator;
 use crate::patch::{compile_patch, merge_patch, needs_full_compile};
 use crate::render::render_template;
-use crate::tree::split;
 
 /// The front end for Heat Orchestration Templates (HOT), including the CloudFormation syntax that
 /// Heat accepts.
@@ -81,13 +79,9 @@ impl Frontend for Hot {
         input: &Input<'_>,
         deployed: Option<&dyn DeployedGroups>,
         earlier: Option<Arc<dyn CompileIndex>>,
+        seed: u64,
     ) -> Result<Incremental, Problems> {
-        compile_incremental(input, deployed, earlier)
-    }
-
-    fn layout<'t>(&self, source: &'t str, limits: &Limits) -> Option<SourceLayout<'t>> {
-        let unrelated = ["description", "moved", "outputs"];
-        split(source, "resources", &unrelated, limits)
+        compile_incremental(input, deployed, earlier, seed)
     }
 
     fn needs_whole(

@@ -10,7 +10,6 @@ use anneal_definition::{
     CompileIndex, Compiled, CompiledPatch, EvaluateError, Evaluated, EvaluatedOutput, Evaluator,
     Frontend, Incremental, Input, Limits, Locator, Lookup, ParameterValues, PartlyEvaluated,
     PatchInput, PatchedTemplate, Problems, RenderError, SourceText, StoredText,
-    excerpt::SourceLayout,
     nested::{DeployedGroups, NestedView},
 };
 use anneal_hcl_compile::{HclEvaluator, is_hcl_body};
@@ -79,12 +78,9 @@ impl Frontend for Languages {
         input: &Input<'_>,
         deployed: Option<&dyn DeployedGroups>,
         earlier: Option<Arc<dyn CompileIndex>>,
+        seed: u64,
     ) -> Result<Incremental, Problems> {
-        Hot.compile_incremental(input, deployed, earlier)
-    }
-
-    fn layout<'t>(&self, source: &'t str, limits: &Limits) -> Option<SourceLayout<'t>> {
-        Hot.layout(source, limits)
+        Hot.compile_incremental(input, deployed, earlier, seed)
     }
 
     fn needs_whole(

@@ -45,6 +45,8 @@ enum Kind {
     Listed,
     /// A scaling group with a scaling policy
     Scaling,
+    /// A scaling group whose list of members is used in a stack output
+    ListedScaling,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -58,7 +60,7 @@ impl Kind {
     fn methods(self) -> &'static [Method] {
         match self {
             Self::Plain | Self::Listed => &[Method::Update, Method::Patch],
-            Self::Scaling => &[Method::Signal],
+            Self::Scaling | Self::ListedScaling => &[Method::Signal],
         }
     }
 
@@ -69,7 +71,7 @@ impl Kind {
                 "type": "OS::Heat::ResourceGroup",
                 "properties": { "count": size, "resource_def": member },
             } }),
-            Self::Scaling => json!({
+            Self::Scaling | Self::ListedScaling => json!({
                 "group": {
                     "type": "OS::Heat::AutoScalingGroup",
                     "properties": { "min_size": size, "max_size": u32::MAX, "resource": member },
@@ -86,7 +88,7 @@ impl Kind {
     fn template(self, size: usize) -> String {
         let mut template = json!({ "heat_template_version": "2021-04-16" });
         template["resources"] = self.resources(size);
-        if let Self::Listed = self {
+        if let Self::Listed | Self::ListedScaling = self {
             template["outputs"] = json!({ "ids": { "value": { "get_attr": ["group", "refs"] } } });
         }
         template.to_string()

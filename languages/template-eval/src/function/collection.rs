@@ -81,9 +81,12 @@ pub(super) fn list_concat(
     // that means "keep the first occurrence".
     let keep_last = lists.first() != Some(&Value::Null);
     let mut joined: Vec<Value> = Vec::new();
-    for list in lists {
+    for mut list in lists {
         let secret = matches!(list, Value::Sensitive(_));
-        let parts = match list.unmarked().0 {
+        while let Value::Sensitive(inner) = list {
+            list = *inner;
+        }
+        let parts = match list {
             Value::List(parts) => parts,
             Value::Null => continue,
             other => {
@@ -93,7 +96,7 @@ pub(super) fn list_concat(
                 ));
             }
         };
-        joined.extend(parts.iter().map(|part| part.clone().marked(secret)));
+        joined.extend(parts.into_iter().map(|part| part.marked(secret)));
         if joined.len() > limits.list_items {
             return Err(format!(
                 "the result has more than {} items",

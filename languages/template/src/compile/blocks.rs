@@ -1,6 +1,7 @@
 //! Implements incremental compilation, which skips the unchanged parts of a stack.
 //!
-//! The unit of skipping is a *block*: either a range of group members, or a nested template that
+//! The resources of the root template are omitted one by one (see [`top_level`]). Below the root,
+//! the unit of skipping is a *block*: either a range of group members, or a nested template that
 //! contains no further templates or groups. Blocks never overlap.
 //!
 //! Three things determine a block's compiled resources:
@@ -16,13 +17,15 @@
 //! later passes use its saved [`Summary`]. The other two are checked at the end. If either changed,
 //! the block is *stale*, and the compilation is repeated without skipping that block.
 //!
-//! **A pass that reads or changes the resources of other templates must account for skipped
-//! blocks**, or else call [`Blocks::reject_all`].
+//! **A pass that reads or changes other resources must account for those that are skipped or
+//! omitted**, or else call [`Blocks::reject_all`].
 
+mod depths;
 mod digest;
 mod finish;
 mod index;
 mod passes;
+mod top_level;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -32,10 +35,14 @@ use anneal_definition::nested::{DeployedGroups, OVERRIDE_PREFIX};
 use anneal_definition::problem::Collector;
 use anneal_definition::{Budget, CompileIndex, Incremental, Input, Problems};
 
+use self::digest::Seed;
 pub(crate) use self::digest::{Digest, Hasher};
-pub(crate) use self::index::{BlockId, Expansion, member_run};
+use self::finish::Stale;
+pub(crate) use self::index::{BlockId, Expansion, member_number, member_run};
 use self::index::{BlockIndex, BlockMap, Summary};
 pub(crate) use self::passes::Requests;
+pub(crate) use self::top_level::Selection;
+use self::top_level::TopLevelIndex;
 use super::compile_with_blocks;
 use crate::environment::Environment;
 
@@ -44,41 +51,55 @@ use crate::environment::Environment;
 /// An attempt can discover too late that it skipped resources that have changed. The next attempt
 /// compiles those resources, which may in turn invalidate others. Many such retries would cost more
 /// than a full compilation.
-const MAX_ATTEMPTS: usize = 3;
+const MAX_ATTEMPTS: usize = 4;
 
 /// Implements [`anneal_definition::Frontend::compile_incremental`].
 pub(crate) fn compile_incremental(
     input: &Input<'_>,
     deployed: Option<&dyn DeployedGroups>,
     earlier: Option<Arc<dyn CompileIndex>>,
+    seed: u64,
 ) -> Result<Incremental, Problems> {
-    // Never reuse an earlier compilation for a new stack, because a new stack must pass stricter
-    // checks than an update.
-    let earlier = earlier.filter(|_| input.previous.is_some());
-    if let Some(earlier) = earlier.and_then(BlockIndex::downcast) {
-        let mut stale = BTreeSet::new();
+    let (layout, empty) = (top_level::layout(input), TopLevelIndex::new(Seed(seed)));
+    let select_all = || layout.as_ref().map(|layout| Selection::new(layout, &empty));
+    // Never skip blocks for a new stack, because its nested templates must pass stricter checks
+    // than in an update.
+    let earlier = earlier.and_then(BlockIndex::downcast);
+    let earlier = earlier.filter(|it| input.previous.is_some() || it.blocks.is_empty());
+    if let Some(earlier) = &earlier {
+        let (mut top_level, mut stale) = (earlier.top_level.as_ref(), BTreeSet::new());
         for _ in 0..MAX_ATTEMPTS {
-            let mut blocks = Blocks::new(Some(Arc::clone(&earlier)), stale.clone());
+            let partial = layout.as_ref().zip(top_level);
+            let partial = partial.map(|(layout, index)| Selection::new(layout, index));
+            let partial = partial.filter(Selection::is_usable);
+            let is_partial = partial.is_some();
+            if !is_partial && earlier.blocks.is_empty() {
+                break;
+            }
+            let selection = partial.or_else(select_all);
+            let selection = selection.as_ref();
+            let mut blocks = Blocks::new(Some(Arc::clone(earlier)), stale.clone());
             // Give each incremental attempt a separate work budget. Otherwise, failed attempts
             // could use up the steps that the fallback to a full compilation needs.
             let budget = Budget::child(input.limits);
-            let compiled = match budget.run(|| compile_with_blocks(input, deployed, &mut blocks)) {
-                Ok(compiled) => compiled,
+            match budget.run(|| compile_with_blocks(input, deployed, &mut blocks, selection)) {
+                Ok(compiled) => match blocks.finish(compiled, input, selection) {
+                    Ok(incremental) => return Ok(incremental),
+                    Err(Stale::Omitted) => top_level = None,
+                    Err(Stale::Blocks(found)) => stale.extend(found),
+                },
+                Err(_) if is_partial => top_level = None,
                 Err(problems) if !blocks.has_skipped() => return Err(problems),
                 // The compilation failed, and the skipped parts may contain more errors. Compile
                 // everything, so that the user gets the complete list.
                 Err(_) => break,
-            };
-            match blocks.finish(compiled, input) {
-                Ok(incremental) => return Ok(incremental),
-                Err(found) => stale.extend(found),
             }
         }
     }
-    let mut blocks = Blocks::new(None, BTreeSet::new());
-    let compiled = compile_with_blocks(input, deployed, &mut blocks)?;
-    let finished = blocks.finish(compiled, input);
-    Ok(finished.expect("only a skipped block can be stale"))
+    let (mut blocks, selection) = (Blocks::new(None, BTreeSet::new()), select_all());
+    let compiled = compile_with_blocks(input, deployed, &mut blocks, selection.as_ref())?;
+    let finished = blocks.finish(compiled, input, selection.as_ref());
+    Ok(finished.expect("only a skipped resource can be stale"))
 }
 
 /// The state of an incremental compilation. A *block* is a nested template or a range of group
@@ -103,7 +124,7 @@ pub(crate) struct Blocks {
     list: Vec<Block>,
     /// Maps each block id to the block's index in `list`.
     by_id: BlockMap<usize>,
-    /// Number of resources in the skipped blocks.
+    /// Number of resources that are omitted or in skipped blocks, without pages.
     skipped_resources: usize,
 }
 
@@ -184,6 +205,19 @@ impl Blocks {
         can_open.then(|| [self.shared_key, self.shared_location].map(start))
     }
 
+    /// Starts the key of the root template's resources, any of which may include any file. Returns
+    /// `None` if incremental compilation is disabled.
+    pub(super) fn top_level_key(&self) -> Option<Hasher> {
+        let [mut key, _] = self.hashers()?;
+        key.add(&self.files);
+        Some(key)
+    }
+
+    /// Counts the omitted resources of the root template towards the resource limit.
+    pub(super) fn count_omitted(&mut self, count: usize) {
+        self.skipped_resources += count;
+    }
+
     /// Tries to skip compiling the block `id`. Succeeds if its inputs are unchanged since the
     /// earlier compilation and its compiled size is at most `max_bytes`.
     ///
@@ -208,7 +242,7 @@ impl Blocks {
         if !is_reusable {
             return None;
         }
-        self.skipped_resources += summary.resources.len();
+        self.skipped_resources += expansion.resources;
         self.push(id.clone(), Arc::clone(summary), None);
         self.list.last().map(|block| &block.summary.expansion)
     }

@@ -1,69 +1,67 @@
-//! Supports compiling an excerpt: a root template from which unchanged resources are omitted. An
-//! [`ExcerptContext`] describes the omitted resources to the compiler.
+//! Supports compiling an excerpt: a root template from which unchanged resources are omitted. A
+//! [`Selection`] describes the omitted resources to the compiler.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
-use anneal_definition::excerpt::{ExcerptContext, OmittedResource};
 use anneal_definition::{Catalog, CompiledResource, Position};
 
+use super::TemplateCompiler;
+use super::blocks::{Blocks, Digest, Selection};
 use super::fold::{Neighbour, Neighbours};
-use super::nested::Group;
+use super::nested::{CompositeKind, Group};
 use super::resource::{Outline, ResourceCompiler, ResourceKind};
-use crate::head::Sections;
 use crate::legacy::FIRST_VERSION;
 use crate::literal::write_json;
 use crate::tree::NodeRef;
 
-/// Looks up a template's resources by name. If the source is an excerpt, which leaves out unchanged
-/// resources, also finds the resources that were left out.
+/// Looks up a template's resources by name, including those that an excerpt omits.
 pub(super) struct ExcerptResources<'x> {
     present: &'x dyn Neighbours,
     catalog: &'x dyn Catalog,
-    context: Option<&'x dyn ExcerptContext>,
+    selection: Option<&'x Selection<'x>>,
     /// The resource names that were looked up while compiling the current resource.
     lookups: RefCell<Vec<String>>,
+    /// Whether one of `lookups` is a nested template, a group or another stack.
+    has_read_composite: Cell<bool>,
 }
 
 impl<'x> ExcerptResources<'x> {
-    /// Creates the lookup for resource names.
-    ///
-    /// The source may be an *excerpt*: a template with its unchanged resources omitted. The lookup
-    /// finds the omitted resources as well as those in `present`.
+    /// Creates the lookup for the resources in `present` and the omitted resources.
     ///
     /// Reports an error and returns `None` if the source is an excerpt of a template that must be
     /// compiled in full.
     pub(super) fn new<'a: 'x>(
         present: &'x dyn Neighbours,
-        root: Option<&Sections<'_>>,
+        template: &TemplateCompiler<'x, '_, '_>,
         outlines: &[Outline<'_, '_>],
         compiler: &mut ResourceCompiler<'a, '_>,
+        blocks: &mut Blocks,
     ) -> Option<Self> {
-        let catalog = compiler.context.catalog;
         let mut resources = Self {
             present,
-            catalog,
-            context: None,
+            catalog: compiler.context.catalog,
+            selection: None,
             lookups: RefCell::default(),
+            has_read_composite: Cell::new(false),
         };
-        let (Some(sections), Some(context)) = (root, catalog.excerpt()) else {
+        let Some(selection) = template.selection else {
             return Some(resources);
         };
-        // The source is an excerpt, which leaves out unchanged resources. That is valid only if
-        // each resource can be compiled independently. The first HOT version never qualifies,
-        // because the meaning of `Ref` depends on the names of all resources.
-        if sections.version != Some(FIRST_VERSION)
-            && !compiler.context.providers.may_read_resources
-            && outlines.iter().all(is_self_contained)
+        // The first HOT version never qualifies, because the meaning of `Ref` depends on the names
+        // of all resources.
+        let is_separable = template.sections.version != Some(FIRST_VERSION)
+            && outlines.iter().all(needs_no_other_definition);
+        let parsed = outlines.iter().map(|it| (it.name, it.position()));
+        if is_separable
+            && let Some(key) = shared_key(template, selection, compiler, blocks)
+            && selection.confirm(key, parsed)
         {
-            let mut shared = sections.version.unwrap_or_default().to_owned();
-            let nodes = [sections.parameters, sections.conditions, sections.providers];
-            for node in nodes.into_iter().flatten() {
-                write_json(node, &[], &mut shared);
-            }
-            let mut keys = outlines.iter().map(|it| (it.name, it.position()));
-            context.start(&shared, &mut keys);
-            resources.context = Some(context);
-        } else if context.is_partial() {
+            // The omitted resources count before all others. If that exceeds a limit too early,
+            // the compilation is repeated without omitting any.
+            compiler.compiled_bytes += selection.omitted_bytes();
+            blocks.count_omitted(selection.omitted_count());
+            resources.selection = Some(selection);
+        } else if selection.is_partial() {
             let source = compiler.source;
             let message = "the changed resources cannot be compiled separately from the rest of \
                            the template";
@@ -76,10 +74,18 @@ impl<'x> ExcerptResources<'x> {
     /// Called after each resource is compiled. Pins the resource if necessary, so that later
     /// compilations include it even if its source is unchanged.
     ///
-    /// Pinning is necessary if compiling the resource inspected another resource without adding a
-    /// dependency on it. The dependency graph does not show such a link.
-    pub(super) fn finish_resource(&self, position: Position, compiled: Option<&CompiledResource>) {
-        let Some(context) = self.context else { return };
+    /// Nested templates and groups are pinned, and so are the resources that refer to them, because
+    /// `join` must see every such reference. A resource is also pinned if compiling it inspected
+    /// another resource without adding a dependency. The dependency graph does not show such a
+    /// link.
+    pub(super) fn finish_resource(
+        &self,
+        outline: &Outline<'_, '_>,
+        compiled: Option<&CompiledResource>,
+    ) {
+        let Some(selection) = self.selection else {
+            return;
+        };
         let definition = compiled.and_then(|it| it.definition.as_ref());
         let is_dependency = |name: String| {
             definition.is_some_and(|it| {
@@ -87,65 +93,96 @@ impl<'x> ExcerptResources<'x> {
                 reference.is_ok() || it.depends_on.binary_search(&name).is_ok()
             })
         };
-        if !self.lookups.borrow_mut().drain(..).all(is_dependency) {
-            context.pin(position);
+        let is_tracked = self.lookups.borrow_mut().drain(..).all(is_dependency);
+        if self.has_read_composite.take()
+            || !is_tracked
+            || matches!(outline.state, ResourceKind::Composite(_))
+        {
+            selection.pin(outline.position());
         }
     }
 }
 
-/// Returns whether a resource can be compiled in isolation, without reading other resources'
-/// definitions or the deployed stack. Nested templates, groups and types with implicit dependencies
-/// cannot.
-fn is_self_contained(outline: &Outline<'_, '_>) -> bool {
+/// Hashes the inputs that can affect any resource of the root template. Returns `None` if
+/// incremental compilation is disabled.
+fn shared_key(
+    template: &TemplateCompiler<'_, '_, '_>,
+    selection: &Selection<'_>,
+    compiler: &ResourceCompiler<'_, '_>,
+    blocks: &Blocks,
+) -> Option<Digest> {
+    let (mut key, scope, sections) = (blocks.top_level_key()?, template.scope, template.sections);
+    // The text of a section is not enough, because a YAML alias can refer to any other part.
+    let mut parsed = String::new();
+    let nodes = [sections.parameters, sections.conditions, sections.providers];
+    for node in nodes.into_iter().flatten() {
+        write_json(node, &[], &mut parsed);
+    }
+    key.add(&(&selection.layout.shared, parsed, scope.version));
+    key.add(&(scope.stack_name, scope.uuid_tag));
+    let parameters = scope.parameters;
+    for name in parameters.names() {
+        let value = parameters.get(name).flatten();
+        let value = value.map(|known| (&known.value, known.hidden));
+        key.add(&(name, value, parameters.misread(name)));
+    }
+    compiler.context.providers.add_to_key(&mut key);
+    Some(key.finish())
+}
+
+/// Returns whether a resource can be compiled without the definitions of the other resources in its
+/// template. Types with implicit dependencies, deployment groups and groups with a launch
+/// configuration cannot.
+fn needs_no_other_definition(outline: &Outline<'_, '_>) -> bool {
     match &outline.state {
-        ResourceKind::Disabled => true,
         ResourceKind::Defined { type_name, schema } => {
             schema.is_some_and(|it| it.comes_after.is_empty()) && Group::named(type_name).is_none()
         }
-        ResourceKind::Invalid | ResourceKind::Composite(_) => false,
+        ResourceKind::Composite(CompositeKind::Group(group)) => !group.reads_siblings(),
+        ResourceKind::Disabled | ResourceKind::Composite(_) => true,
+        ResourceKind::Invalid => false,
     }
 }
 
 impl Neighbours for ExcerptResources<'_> {
     fn neighbour(&self, name: &str) -> Neighbour<'_> {
         let found = self.present.neighbour(name);
-        let Some(context) = self.context else {
+        let Some(selection) = self.selection else {
             return found;
         };
         self.lookups.borrow_mut().push(name.to_owned());
+        if matches!(found, Neighbour::Composite(_) | Neighbour::SourceStack(_)) {
+            self.has_read_composite.set(true);
+        }
         if !matches!(found, Neighbour::Missing) {
             return found;
         }
-        match context.omitted(name) {
+        let Some(entry) = selection.omitted(name) else {
+            return Neighbour::Missing;
+        };
+        let Some(type_name) = selection.type_name(entry) else {
+            return Neighbour::Disabled;
+        };
+        match self.catalog.resource_type(type_name) {
             None => Neighbour::Missing,
-            Some(OmittedResource::Disabled) => Neighbour::Disabled,
-            Some(OmittedResource::Defined(type_name)) => {
-                match self.catalog.resource_type(type_name) {
-                    None => Neighbour::Missing,
-                    schema => Neighbour::of_type(type_name, schema),
-                }
-            }
+            schema => Neighbour::of_type(type_name, schema),
         }
     }
 
     fn names(&self) -> Box<dyn Iterator<Item = &str> + '_> {
-        match self.context.filter(|it| it.is_partial()) {
-            Some(context) => context.names(),
+        match self.selection.filter(|it| it.is_partial()) {
+            Some(selection) => Box::new(selection.layout.entries.iter().map(|entry| entry.name)),
             None => self.present.names(),
         }
     }
 }
 
-/// Returns the names in the `moved` section whose resources were omitted from the source because
-/// they are unchanged. Returns an empty list if the source is the full template.
+/// Returns the names in the `moved` section whose resources are omitted from the source.
 pub(super) fn omitted_in_moved<'t>(
     section: Option<NodeRef<'t>>,
-    catalog: &dyn Catalog,
+    is_omitted: impl Fn(&str) -> bool,
 ) -> Vec<&'t str> {
     let entries = section.and_then(NodeRef::entries).into_iter().flatten();
     let names = entries.flat_map(|entry| [entry.name(), entry.value.raw_text()]);
-    let context = catalog.excerpt();
-    names
-        .filter(|name| context.is_some_and(|it| it.omitted(name).is_some()))
-        .collect()
+    names.filter(|name| is_omitted(name)).collect()
 }

@@ -12,8 +12,7 @@ use std::{
 };
 
 use anneal_definition::{
-    self as template, Catalog, MapCatalog, ParameterValues, excerpt::ExcerptContext,
-    source_stack::SourceStack,
+    self as template, Catalog, MapCatalog, ParameterValues, source_stack::SourceStack,
 };
 use anneal_provider_core::{Hosts, Provider, Registry, is_hosted};
 use anneal_statemachine::{command::SetResource, level::Feature};
@@ -55,7 +54,6 @@ pub(super) struct PluginCatalog<'a> {
     selected: Mutex<BTreeMap<String, SelectedPlugin>>,
     types: LoadedTypes,
     pub(super) sources: Sources<'a>,
-    pub(super) excerpt: Option<&'a dyn ExcerptContext>,
 }
 
 #[derive(Clone)]
@@ -80,7 +78,6 @@ impl<'a> PluginCatalog<'a> {
             selected: Mutex::default(),
             types: LoadedTypes::default(),
             sources: Sources::default(),
-            excerpt: None,
         }
     }
 
@@ -198,10 +195,6 @@ impl Catalog for PluginCatalog<'_> {
         let selected = self.selected();
         let names = selected.values().flat_map(|plugin| plugin.names.iter());
         names.cloned().collect()
-    }
-
-    fn excerpt(&self) -> Option<&dyn ExcerptContext> {
-        self.excerpt
     }
 
     fn source_stack(&self, reference: &str) -> Result<Option<Rc<SourceStack>>, String> {

@@ -4,7 +4,6 @@
 
 mod incremental;
 mod patching;
-mod resubmit;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -21,8 +20,7 @@ use anneal_statemachine::{
 };
 use serde_json::Value;
 
-use self::incremental::{CachedIndex, Settings, partial_difference};
-use self::resubmit::{Resubmission, SourceIndex};
+use self::incremental::{CachedIndex, Settings, partial_difference, random_seed};
 use super::{
     admission::{Admission, CompliantStacks},
     adoption,
@@ -69,11 +67,8 @@ pub struct Compiler {
     /// The policy of the job's namespace, if the namespace has a policy.
     pub(crate) admission: Option<Arc<Admission>>,
     pub(crate) compliant: Arc<CompliantStacks>,
-    /// Cached indexes for incremental compilation of stacks that have groups or nested templates.
+    /// Cached indexes for incremental compilation.
     pub(crate) indexes: StackCache<CachedIndex>,
-    /// Cached indexes for incremental compilation of flat templates, which have no groups or nested
-    /// templates.
-    pub(crate) source_indexes: StackCache<SourceIndex>,
 }
 
 /// A compiled submission, ready to be previewed or proposed.
@@ -113,7 +108,6 @@ impl Compiler {
             admission: None,
             compliant: Arc::default(),
             indexes: StackCache::default(),
-            source_indexes: StackCache::default(),
         }
     }
 
@@ -193,9 +187,8 @@ impl Compiler {
             parameters: &request_parameters(header),
             files: &received.files,
             exported: received.is_export.then_some(&received.exported),
-            resubmission: None,
         };
-        self.compile_submitted(stored, &given, &before, base, options)
+        self.compile_and_diff(stored, &given, &before, base, options)
     }
 
     /// Compiles a full template and compares the result with the stored stack.
@@ -210,7 +203,7 @@ impl Compiler {
         let header = given.header;
         let level = stored.feature_level();
         let deployed = DeployedStack::new(self, stored, header, base.as_ref());
-        let settings = Settings::new(level, header, &options);
+        let settings = Settings::new(self, level, header, &options);
         let earlier = self.cached_index(stored, header, base.as_ref(), &settings);
         // Do not compile incrementally if the submission imports objects, because validating
         // imports requires all declared resources.
@@ -239,20 +232,17 @@ impl Compiler {
             imports.extend(known);
         }
         check_declared(&imports, &declared)?;
-        let resubmission = given.resubmission;
-        let excerpt = resubmission.and_then(|it| it.record(&declared, &warnings, &self.limits));
         let mut difference = match &base {
             None => difference::for_new_stack(declared),
             Some(current_stack) => {
                 check_deferred(stored, current_stack, &extras.moved, &declared.deferred)?;
-                match (excerpt, extras.removed) {
-                    (Some(excerpt), _) => excerpt.difference(stored, current_stack, declared)?,
-                    (_, Some(names)) => partial_difference(stored, current_stack, declared, names),
-                    _ => difference::for_existing_stack(stored, current_stack, declared),
+                match extras.removed {
+                    Some(names) => partial_difference(stored, current_stack, declared, names),
+                    None => difference::for_existing_stack(stored, current_stack, declared),
                 }
             }
         };
-        if let Some(index) = extras.index.filter(|_| excerpt.is_none()) {
+        if let Some(index) = extras.index {
             self.offer_index(header, base.as_ref(), &difference, index, settings);
         }
         difference.imports = imports;
@@ -312,7 +302,6 @@ impl Compiler {
             parameters: &request_parameters(&received.header),
             files: &received.files,
             exported: received.is_export.then_some(&received.exported),
-            resubmission: None,
         };
         let declared = self.declare(0, &given, &no_previous, options, None, None);
         received.memory.check()?;
@@ -356,7 +345,6 @@ impl Compiler {
         let previous = Some(&before.parameters);
         let mut plugins = PluginCatalog::new(self, previous, !header.delegated.is_empty());
         plugins.sources = Sources::new(self.output_reader.as_deref(), header, deployed.is_none());
-        plugins.excerpt = given.resubmission.map(Resubmission::context);
         let delegated = parse_delegated(header)?;
         let input = template::Input {
             stack_name: &header.name,
@@ -371,9 +359,12 @@ impl Compiler {
             limits: &self.limits,
             uuid_tag: options.uuid_tag,
         };
-        let incremental = self
-            .frontend
-            .compile_incremental(&input, deployed, earlier)?;
+        let incremental = if deployed.is_some() {
+            (self.frontend).compile_incremental(&input, deployed, earlier, random_seed())?
+        } else {
+            // A validation has no use for an index.
+            self.frontend.compile(&input, None)?.into()
+        };
         let mut compiled = incremental.compiled;
         let pause_ms = self
             .frontend
@@ -441,9 +432,6 @@ struct TemplateSource<'a> {
     files: &'a Files,
     /// The resource state from a stack export. Set only if the submission adopts an exported stack.
     exported: Option<&'a Exported>,
-    /// State for incremental compilation, if enabled. In that case, `template` may omit unchanged
-    /// resources, and the compilation builds an index for the next submission to use.
-    resubmission: Option<&'a Resubmission<'a>>,
 }
 
 /// Compiler results that are needed after the declaration is built.

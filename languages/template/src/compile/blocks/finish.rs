@@ -1,106 +1,69 @@
-//! The last phase of an incremental compilation. Verifies that the nested templates and group
-//! members that were skipped are really unchanged. Then builds the index that tells the next
-//! compilation what can be skipped.
+//! The last phase of an incremental compilation. Verifies that the resources that were skipped are
+//! really unchanged. Then builds the index that tells the next compilation what can be skipped.
 
 use std::sync::Arc;
 
-use anneal_definition::lookup::LookupTable;
+use anneal_definition::nested::is_nested;
 use anneal_definition::order::dependency_names;
 use anneal_definition::{CompileIndex, Compiled, CompiledResource, Incremental, Input, Problem};
 
-use super::index::{BlockIndex, ResourceSummary};
-use super::{Block, BlockId, Blocks};
+use super::depths::Depths;
+use super::index::BlockIndex;
+use super::{Block, BlockId, Blocks, Selection, TopLevelIndex};
 
-/// Number of resources that `Depths::deepest` scans linearly before falling back to a lookup by
-/// name. Dependencies are often listed in sorted order, so the next name tends to be close to the
-/// previous name. A longer scan would cost more than the lookup.
-const LOOKAHEAD_RESOURCES: usize = 8;
-
-/// The depth of each compiled resource: the length of its longest dependency chain, including the
-/// resources in skipped blocks.
-struct Depths<'r> {
-    resources: &'r [CompiledResource],
-    indices: LookupTable<&'r str, usize>,
-    depths: Vec<u32>,
-}
-
-impl<'r> Depths<'r> {
-    /// Computes the depth of each resource: the length of its longest chain of dependencies.
-    /// `resources` must be in dependency order.
-    fn new(resources: &'r [CompiledResource], blocks: &Blocks) -> Self {
-        let mut found = Self {
-            resources,
-            indices: resources.iter().map(|it| &*it.name).zip(0..).collect(),
-            depths: vec![0; resources.len()],
-        };
-        for (at, resource) in resources.iter().enumerate() {
-            let needed = resource.definition.iter().flat_map(dependency_names);
-            let deepest = found.deepest(needed, blocks);
-            found.depths[at] = deepest.map_or(0, |depth| depth + 1);
-        }
-        found
-    }
-
-    /// Returns the length of the longest dependency chain that starts at any resource in `names`.
-    ///
-    /// `names` often lists group members in sorted order. To save lookups, each search first tries
-    /// the few resources that follow the previous match.
-    fn deepest<'n>(&self, names: impl Iterator<Item = &'n str>, blocks: &Blocks) -> Option<u32> {
-        let mut following: &[ResourceSummary] = &[];
-        let depths = names.filter_map(|name| {
-            let mut nearby = following.iter().take(LOOKAHEAD_RESOURCES);
-            let found = if let Some(at) = nearby.position(|it| &*it.name == name) {
-                &following[at..]
-            } else if let Some(at) = self.indices.get(name) {
-                return Some(self.depths[*at]);
-            } else {
-                blocks.skipped_from(name)?
-            };
-            following = &found[1..];
-            Some(found[0].depth)
-        });
-        depths.max()
-    }
-
-    fn of(&self, name: &str, blocks: &Blocks) -> Option<u32> {
-        let compiled = self.indices.get(name).map(|at| self.depths[*at]);
-        compiled.or_else(|| Some(blocks.skipped_resource(name)?.depth))
-    }
+/// What a compilation must not skip when it is repeated.
+#[derive(Debug)]
+pub(super) enum Stale {
+    /// The omitted resources of the root template.
+    Omitted,
+    Blocks(Vec<BlockId>),
 }
 
 impl Blocks {
-    /// Verifies the skipped blocks and builds the result of a successful compilation. If any
-    /// skipped blocks turn out to be outdated, returns their ids as the error, so that the caller
-    /// can compile again without skipping them.
+    /// Verifies the skipped resources, and builds the result of a successful compilation.
     pub(super) fn finish(
         mut self,
         mut compiled: Compiled,
         input: &Input<'_>,
-    ) -> Result<Incremental, Vec<BlockId>> {
+        selection: Option<&Selection<'_>>,
+    ) -> Result<Incremental, Stale> {
         // Disable incremental compilation if a nested template has warnings. A file's warnings are
         // reported only the first time the file is expanded, so skipping an expansion could change
         // them. A truncated list may hide such warnings, so treat that case the same way.
-        let is_nested = |warning: &Problem| input.files.contains_key(&*warning.source);
+        let is_in_file = |warning: &Problem| input.files.contains_key(&*warning.source);
         let warnings = &compiled.warnings;
-        if warnings.len() >= input.limits.problems || warnings.iter().any(is_nested) {
+        if warnings.len() >= input.limits.problems || warnings.iter().any(is_in_file) {
             self.reject_all();
         }
-        let has_skipped = self.has_skipped();
-        if self.list.is_empty() || !(self.is_enabled || has_skipped) {
-            return Ok(compiled.into());
+        let top_level = selection.filter(|_| self.is_enabled);
+        let top_level = top_level.and_then(|selection| selection.index(&compiled));
+        let partial = selection.filter(|selection| selection.is_partial());
+        if partial.is_some() && top_level.is_none() {
+            return Err(Stale::Omitted);
         }
-        let depths = Depths::new(&compiled.resources, &self);
+        let has_skipped = self.has_skipped() || partial.is_some();
+        if !has_skipped && (self.list.is_empty() || !self.is_enabled) {
+            let index = top_level.and_then(|index| self.into_index(&compiled, Some(index)));
+            return Ok(Incremental {
+                compiled,
+                removed: None,
+                index,
+            });
+        }
+        let depths = Depths::new(&compiled.resources, partial, &self).ok_or(Stale::Omitted)?;
         let stale = self.list.iter().filter(|it| self.is_stale(it, &depths));
         let stale: Vec<BlockId> = stale.map(|block| block.id.clone()).collect();
         if !stale.is_empty() {
-            return Err(stale);
+            return Err(Stale::Blocks(stale));
         }
         let earlier = self.earlier.as_ref().filter(|_| has_skipped);
-        let removed = earlier.map(|earlier| self.removed(earlier, &depths));
-        // The index for the next incremental compilation must list all resources of the stack. A
-        // nested template or group that cannot be expanded yet keeps its existing resources, which
-        // this compilation has not seen. Build no index in that case.
-        let index = (compiled.awaiting.is_empty()).then(|| self.into_index(&depths));
+        let removed = earlier.map(|earlier| self.removed(earlier, partial, &depths));
+        for at in 0..self.list.len() {
+            if !self.list[at].is_rejected && !self.list[at].is_skipped() {
+                self.complete_summary(at, &depths);
+            }
+        }
+        let index = self.into_index(&compiled, top_level);
         if has_skipped {
             let depths = depths.depths;
             compiled.resources = in_full_order(compiled.resources, depths);
@@ -126,39 +89,54 @@ impl Blocks {
                 || dependencies.any(|(name, depth)| depths.of(name, self) != *depth))
     }
 
-    fn removed(&self, earlier: &BlockIndex, depths: &Depths<'_>) -> Vec<String> {
+    fn removed(
+        &self,
+        earlier: &BlockIndex,
+        partial: Option<&Selection<'_>>,
+        depths: &Depths<'_>,
+    ) -> Vec<String> {
         let is_skipped = |id: &BlockId| {
             let at = self.by_id.get(id);
             at.is_some_and(|at| self.list[*at].is_skipped())
         };
         let changed = earlier.blocks.below("").filter(|(id, _)| !is_skipped(id));
+        let top_level = earlier.top_level.iter().flat_map(TopLevelIndex::names);
+        let is_kept = |at: usize| partial.is_some_and(|selection| selection.keeps(at));
+        let top_level = top_level.enumerate().filter(|(at, _)| !is_kept(*at));
         let mut removed: Vec<String> = changed
             .flat_map(|(_, summary)| summary.resources.iter().map(|it| &it.name))
             .chain(&earlier.other_resources)
-            .filter(|name| depths.indices.get(&***name).is_none())
-            .map(|name| name.to_string())
+            .map(|name| &**name)
+            .chain(top_level.map(|(_, name)| name))
+            .filter(|name| depths.indices.get(*name).is_none())
+            .map(str::to_owned)
             .collect();
         removed.sort_unstable();
         removed
     }
 
-    fn into_index(mut self, depths: &Depths<'_>) -> Arc<dyn CompileIndex> {
+    fn into_index(
+        self,
+        compiled: &Compiled,
+        top_level: Option<TopLevelIndex>,
+    ) -> Option<Arc<dyn CompileIndex>> {
+        // The index must list all resources of the stack. A nested template or group that cannot be
+        // expanded yet keeps its existing resources, which this compilation has not seen.
+        if !compiled.awaiting.is_empty() {
+            return None;
+        }
         let mut index = BlockIndex::default();
-        for at in 0..self.list.len() {
-            if self.list[at].is_rejected {
-                continue;
-            }
-            if !self.list[at].is_skipped() {
-                self.complete_summary(at, depths);
-            }
-            let block = &self.list[at];
+        for block in self.list.iter().filter(|block| !block.is_rejected) {
             index.blocks.insert(&block.id, Arc::clone(&block.summary));
         }
-        let names = depths.resources.iter().map(|it| it.name.as_str());
-        let others = names.filter(|name| index.blocks.owner(name).is_none());
-        index.other_resources = others.map(Box::from).collect();
+        let is_other = |name: &&str| {
+            (top_level.is_none() || is_nested(name)) && index.blocks.owner(name).is_none()
+        };
+        let names = compiled.resources.iter().map(|it| it.name.as_str());
+        let others = names.filter(is_other).map(Box::from).collect();
+        (index.other_resources, index.top_level) = (others, top_level);
         index.files = self.files;
-        Arc::new(index)
+        Some(Arc::new(index))
     }
 
     fn complete_summary(&mut self, at: usize, depths: &Depths<'_>) {

@@ -440,6 +440,7 @@ impl<'a> ResourceCompiler<'a, '_> {
             scope,
             conditions: &conditions,
             source,
+            selection: None,
         };
         let mut used = Uses::default();
         let outputs = whole.compile(&mut compiler, expanded, &mut used);

@@ -155,6 +155,7 @@ impl ResourceCompiler<'_, '_> {
             removed: found.removed,
             selectors: found.selectors,
             group,
+            pages: Vec::new(),
         })
     }
 

@@ -1,7 +1,10 @@
 //! Retains the index of each stack's last compilation, so that the next compilation can leave out
-//! unchanged group members and nested templates.
+//! unchanged resources.
 
-use std::sync::Arc;
+use std::{
+    hash::{BuildHasher, RandomState},
+    sync::Arc,
+};
 
 use anneal_definition::{CompileIndex, MapCatalog};
 use anneal_proto::v1;
@@ -31,10 +34,12 @@ pub(super) struct Settings {
     feature_level: u32,
     is_suspended: bool,
     is_delegated: bool,
+    policy_version: Option<u64>,
 }
 
 impl Settings {
     pub(super) fn new(
+        compiler: &Compiler,
         feature_level: u32,
         header: &v1::SubmitHeader,
         options: &StackOptions,
@@ -43,6 +48,7 @@ impl Settings {
             feature_level,
             is_suspended: options.suspended,
             is_delegated: !header.delegated.is_empty(),
+            policy_version: compiler.admission.as_ref().map(|it| it.policy_version),
         }
     }
 }
@@ -85,6 +91,11 @@ impl Compiler {
     }
 }
 
+/// Returns a key for the hashes in a new index.
+pub(super) fn random_seed() -> u64 {
+    RandomState::new().hash_one(0_u8)
+}
+
 /// Builds the difference after an incremental compilation, in which `declared` omits resources that
 /// are known to be unchanged. Only the listed resources are compared with the stored stack.
 pub(super) fn partial_difference(
@@ -105,3 +116,5 @@ pub(super) fn partial_difference(
 mod model;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod top_level;

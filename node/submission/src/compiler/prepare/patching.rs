@@ -157,7 +157,6 @@ impl Compiler {
             parameters: &patched.parameters,
             files: &files,
             exported: None,
-            resubmission: None,
         };
         let before = PreviousRevision {
             parameters: before,

@@ -15,6 +15,11 @@ pub(super) const CHOICES: &str = "count removed member input batches settings re
     capacity scaled leaf_input leaf_settings inner script default registry output extra anchor \
     outer hidden moved";
 
+/// A key of a [`Model`] that adds enough resources to the root template for some to be omitted.
+pub(super) const PADDED: &str = "padded";
+/// A key of a [`Model`] that makes `group` about as large as a group must be to have pages.
+pub(super) const LARGE: &str = "large";
+
 const NONE: &str = "OS::Heat::None";
 const GROUP: &str = "OS::Heat::ResourceGroup";
 /// In these tests, a resource of this type depends implicitly on every [`ANCHOR`] resource with an
@@ -68,11 +73,17 @@ impl Model {
                 null, { "max_batch_size": 2 }, { "max_batch_size": 3, "pause_time": 1 },
             ]),
         );
+        let counts = json!([7, 8, 6, 5, 9, 2, 0, { "get_attr": ["anchor", "value"] }]);
+        let mut count = self.pick("count", counts);
+        if let Some(number) = count.as_u64().filter(|_| self.0.contains_key(LARGE)) {
+            // 261 members end exactly at the end of a block.
+            count = (number + 254).into();
+        }
         let group = json!({
             "type": GROUP,
             "update_policy": { "rolling_update": batch, "batch_create": batch },
             "properties": {
-                "count": self.pick("count", json!([7, 8, 6, 5, 9, 2, 0, { "get_attr": ["anchor", "value"] }])),
+                "count": count,
                 "removal_policies": [{ "resource_list": removed }],
                 "resource_def": {
                     "type": self.pick("member", json!(["leaf.yaml", NONE, "outer.yaml", "My::Member"])),
@@ -109,7 +120,7 @@ impl Model {
             ]),
         );
         let leaf = json!({ "type": "leaf.yaml", "properties": self.input("leaf_input") });
-        json!({
+        let mut resources = json!({
             "base": with(json!({ "type": NONE }), base),
             "anchor": with(json!({ "type": ANCHOR, "properties": { "value": "z" } }), anchor),
             "other": { "type": "other.yaml" },
@@ -123,7 +134,23 @@ impl Model {
                 "resource": { "type": NONE, "properties": self.input("scaled") },
             } },
             "reader": { "type": NONE, "properties": { "value": read } },
-        })
+        });
+        if self.0.contains_key(PADDED) {
+            for number in 0..100 {
+                resources[format!("pad{number}")] = json!({ "type": NONE });
+            }
+            for (dependent, needed) in [
+                ("reader", "pad1"),
+                ("pad1", "pad0"),
+                ("pad0", "base"),
+                ("other", "pad2"),
+                ("pad2", "anchor"),
+                ("pad3", "reader"),
+            ] {
+                resources[dependent]["depends_on"] = needed.into();
+            }
+        }
+        resources
     }
 
     pub(super) fn root(&self) -> String {
@@ -132,7 +159,7 @@ impl Model {
             json!([
                 1, { "get_attr": ["group", "attributes", "out"] },
                 { "get_attr": ["group", "resource.0.resource.extra"] },
-                { "get_attr": ["scaling", "refs"] },
+                { "get_attr": ["scaling", "refs"] }, { "get_attr": ["group", "refs"] },
             ]),
         );
         let sections = json!({

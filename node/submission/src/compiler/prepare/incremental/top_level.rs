@@ -1,10 +1,10 @@
-//! Compares incremental resubmissions with full compilations.
+//! Tests that omitting a root template's unchanged resources agrees with a full compilation.
 
 mod template;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use anneal_definition::{Allowance, ComesAfter};
+use anneal_definition::{Allowance, ComesAfter, Limits};
 use anneal_provider_core::{Companion, Registry};
 use anneal_template::Hot;
 use proptest::{collection::vec, prelude::*, sample::select, test_runner::TestRunner};
@@ -13,7 +13,7 @@ use tokio::runtime::Runtime;
 
 use self::template::{Edit::*, *};
 use super::*;
-use crate::fake::FakeStore;
+use crate::{PreparedChange, SubmitError, fake::FakeStore};
 
 struct Stack {
     compiler: Compiler,
@@ -168,6 +168,37 @@ fn small_edits_compile_few_resources_in_every_format() {
     });
 }
 
+fn group(count: usize, member: &serde_json::Value) -> serde_json::Value {
+    let properties = json!({"count": count, "resource_def": member});
+    json!({"type": "OS::Heat::ResourceGroup", "properties": properties})
+}
+
+#[test]
+fn resources_beside_a_group_are_omitted() {
+    in_runtime(|| {
+        let member = holding(json!({"get_resource": "r2"}));
+        let mut template = Template::new(Format::Yaml);
+        template.set("r6", group(3, &member));
+        template.set("r7", holding(json!({"get_attr": ["r6", "refs"]})));
+        template.edit((DependOn, 8, 7));
+        let mut stack = Stack::create(compiler(), &template);
+        let mut check = |template: &Template, expected: &str| {
+            let prepared = stack.submit(template);
+            let set = prepared.result.unwrap().difference.set;
+            let names = Vec::from_iter(set.into_iter().map(|it| it.name));
+            assert_eq!(names.join(" "), expected);
+            assert!(prepared.was_incremental, "{expected}");
+        };
+        template.edit((Change, 9, 1));
+        check(&template, "r9");
+        template.set("r6", group(4, &member));
+        check(&template, "r6/3 r6");
+        // The cycle leads through omitted resources and skipped members.
+        template.edit((DependOn, 5, 8));
+        assert!(stack.preview(&template).result.is_err());
+    });
+}
+
 /// Submits a YAML template after `setup`, and again after `edit`. Returns the changed resources.
 fn changed_by(
     compiler: Compiler,
@@ -227,11 +258,18 @@ fn implicit_dependencies_and_legacy_references_see_all_resources() {
         });
         let dependent = json!({"type": VALUE, "properties": {"value": "a"}});
         let changed = changed_by(
-            with_rule,
-            |it| it.set("r6", dependent),
+            without_caches(&with_rule),
+            |it| it.set("r6", &dependent),
             |it| it.set("r8", holding(json!("a"))),
         );
         assert_eq!(changed.as_deref(), Some("r8 r6"));
+
+        let changed = changed_by(
+            with_rule,
+            |it| it.set("r8", holding(json!("a"))),
+            |it| it.set("r6", group(1, &dependent)),
+        );
+        assert_eq!(changed.as_deref(), Some("r6/0 r6"));
 
         let legacy = |it: &mut Template| {
             it.head["heat_template_version"] = json!("2013-05-23");

@@ -5,12 +5,12 @@ use anneal_proto::v1;
 use serde_json::{Value, json};
 
 use self::Edit::*;
-use super::MIN_INDEXED_RESOURCES;
 use crate::{Claim, ReceivedSubmission, SubmittedFile};
 
 pub(super) const NONE: &str = "OS::Heat::None";
 pub(super) const VALUE: &str = "OS::Heat::Value";
-pub(super) const SIZE: usize = MIN_INDEXED_RESOURCES + 10;
+/// The compiler omits resources only from templates that have at least 100.
+pub(super) const SIZE: usize = 110;
 /// Number of resource names that random edits choose from. Kept small so that edits often affect
 /// the same resources.
 pub(super) const EDITED_NAMES: usize = 10;

@@ -1,30 +1,33 @@
 //! A compact hash table that finds a template's resources by name.
 
-use std::hash::{BuildHasher, RandomState};
-
 use anneal_definition::excerpt::SourceEntry;
+
+use crate::compile::blocks::digest::Seed;
 
 const VACANT: u32 = u32::MAX;
 
 /// Maps resource names to their indices in a template, using linear probing. With a million names,
-/// a standard `HashMap` takes three times the memory, and its cache misses dominate the time to
+/// a `LookupTable` takes three times the memory, and its cache misses dominate the time to
 /// submit a small change.
 pub(super) struct NameTable {
-    hasher: RandomState,
+    seed: Seed,
     /// The hash and the index of each entry. At least half of the slots are [`VACANT`].
     slots: Vec<(u32, u32)>,
     pub(super) has_duplicates: bool,
 }
 
 impl NameTable {
-    pub(super) fn new(entries: &[SourceEntry<'_>], indices: impl Iterator<Item = usize>) -> Self {
-        let hasher = RandomState::new();
+    pub(super) fn new(
+        entries: &[SourceEntry<'_>],
+        indices: impl Iterator<Item = usize>,
+        seed: Seed,
+    ) -> Self {
         // Hash all names before inserting any. With no hashing between insertions, the CPU can
         // fetch several table slots from memory in parallel.
-        let hashed = indices.map(|at| (hasher.hash_one(entries[at].name) as u32, at as u32));
+        let hashed = indices.map(|at| (seed.hash(entries[at].name) as u32, at as u32));
         let hashed = Vec::from_iter(hashed);
         let mut table = Self {
-            hasher,
+            seed,
             slots: vec![(0, VACANT); (2 * hashed.len()).next_power_of_two()],
             has_duplicates: false,
         };
@@ -38,7 +41,7 @@ impl NameTable {
 
     /// Looks up a name among the entries from which the table was built.
     pub(super) fn get(&self, entries: &[SourceEntry<'_>], name: &str) -> Option<u32> {
-        let slot = self.slot(entries, self.hasher.hash_one(name) as u32, name);
+        let slot = self.slot(entries, self.seed.hash(name) as u32, name);
         Some(self.slots[slot].1).filter(|index| *index != VACANT)
     }
 
