@@ -340,7 +340,8 @@ fn changing_an_input_reads_only_the_instances_of_its_module() {
     project.edit("old", "new");
     let applied = project.apply().out;
     assert!(applied.contains("10 to change"), "{applied}");
-    assert_eq!(counts(&project, "read"), [532, 12, 12]);
+    // The apply checks the preconditions of `module.user`, which takes 10 helper resources.
+    assert_eq!(counts(&project, "read"), [542, 12, 12]);
     let values = project.output("values");
     assert_eq!([&values[6], &values[7]], ["outside!", "new!"]);
     project.ok(&["plan", "--refresh", "--detailed-exitcode"]);
