@@ -10,6 +10,9 @@ use anneal_hcl_value::{Value, json};
 
 use crate::identity::{Request, all_settings};
 
+/// A state, and a description of its lock if Terraform holds that lock.
+type StateAndLock = (Option<State>, Option<String>);
+
 /// Where Terraform keeps the state of a configuration and workspace.
 #[derive(Clone, Debug)]
 pub struct StateLocation {
@@ -70,6 +73,14 @@ impl StateLocation {
         matches!(self.place, Place::Remote(_))
     }
 
+    /// Returns the state file of the `local` backend.
+    pub(crate) fn file(&self) -> Option<&Path> {
+        match &self.place {
+            Place::File(path) => Some(path),
+            _ => None,
+        }
+    }
+
     /// Returns whether Anneal can read backends of this type.
     pub fn is_supported(&self) -> bool {
         !matches!(self.place, Place::Unsupported(_))
@@ -104,11 +115,13 @@ impl StateLocation {
     /// Returns the reason if the state cannot be read, or if Terraform has locked the state and may
     /// be about to change it.
     pub async fn read_objects(&self) -> Result<Option<Vec<u8>>, String> {
-        let state = self.read().await?.filter(|state| state.has_objects);
-        Ok(state.map(|state| state.bytes))
+        let state = unless_locked(self.read_with_lock().await?)?;
+        Ok(state
+            .filter(|state| state.has_objects)
+            .map(|state| state.bytes))
     }
 
-    pub(crate) async fn read(&self) -> Result<Option<State>, String> {
+    pub(crate) async fn read_with_lock(&self) -> Result<StateAndLock, String> {
         match &self.place {
             Place::File(path) => read_file(path),
             _ => self.read_remote(self.backend()?).await,
@@ -127,7 +140,7 @@ impl StateLocation {
     /// Returns the reason if the state cannot be read.
     pub async fn peek(&self) -> Result<Option<State>, String> {
         match &self.place {
-            Place::File(path) => read_file(path),
+            Place::File(path) => unless_locked(read_file(path)?),
             _ => self.peek_remote(self.backend()?).await,
         }
     }
@@ -149,21 +162,29 @@ impl StateLocation {
         read.await.map_err(|error| error.to_string())
     }
 
-    async fn read_remote(&self, backend: &Backend) -> Result<Option<State>, String> {
+    async fn read_remote(&self, backend: &Backend) -> Result<StateAndLock, String> {
         let environment = Environment::of(&Default::default()).in_directory(&self.directory);
         let describe = |error: anneal_backend::Error| error.to_string();
         let connection = backend.connect(&environment).await.map_err(describe)?;
-        if let Some(holder) = connection.lock_holder().await.map_err(describe)? {
-            return Err(format!(
-                "the state is locked by {holder}; wait for that run, or release the lock with \
+        let lock = connection
+            .lock_holder()
+            .await
+            .map_err(describe)?
+            .map(|holder| {
+                format!(
+                    "the state is locked by {holder}; wait for that run, or release the lock with \
                  Terraform's `force-unlock`"
-            ));
-        }
-        connection.read().await.map_err(describe)
+                )
+            });
+        Ok((connection.read().await.map_err(describe)?, lock))
     }
 }
 
-fn read_file(path: &Path) -> Result<Option<State>, String> {
+fn unless_locked((state, lock): StateAndLock) -> Result<Option<State>, String> {
+    lock.map_or(Ok(state), Err)
+}
+
+fn read_file(path: &Path) -> Result<StateAndLock, String> {
     let read = |path: &Path| match fs::read(path) {
         Ok(bytes) => Ok(Some(bytes)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -171,12 +192,14 @@ fn read_file(path: &Path) -> Result<Option<State>, String> {
     };
     let name = path.file_name().unwrap_or_default().display();
     let lock = path.with_file_name(format!(".{name}.lock.info"));
-    if let Some(info) = read(&lock)? {
+    let lock = read(&lock)?.map(|info| {
         let (holder, lock) = (LockHolder::parse(&info), lock.display());
-        return Err(format!(
+        format!(
             "the state is locked by {holder}; wait for that run, or delete {lock} if it has ended"
-        ));
-    }
+        )
+    });
     let bytes = read(path)?.filter(|bytes| !bytes.is_empty());
-    (bytes.map(State::parse).transpose()).map_err(|error| format!("{}: {error}", path.display()))
+    let state = bytes.map(State::parse).transpose();
+    let state = state.map_err(|error| format!("{}: {error}", path.display()))?;
+    Ok((state, lock))
 }

@@ -4,17 +4,21 @@
 //! know. A fresh checkout has no such record, so a missing record proves nothing and refuses nothing.
 
 mod claim;
+mod decision;
+mod objects;
+mod survey;
 
 use std::path::PathBuf;
 use std::{fmt, fs, io};
 
 use anneal_atomic_file::Durability;
 use anneal_backend::State;
-use anneal_proto::v1::{Stack, SubmitHeader, publishing::Mode};
+use anneal_proto::v1::{SubmitHeader, publishing::Mode};
 use serde::{Deserialize, Serialize};
 
-use self::claim::ImportTag;
-pub use self::claim::{ImportableState, is_import_tag};
+pub use self::claim::{EMPTY_BACKEND_TAG, ImportableState, is_import_tag};
+pub use self::decision::{Stage, StartMode};
+pub use self::survey::{Clearance, Survey};
 use crate::backend::StateLocation;
 use crate::identity::{Refusal, StackIdentity, data_dir, state_directory};
 
@@ -51,17 +55,25 @@ pub struct Version {
     serial: u64,
 }
 
-/// What a plan assumes about Terraform's state. A saved plan stores this value as JSON.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+/// What a plan assumes about Terraform's state, so that the apply can repeat the plan's [`Survey`].
+/// A saved plan stores this value as JSON.
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct BackendPrecondition {
     /// The root module's directory at the time of the plan.
     pub directory: String,
-    /// Whether the plan is valid only while the backend's objects are those of `imported`.
-    pub depends_on_backend: bool,
+    pub start: StartMode,
+    /// Whether the compatible command line made the plan.
+    pub is_compatible: bool,
+    /// Whether the stack did not exist. A stack of that name may belong to another configuration
+    /// by the time of the apply, and then says nothing about this backend.
+    pub creates_stack: bool,
     /// Whether the plan must not be applied without the configuration's directory.
     pub needs_directory: bool,
     /// The state that the plan imports.
     pub imported: Option<Version>,
+    /// The warning that this process has already shown for the plan.
+    #[serde(skip)]
+    pub shown_warning: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -112,12 +124,12 @@ impl fmt::Display for Place {
 impl Version {
     /// Returns `None` if `bytes` is not a state file.
     pub fn of_file(bytes: &[u8]) -> Option<Self> {
-        State::parse(bytes.to_vec()).ok().map(Self::of)
+        State::parse(bytes.to_vec()).ok().as_ref().map(Self::of)
     }
 
-    fn of(state: State) -> Self {
+    fn of(state: &State) -> Self {
         Self {
-            lineage: state.lineage,
+            lineage: state.lineage.clone(),
             serial: state.serial,
         }
     }
@@ -191,78 +203,13 @@ impl Origin {
         })
     }
 
-    /// Reads the backend again, just before a plan is applied.
-    ///
-    /// # Errors
-    ///
-    /// Refuses if the backend is locked or unreadable, or no longer matches `precondition`.
-    pub async fn check_precondition(
-        &self,
-        precondition: &BackendPrecondition,
-    ) -> Result<(), Refusal> {
-        if !precondition.depends_on_backend {
-            return Ok(());
+    /// Returns the precondition of a plan that has not consulted the backend yet.
+    pub fn precondition(&self, start: StartMode) -> BackendPrecondition {
+        BackendPrecondition {
+            directory: self.location.directory().display().to_string(),
+            is_compatible: self.is_compatible,
+            ..BackendPrecondition::new(start)
         }
-        let objects = |state: Option<State>| state.filter(|state| state.has_objects);
-        let state = self.location.read().await;
-        let reason = match state.map(|state| objects(state).map(Version::of)) {
-            Ok(version) if version == precondition.imported => return Ok(()),
-            Ok(_) => "Terraform's state has changed since the plan".to_owned(),
-            Err(reason) => format!("cannot read Terraform's state again: {reason}"),
-        };
-        Err(Refusal {
-            message: format!("the plan is stale: {reason}"),
-            hint: "nothing was changed; create and review a new plan".into(),
-        })
-    }
-
-    /// Checks that the state which an existing stack imported is still frozen.
-    ///
-    /// # Errors
-    ///
-    /// Refuses if that state has been written since the import. An unreadable state is refused if
-    /// `must_read` is set, and otherwise yields a warning.
-    pub async fn check_frozen(
-        &self,
-        stack: &Stack,
-        must_read: bool,
-    ) -> Result<Option<String>, Refusal> {
-        let Some(imported) = ImportTag::of(stack).filter(|_| self.location.is_supported()) else {
-            return Ok(None);
-        };
-        let is_later = |now: &State| imported.is_superseded(now, stack);
-        let stack = &stack.name;
-        let message = match self.location.read().await {
-            // The old backend may have been retired, or be out of this user's reach.
-            Err(reason) if !must_read => {
-                return Ok(Some(format!(
-                    "warning: cannot check that Terraform no longer runs on the state that stack \
-                     {stack} imported: {reason}"
-                )));
-            }
-            Err(reason) => format!("cannot read the state that stack {stack} imported: {reason}"),
-            Ok(state) => match state.filter(is_later) {
-                None => return Ok(None),
-                Some(now) => format!(
-                    "Terraform's state was written after stack {stack} imported it (serial {}, now \
-                     {}), so the stack may be out of date",
-                    imported.serial, now.serial
-                ),
-            },
-        };
-        let ignore = if self.location.is_remote() {
-            "delete Terraform's state, or apply with --publish-state=resume"
-        } else {
-            "move the state file away"
-        };
-        Err(Refusal {
-            message,
-            hint: format!(
-                "if Terraform's state is the current one, run `anneal stack abandon {stack} \
-                 --wait`, which keeps the objects, and apply with --import-state\n  if the stack \
-                 is the current one, {ignore}"
-            ),
-        })
     }
 
     /// Records that the plan for `header` was accepted. Returns a warning if that fails.
@@ -346,6 +293,23 @@ fn publishes(header: &SubmitHeader) -> bool {
 }
 
 impl BackendPrecondition {
+    fn new(start: StartMode) -> Self {
+        Self {
+            directory: String::new(),
+            start,
+            is_compatible: false,
+            creates_stack: false,
+            needs_directory: false,
+            imported: None,
+            shown_warning: None,
+        }
+    }
+
+    /// Returns whether `--import-state` has found no objects for a new stack.
+    pub fn imports_nothing(&self) -> bool {
+        self.creates_stack && self.start.imports_backend() && self.imported.is_none()
+    }
+
     /// Stores the precondition of a plan file in `header`, if whoever applies the review must check it.
     /// The member itself reads the backend of a stack that starts to publish.
     pub fn attach_to_review(text: &str, header: &mut SubmitHeader) {
@@ -374,7 +338,8 @@ impl BackendPrecondition {
     /// Returns a message if the text is not understood.
     pub fn from_json(text: &str) -> Result<Self, String> {
         if text.is_empty() {
-            return Ok(Self::default());
+            // Such a plan has its own record of a state that the new stack would duplicate.
+            return Ok(Self::new(StartMode::Empty));
         }
         serde_json::from_str(text).map_err(|error| format!("the plan file is invalid: {error}"))
     }

@@ -214,6 +214,45 @@ fn a_state_that_was_not_imported_does_not_count_as_empty() {
 }
 
 #[test]
+fn an_import_neither_finds_nothing_nor_ignores_terraforms_objects() {
+    let state = r#"{"version": 4, "serial": 1, "lineage": "l", "terraform_version": "1.11.0",
+        "resources": [{"mode": "managed", "type": "terraform_data", "name": "theirs",
+            "provider": "provider[\"terraform.io/builtin/terraform\"]",
+            "instances": [{"schema_version": 0, "attributes": {"id": "1"}}]}]}"#;
+    let main = r#"resource "terraform_data" "ours" {}"#;
+    let estate = Estate::new(&[
+        ("main.tf", main),
+        ("beside/main.tf", main),
+        ("outputs/main.tf", r#"output "a" { value = 1 }"#),
+    ]);
+    let run = |arguments: &str| estate.run(arguments, "");
+    let import = "apply -auto-approve -import-state";
+    expect(run(&format!("-chdir=outputs {import}")), 0, "0 added");
+    for arguments in [import, "plan -import-state -out=saved"] {
+        expect(run(arguments), 1, "has no objects to import, and the plan");
+    }
+    expect(run(&format!("{import} -accept-changes")), 0, "1 added");
+    expect(run(import), 0, "0 added");
+    estate.write("terraform.tfstate", state);
+    for arguments in [import, "plan"] {
+        expect(
+            run(arguments),
+            1,
+            "only the stack records terraform_data.ours;",
+        );
+    }
+
+    // A stack that was told to start empty may ignore the state, but cannot pretend to import it.
+    let start = "-chdir=beside apply -auto-approve -start-empty";
+    expect(run(start), 0, "1 added");
+    estate.write("beside/terraform.tfstate", state);
+    let lacks = "lacks: terraform_data.theirs";
+    expect(run(&format!("-chdir=beside {import}")), 1, lacks);
+    let plan = run("-chdir=beside plan");
+    assert!(plan.code == 0 && plan.stderr.contains(lacks), "{plan:#?}");
+}
+
+#[test]
 fn fmt_has_its_own_exit_codes() {
     let estate = Estate::new(&[("main.tf", "a=1\n")]);
     expect(estate.run("fmt -check", ""), 3, "main.tf\n");
@@ -280,9 +319,12 @@ fn a_state_that_terraform_wrote_or_a_stack_elsewhere_stops_a_command() {
         expect(estate.run(arguments, ""), 1, "last applied");
     }
     expect(run("apply -auto-approve"), 0, "0 added");
+    expect(run("plan -destroy -out=saved"), 0, "1 to destroy");
     write(2);
     fs::remove_dir_all(estate.0.path().join(".terraform")).unwrap();
-    expect(run("plan"), 1, "serial 1, now 2");
+    for arguments in ["plan", "apply saved", "state rm terraform_data.a"] {
+        expect(run(arguments), 1, "serial 1, now 2");
+    }
     write(1);
     expect(run("plan -import-state -stack=other"), 1, "already manages");
     warns(run("destroy -auto-approve"), "still lists objects");

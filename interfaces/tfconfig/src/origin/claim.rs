@@ -9,6 +9,8 @@ use anneal_proto::v1::{ListStacksRequest, Stack};
 use crate::identity::Refusal;
 
 const TAG_PREFIX: &str = "tf-imported=";
+/// The import tag of a stack that was created when its backend had no objects.
+pub const EMPTY_BACKEND_TAG: &str = "tf-imported=none";
 /// Ends the tag of a state that was imported from a file, which need not be the backend's state.
 const FILE_SUFFIX: &str = ":file";
 /// Number of hexadecimal digits of the lineage's digest. A tag has at most 80 characters.
@@ -27,7 +29,7 @@ fn lineage_digest(lineage: &str) -> String {
     blake3::Hash::from(digest).to_hex()[..DIGEST_CHARS].to_owned()
 }
 
-fn is_publisher(state: &State, stack: &Stack) -> bool {
+pub(super) fn is_publisher(state: &State, stack: &Stack) -> bool {
     (state.publisher.as_ref()).is_some_and(|publisher| {
         publisher.stack == stack.name && publisher.created_ms == stack.created_ms
     })
@@ -37,7 +39,7 @@ fn is_publisher(state: &State, stack: &Stack) -> bool {
 pub(super) struct ImportTag<'a> {
     lineage_digest: &'a str,
     pub(super) serial: u64,
-    is_from_backend: bool,
+    pub(super) is_from_backend: bool,
 }
 
 impl<'a> ImportTag<'a> {
@@ -53,15 +55,8 @@ impl<'a> ImportTag<'a> {
         })
     }
 
-    /// Returns whether someone other than `stack` has written `state` after the import.
-    pub(super) fn is_superseded(&self, state: &State, stack: &Stack) -> bool {
-        if is_publisher(state, stack) {
-            false
-        } else if lineage_digest(&state.lineage) == self.lineage_digest {
-            state.serial > self.serial
-        } else {
-            self.is_from_backend
-        }
+    pub(super) fn has_lineage(&self, state: &State) -> bool {
+        lineage_digest(&state.lineage) == self.lineage_digest
     }
 }
 
@@ -152,8 +147,9 @@ impl ImportableState {
                 ),
                 format!(
                     "check ANNEAL_ENDPOINTS, ANNEAL_STATE_DIR and ANNEAL_NAMESPACE\n  to move the \
-                     objects here, first run `anneal stack abandon {stack} --wait` there, and then \
-                     {IMPORT_FILE}"
+                     objects here, run `anneal stack export {stack} --tfstate FILE --show-secrets` \
+                     and `anneal stack abandon {stack} --wait` there, and then apply with \
+                     --import-state=FILE"
                 ),
             ),
             (None, _) => return Ok(()),

@@ -154,7 +154,7 @@ impl Review {
                 variables,
             } => {
                 let message = read_saved(session, &plan, &variables).await?;
-                check_request(ctx, &message).await?;
+                check_request(ctx, client, &message).await?;
                 request(ctx, session, message, expiry, rejection)
                     .await
                     .map(drop)
@@ -323,7 +323,7 @@ async fn apply(
         variables.add_ephemeral(&mut message.variables, &plan.ephemeral_variables)?;
         if plan.has_backend_precondition {
             let details = target.fetch(ctx, session, true).await?;
-            let check = check_review(ctx, details, &message.variables);
+            let check = check_review(ctx, client, details, &message.variables);
             session.unless_interrupted(check).await??;
             message.is_backend_precondition_checked = true;
         }

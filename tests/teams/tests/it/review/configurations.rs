@@ -170,7 +170,9 @@ async fn review_that_creates_a_stack_reads_terraforms_state_again() {
     );
     ann.ok(&import);
 
+    let (destroy, _) = approved(ann.request("--destroy"));
     write(2);
+    ann.fails(&destroy, "serial 1, now 2");
     ann.fails("tofu plan", "serial 1, now 2");
 }
 

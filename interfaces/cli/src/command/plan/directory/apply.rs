@@ -8,11 +8,14 @@ use std::path::Path;
 
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, Error, Goal, RequestId, StackName};
 use anneal_tfconfig::identity::state_directory;
-use anneal_tfconfig::origin::{BackendPrecondition, LOCAL_STATE, LOCAL_STATE_HINT, Origin};
+use anneal_tfconfig::origin::{
+    BackendPrecondition, LOCAL_STATE, LOCAL_STATE_HINT, Origin, Stage, StartMode,
+};
 use anneal_tfconfig::run::origin_of_plan;
 use anneal_tofu::text::Applied;
 
 use super::change::{Change, has_setting};
+use super::guard::{self, Source};
 use super::{compatible, print, running};
 use crate::cli::OutputFormat;
 use crate::command::configuration::{self, PlanFlags, Variables, refused};
@@ -75,7 +78,10 @@ pub(in crate::command::plan) async fn apply(
             Some(plan) => plan,
             None => return compatible::report_nothing_to_destroy(),
         };
-        applier.apply_deferred(&mut change.request, plan).await?;
+        let source = Some((&change.origin, &change.precondition));
+        applier
+            .apply_deferred(&mut change.request, plan, source)
+            .await?;
         compatible::conclude(ctx, &session, &change.request, applier.total.get()).await
     }
     .await;
@@ -126,7 +132,9 @@ pub(in crate::command::plan) async fn apply_saved(
     configuration::warn_about_local_effects(ctx, &usage);
     let mut precondition =
         BackendPrecondition::from_json(&saved.backend_precondition).map_err(Failure::new)?;
-    precondition.depends_on_backend &= precondition.imported.is_some() || !args.state.start_empty;
+    if args.state.start_empty && precondition.imported.is_none() {
+        precondition.start = StartMode::Empty;
+    }
     let origin = find_origin(ctx, &request, &precondition, path)?;
     // A compatible command must not use the `.anneal` of another directory.
     let may_leave = ctx.compatible.is_none() || state_directory().is_some();
@@ -137,13 +145,14 @@ pub(in crate::command::plan) async fn apply_saved(
     let applier = Applier::new(ctx, &session, flags, execution);
     let outcome = async {
         check_cluster(&session, &saved.cluster_id, path).await?;
+        let source = origin.as_ref().map(|origin| (origin, &precondition));
         if compatible::destroys_nothing(ctx, &session, &request, &plan.summary).await? {
+            applier.check_backend(&request, &plan, source).await?;
             return compatible::report_nothing_to_destroy();
         }
         applier.review(&request, &plan).await?;
-        let source = origin.as_ref().map(|origin| (origin, &precondition));
         match applier.submit(&request, &plan, source).await? {
-            Submitted::Applied => applier.apply_deferred(&mut request, plan).await?,
+            Submitted::Applied => applier.apply_deferred(&mut request, plan, source).await?,
             Submitted::Stale(failure) => return Err(failure),
         }
         compatible::conclude(ctx, &session, &request, applier.total.get()).await
@@ -298,8 +307,11 @@ impl<'a> Applier<'a> {
                 }
                 result => result.map_err(print::rejection)?,
             };
+            change
+                .check_empty_import(&self.session.client, &plan)
+                .await?;
             self.review(&change.request, &plan).await?;
-            let source = Some((&change.origin, &change.backend_precondition()));
+            let source = Some(change.source());
             match self.submit(&change.request, &plan, source).await? {
                 Submitted::Applied => return Ok(Some(plan)),
                 Submitted::Stale(failure) if attempt >= attempts => return Err(failure),
@@ -318,6 +330,7 @@ impl<'a> Applier<'a> {
         &self,
         request: &mut ConfigurationRequest,
         mut applied: ConfigurationPlan,
+        source: Option<Source<'_>>,
     ) -> Outcome {
         if destroys_stack(request) {
             return Ok(());
@@ -330,6 +343,9 @@ impl<'a> Applier<'a> {
             (settings.accept_changes, settings.terraform_json) = (false, false);
             settings.color = self.has_color && self.ctx.format() == OutputFormat::Table;
         }
+        let mut source = source.map(|(origin, precondition)| (origin, precondition.clone()));
+        (source.iter_mut()).for_each(|(_, precondition)| precondition.creates_stack = false);
+        let source = (source.as_ref()).map(|(origin, precondition)| (*origin, precondition));
         let mut rounds = 0;
         while !applied.summary.deferred.is_empty() {
             rounds += 1;
@@ -346,6 +362,11 @@ impl<'a> Applier<'a> {
             output::note("\nPlanning the deferred blocks.\n");
             let plan = running::plan(self.session, request).await?;
             self.review_deferred(request, &plan).await?;
+            let checked = self.check_backend(request, &plan, source).await;
+            checked.map_err(|failure| match failure {
+                Failure::General { message, .. } => incomplete(&message),
+                other => other,
+            })?;
             if let Submitted::Stale(_) = self.submit(request, &plan, None).await? {
                 return Err(incomplete(
                     "the remaining (deferred) changes were not applied, because the stack was \
@@ -421,6 +442,22 @@ impl<'a> Applier<'a> {
         Ok(())
     }
 
+    /// Fails unless Terraform's state still permits `plan`. `source` is `None` only for a saved
+    /// plan that needs no directory, and whose directory was not found.
+    async fn check_backend(
+        &self,
+        request: &ConfigurationRequest,
+        plan: &ConfigurationPlan,
+        source: Option<Source<'_>>,
+    ) -> Outcome {
+        let Some(source) = source else {
+            return Ok(());
+        };
+        let (session, stage) = (self.session, Stage::before_apply(&plan.summary));
+        let check = guard::check(Some(&session.client), source, &request.header, stage);
+        session.unless_interrupted(Box::pin(check)).await?.map(drop)
+    }
+
     /// Submits `plan` and waits for the result.
     ///
     /// Even a plan without changes is submitted. The stack also stores source files, credentials
@@ -429,14 +466,10 @@ impl<'a> Applier<'a> {
         &self,
         request: &ConfigurationRequest,
         plan: &ConfigurationPlan,
-        source: Option<(&Origin, &BackendPrecondition)>,
+        source: Option<Source<'_>>,
     ) -> Outcome<Submitted> {
         let (ctx, session, stack) = (self.ctx, self.session, &request.stack());
-        if let Some((origin, precondition)) = source {
-            let checked =
-                session.unless_interrupted(Box::pin(origin.check_precondition(precondition)));
-            checked.await?.map_err(refused)?;
-        }
+        self.check_backend(request, plan, source).await?;
         let wait_mode = self.execution.wait.mode();
         let watch = if destroys_stack(request) {
             watch_before_delete(&session.client, stack, wait_mode).await?

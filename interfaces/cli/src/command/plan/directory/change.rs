@@ -10,11 +10,11 @@ use anneal_tfconfig::identity::{
     Choice, INCOMPLETE_BACKEND, Related, StackIdentity, conflicting_workspace, is_link_tag,
     state_directory,
 };
-use anneal_tfconfig::origin::{LOCAL_STATE, Origin, is_import_tag};
+use anneal_tfconfig::origin::{BackendPrecondition, LOCAL_STATE, Origin, StartMode, is_import_tag};
 use anneal_tfconfig::publishing;
 use anneal_tfconfig::run::{RequestOptions, StorableVariables};
 
-use self::start::{BackendUse, Start};
+use self::start::Start;
 use super::{absolute, refuse_duplicates, running};
 use crate::cli::OutputChoice;
 use crate::command::change::Imports;
@@ -46,6 +46,7 @@ pub(super) struct Change {
     is_start_decided: bool,
     start: Start,
     pub(super) origin: Origin,
+    pub(super) precondition: BackendPrecondition,
     /// Set if the existing local state must not receive a new stack.
     creation_refusal: Option<Failure>,
     pub(super) stack_exists: bool,
@@ -106,7 +107,6 @@ impl Change {
         configuration::warn_about_unused_variables(ctx, &prepared.usage);
         let identity = prepared.stack;
         let (location, is_compatible) = (prepared.state_location, ctx.compatible.is_some());
-        let is_checked = is_compatible && location.is_supported();
         let origin = Origin::new(&identity, location, ctx.endpoints(), is_compatible);
         let is_start_decided = state_file.is_some() || args.state.start_empty;
         let elsewhere = origin.check_place(args.selection.stack.as_ref()).err();
@@ -147,10 +147,12 @@ impl Change {
             state_directory().is_some() && Embedded::exists_in(Path::new("."))
         };
         let local_state = has_local_state.then(|| LOCAL_STATE.to_owned());
-        let purpose = match args.state.import_state {
-            Some(None) => BackendUse::Import,
-            _ if is_checked && !is_start_decided => BackendUse::Check,
-            _ => BackendUse::None,
+        let start = match args.state.import_state {
+            Some(Some(_)) => StartMode::File,
+            Some(None) if args.state.accept_changes => StartMode::BackendWithChanges,
+            Some(None) => StartMode::Backend,
+            None if args.state.start_empty => StartMode::Empty,
+            None => StartMode::Unspecified,
         };
         Ok(Self {
             request,
@@ -162,13 +164,11 @@ impl Change {
             other_state: local_state.clone().or(prepared.terraform_state),
             is_start_decided,
             start: Start {
-                is_compatible,
                 elsewhere,
-                purpose,
                 local_state,
-                has_objects: None,
                 destroyed: None,
             },
+            precondition: origin.precondition(start),
             origin,
             creation_refusal,
             stack_exists: false,
@@ -303,7 +303,7 @@ impl Change {
     pub(super) fn saved(&self, cluster_id: String, plan: &ConfigurationPlan) -> SavedPlan {
         let mut saved = SavedPlan::of_configuration(cluster_id, &self.request, plan);
         saved.unused_state = self.unused_state();
-        saved.backend_precondition = self.backend_precondition().to_json();
+        saved.backend_precondition = self.precondition.to_json();
         saved.providers.clone_from(&self.usage.providers);
         saved.has_local_effects = self.usage.has_local_effects;
         // A plan in Terraform's JSON format contains secrets, and `anneal apply FILE` would print

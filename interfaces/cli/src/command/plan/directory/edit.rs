@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
-use anneal_client::{ConfigurationRequest, Goal, RequestId, v1};
+use anneal_client::{Goal, RequestId, v1};
+use anneal_tfconfig::origin::Stage;
 
 use super::apply::{note, staleness};
 use super::change::Change;
-use super::{Plan, print, running};
+use super::{Plan, guard, print, running};
 use crate::cli::WaitMode;
 use crate::command::plan::apply::MAX_ATTEMPTS;
 use crate::context::{CliContext, Session};
@@ -60,7 +61,7 @@ impl Plan {
                 }
                 change.refuse_duplicates()?;
                 let is_last = attempt == MAX_ATTEMPTS;
-                let edited = try_edit(ctx, &session, &change.request, is_dry_run, is_last);
+                let edited = try_edit(ctx, &session, &change, is_dry_run, is_last);
                 if let Some(resources) = edited.await? {
                     if !is_dry_run {
                         note(change.origin.record(&change.request.header));
@@ -79,16 +80,19 @@ impl Plan {
 async fn try_edit(
     ctx: &CliContext,
     session: &Session,
-    request: &ConfigurationRequest,
+    change: &Change,
     is_dry_run: bool,
     is_last: bool,
 ) -> Outcome<Option<Vec<v1::PreviewResource>>> {
+    let request = &change.request;
     let plan = running::plan(session, request).await?;
     if is_dry_run || plan.resources.is_empty() {
         return Ok(Some(plan.resources));
     }
     print::require_applicable(&plan)?;
     print::warnings(&plan);
+    let (client, stage) = (Some(&session.client), Stage::before_apply(&plan.summary));
+    guard::check(client, change.source(), &request.header, stage).await?;
     let (stack, request_id) = (&request.stack(), RequestId::fresh());
     let reply = (session.client).apply_configuration(&request_id, request, &plan);
     let reply = match session.unless_interrupted(reply).await? {

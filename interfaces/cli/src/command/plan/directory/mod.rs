@@ -4,6 +4,7 @@ mod apply;
 mod change;
 mod compatible;
 mod edit;
+mod guard;
 mod print;
 mod reviewed;
 mod running;
@@ -45,6 +46,10 @@ impl Plan {
         let outcome = async {
             change.select_stack(&session, true).await?;
             change.refuse_duplicates()?;
+            if change.precondition.imports_nothing() {
+                let plan = change.plan(&session).await?;
+                change.check_empty_import(&session.client, &plan).await?;
+            }
             let saved = change.saved(String::new(), &ConfigurationPlan::default());
             let mut message = saved.review_request();
             let base_revision = change.stack_exists.into();
@@ -113,6 +118,7 @@ async fn plan_on_member(
         let plan = change.plan(&session).await?;
         if let Some(path) = destination {
             print::require_applicable(&plan)?;
+            change.check_empty_import(&session.client, &plan).await?;
             file::write(path, &change.saved(cluster_id(&session).await?, &plan))?;
         }
         Ok(plan)

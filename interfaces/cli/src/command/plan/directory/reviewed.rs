@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
-use anneal_client::v1;
-use anneal_tfconfig::origin::{BackendPrecondition, Origin, REVIEW_HINT};
+use anneal_client::{Client, v1};
+use anneal_tfconfig::origin::{BackendPrecondition, Origin, REVIEW_HINT, Stage};
 use anneal_tfconfig::run::origin_of_plan;
 
-use crate::command::configuration::{self, Variables, refused};
+use super::guard;
+use crate::command::configuration::{self, Variables};
 use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
 
@@ -14,6 +15,7 @@ use crate::exit::{Failure, Outcome};
 /// include its secrets. `variables` are the ephemeral variables.
 pub(in crate::command::plan) async fn check_review(
     ctx: &CliContext,
+    client: &Client,
     details: v1::ReviewDetails,
     variables: &[v1::VariableSource],
 ) -> Outcome {
@@ -27,21 +29,20 @@ pub(in crate::command::plan) async fn check_review(
     let mut settings = settings.ok_or_else(closed)?;
     settings.variables.splice(..0, variables.iter().cloned());
     let header = v1::SubmitHeader {
+        namespace: review.namespace,
         name: review.stack,
         configuration: Some(settings),
         ..Default::default()
     };
-    check_backend_unchanged(
-        &origin_in_working_directory(ctx, &header, &plan_label)?,
-        &header,
-    )
-    .await
+    let origin = origin_in_working_directory(ctx, &header, &plan_label)?;
+    check_backend_unchanged(client, &origin, &header).await
 }
 
 /// Fails early if the plan of `message` is already stale. The requester needs no checkout, because
 /// the apply repeats the check.
 pub(in crate::command::plan) async fn check_request(
     ctx: &CliContext,
+    client: &Client,
     message: &v1::CreateReviewRequest,
 ) -> Outcome {
     let header = (message.submission.as_ref()).and_then(|whole| whole.header.as_ref());
@@ -49,7 +50,7 @@ pub(in crate::command::plan) async fn check_request(
         return Ok(());
     };
     match origin_in_working_directory(ctx, header, "the file") {
-        Ok(origin) => check_backend_unchanged(&origin, header).await,
+        Ok(origin) => check_backend_unchanged(client, &origin, header).await,
         Err(_) => Ok(()),
     }
 }
@@ -68,11 +69,16 @@ fn origin_in_working_directory(
         .map_err(|refusal| Failure::with_hint(refusal.message, REVIEW_HINT))
 }
 
-async fn check_backend_unchanged(origin: &Origin, header: &v1::SubmitHeader) -> Outcome {
+async fn check_backend_unchanged(
+    client: &Client,
+    origin: &Origin,
+    header: &v1::SubmitHeader,
+) -> Outcome {
     let precondition =
         BackendPrecondition::from_json(precondition(header)).map_err(Failure::new)?;
-    let checked = Box::pin(origin.check_precondition(&precondition));
-    checked.await.map_err(refused)
+    // A plan that must not create objects, but does, is neither saved nor sent to a review.
+    let check = guard::check(Some(client), (origin, &precondition), header, Stage::Apply);
+    Box::pin(check).await.map(drop)
 }
 
 fn precondition(header: &v1::SubmitHeader) -> &str {
