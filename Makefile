@@ -322,12 +322,13 @@ bench/reaction: ## Measure the latency of updates and of small stacks while N=10
 bench/patch: ## Compare patching a single resource in a large stack (N=100000) and in a small stack
 bench/groups: ## Compare adding a member to a large group of nested templates (N=100000) and to a small group
 bench/modules: ## Compare changing a module's input in a large Terraform configuration (N=100000) and in a small one
+bench/dependencies: ## Measure the slowest log entry for a resource with N=100000 dependents or dependencies
 bench/restart: ## Measure recovery from a member restart, a leader crash and an engine crash (N=100000)
 bench/secure: ## Measure the overhead of TLS and encryption (N=100000)
 bench/idle: ## Measure the idle cost of N=100000 settled resources
 bench/profile: ## Profile CPU time by stage while N=100000 resources are created (needs perf)
 bench/browser: ## Measure web UI load time and responsiveness for a stack of N=100000 (needs chromium-driver)
-bench/reaction bench/patch bench/groups bench/modules bench/restart bench/secure bench/idle bench/profile bench/browser: bench/%: release-binary
+bench/reaction bench/patch bench/groups bench/modules bench/dependencies bench/restart bench/secure bench/idle bench/profile bench/browser: bench/%: release-binary
 	@$(CARGO) run --release --locked -p anneal-bench -- $* --resources $(N)
 
 bench/heat: release-binary ## Benchmark the Heat API: create 10,000 small stacks concurrently, list them, and query a large stack

@@ -3,7 +3,9 @@
 //! All state changes go through [`ApplyContext`], which keeps rows and indexes consistent and
 //! collects events. This module contains no convergence rules.
 
+mod edges;
 mod edit;
+mod examine;
 mod finish;
 mod forget;
 
@@ -47,6 +49,10 @@ pub(crate) struct ApplyContext<'s> {
     /// that a dependency has reached or left its desired state. Later log entries deliver any
     /// remaining notifications.
     pub(crate) notifications_left: usize,
+    /// How many more instances this log entry may examine because of another instance's deletion.
+    pub(crate) examinations_left: usize,
+    /// How many more dependents this log entry may rewrite because their dependency is deleted.
+    detaches_left: usize,
     /// Stacks whose stored notification progress is out of date.
     ///
     /// Notifying a resource's dependents can span several log entries, so the stack's row stores
@@ -78,6 +84,9 @@ struct DirtyKeys {
     to_check: DirtyIds<StackId>,
     resources: DirtyIds<ResourceId>,
     instances: DirtyIds<InstanceId>,
+    declared_edges: BTreeSet<ResourceId>,
+    /// Pages in which a single edge has changed, as `(instance, page number)`.
+    edge_pages: DirtyIds<(InstanceId, u64)>,
     engines: BTreeSet<u64>,
     requests: BTreeSet<RequestId>,
     stages: BTreeSet<RequestId>,
@@ -103,6 +112,8 @@ impl<'s> ApplyContext<'s> {
             settling: Vec::new(),
             unsettling: Vec::new(),
             notifications_left,
+            examinations_left: notifications_left,
+            detaches_left: notifications_left,
             stale_cursors: BTreeSet::new(),
             author: None,
             trace: None,

@@ -3,11 +3,13 @@
 
 mod dense_map;
 mod edges;
+mod id_set;
 mod sparse;
 mod table;
 
 pub use dense_map::{Cursor, DenseMap};
 pub use edges::EdgeIndex;
+pub use id_set::IdSet;
 pub use sparse::{SharedDefault, Sparse};
 pub use table::{Key, Table};
 

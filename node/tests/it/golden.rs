@@ -241,6 +241,8 @@ fn unknown_fields_are_rejected_at_any_depth() {
             RowValue::Stack(_) => "StackRow",
             RowValue::Resource(_) => "ResourceRow",
             RowValue::Instance(_) => "InstanceRow",
+            RowValue::DeclaredEdges(_) => "DeclaredEdges",
+            RowValue::EdgePage(_) => "EdgePage",
             RowValue::Attribute(_) => "AttributeRow",
             RowValue::Retry(_) => "TroubleRow",
             RowValue::Definition(_) => "DefinitionRow",

@@ -24,6 +24,7 @@ mod heat_validation;
 mod levels;
 mod listener;
 mod malformed_input;
+mod many_edges;
 mod members;
 mod overview;
 mod plans;

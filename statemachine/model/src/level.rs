@@ -182,6 +182,12 @@ pub enum Feature {
     /// Enables `StackOptions::publishes_state`, `RecordKind::Publication` and
     /// `DeletedStackRow::abandoned`.
     StatePublishing,
+    /// Long dependency lists are stored in their own rows. Deleting or removing an instance with
+    /// many dependents rewrites only a limited number of their rows.
+    EdgeRows,
+    /// A log entry examines a limited number of the instances that a deletion affects, and
+    /// leaves the others in `StackRow::deferred_instances`.
+    DeferredInstances,
 }
 
 impl Feature {
@@ -243,6 +249,8 @@ impl Feature {
             | Self::WorkerPolicies
             | Self::HeatTenants
             | Self::StatePublishing
+            | Self::EdgeRows
+            | Self::DeferredInstances
             | Self::CodedEvents => 3,
         }
     }

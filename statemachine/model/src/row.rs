@@ -11,6 +11,7 @@ mod audit;
 mod cluster;
 mod consent;
 mod desired;
+mod edges;
 mod engine;
 mod instance;
 pub(crate) mod outcome;
@@ -19,7 +20,7 @@ mod stack;
 
 pub use crate::action::Action;
 pub use crate::command::action_set::ActionSet;
-pub use anneal_collections::{SharedDefault, Sparse};
+pub use anneal_collections::{IdSet, SharedDefault, Sparse};
 pub use audit::AuditRow;
 pub use cluster::ClusterRow;
 pub use consent::{
@@ -27,6 +28,7 @@ pub use consent::{
     RepairStreak, StackConsent, VanishCount,
 };
 pub use desired::{DesiredExtras, DesiredRow};
+pub use edges::{DeclaredEdges, EdgePage};
 
 pub use engine::{
     EngineRow, HOSTED, ID_SUFFIX_SEPARATOR, LeaseState, is_plugin_type, scoped_type,
@@ -111,6 +113,10 @@ pub enum RowKey {
     /// The schema of a worker-defined resource type, keyed by type name.
     Type(Text),
     Record(Box<RecordKey>),
+    /// The declared dependencies of a resource that has many.
+    DeclaredEdges(ResourceId),
+    /// A page of the dependencies of an instance that has many, keyed by page number.
+    EdgePage(InstanceId, u64),
 }
 
 /// The value of a persisted row. Each variant corresponds to the [`RowKey`] variant of the same
@@ -141,6 +147,8 @@ pub enum RowValue {
     DeletedStack(Box<DeletedStackRow>),
     Type(Bytes),
     Record(Box<Record>),
+    DeclaredEdges(Box<DeclaredEdges>),
+    EdgePage(Box<EdgePage>),
 }
 
 /// The persisted state of a resource.
@@ -277,10 +285,10 @@ pub struct AssignmentRow {
     pub since_ms: u64,
     /// The instance's dependencies before the action, which are restored if the assignment is
     /// declined.
-    pub requires_before: Box<[InstanceId]>,
+    pub requires_before: IdSet<InstanceId>,
     /// The dependencies that the instance will have if the action succeeds. While the action runs,
     /// the instance depends on both the old and the new set.
-    pub requires_after: Box<[InstanceId]>,
+    pub requires_after: IdSet<InstanceId>,
     /// Set for the first attempt to delete the instance. If the engine returns this assignment
     /// without calling the provider, the instance can still be put back into use.
     pub first_delete: bool,
@@ -363,8 +371,8 @@ pub struct InstanceRow {
     pub fingerprint: Option<Digest>,
     /// Digests of the instance's attribute values.
     pub outputs: Box<[Output]>,
-    /// The instances that this instance depends on, sorted by id.
-    pub requires: Box<[InstanceId]>,
+    /// The instances that this instance depends on.
+    pub requires: IdSet<InstanceId>,
     pub observed: ObservedState,
     /// Set once the object has been confirmed to exist.
     pub seen_present: bool,

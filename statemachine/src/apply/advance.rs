@@ -28,7 +28,7 @@ impl ApplyContext<'_> {
     /// Continues a stack's queued work, such as applying a large change or resetting failures.
     /// Processes up to `budget` items and returns the unused budget.
     pub(crate) fn process_queue(&mut self, id: StackId, mut budget: usize) -> usize {
-        if !self.resume_notifications(id) {
+        if !(self.resume_notifications(id) && self.resume_deferred(id)) {
             return 0;
         }
         while let Some(pending) = self.state.stack(id).row.queue.first().cloned() {

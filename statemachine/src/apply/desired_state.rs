@@ -98,6 +98,11 @@ impl ApplyContext<'_> {
             self.update_moved_from(id, desired);
         }
         let keeps_edges = has_same_edges(self.state, id, desired.as_ref());
+        let declared = self.state.resource(id).desired();
+        let depends_on = [declared, desired.as_ref()].map(|row| row.map(|row| &row.depends_on));
+        if !keeps_edges || depends_on[0] != depends_on[1] {
+            self.touch_declared_edges(id);
+        }
         self.unlink(id);
         let dropped = if keeps_edges { 0 } else { self.drop_edges(id) };
         let resource = self.state.resource_mut(id);

@@ -339,14 +339,9 @@ impl ApplyContext<'_> {
     /// [`ApplyContext::detach_requirers`]. Skips instances that no longer exist.
     fn reattach_requirers(&mut self, id: InstanceId, requirers: &[InstanceId]) {
         for requirer in requirers {
-            let Some(instance) = self.state.instances.get(requirer) else {
-                continue;
-            };
-            let mut requires = instance.row.requires.to_vec();
-            if let Err(at) = requires.binary_search(&id) {
-                requires.insert(at, id);
+            if self.state.instances.contains_key(requirer) {
+                self.set_edge(*requirer, id, true);
             }
-            self.set_requires(*requirer, requires.into());
         }
     }
 
@@ -354,7 +349,7 @@ impl ApplyContext<'_> {
     /// earlier attempt may have created an object that uses them.
     fn on_create_without_effect(&mut self, id: InstanceId) {
         if !self.state.instance(id).row.is_unknown() {
-            self.set_requires(id, Box::default());
+            self.set_requires(id, Default::default());
         }
     }
 }

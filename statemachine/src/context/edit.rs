@@ -10,19 +10,6 @@ use crate::row::{InstanceRow, ObservedState, Role};
 use crate::state::displacement::may_delete_before_create;
 use crate::state::instance::{Instance, LifecycleState};
 
-/// Iterates over the `ids` that are not in `others`. Both lists must be sorted.
-fn difference<'a>(
-    ids: &'a [InstanceId],
-    others: &[InstanceId],
-) -> impl Iterator<Item = &'a InstanceId> {
-    debug_assert!(ids.is_sorted() && others.is_sorted());
-    let mut others = others.iter().peekable();
-    ids.iter().filter(move |id| {
-        while others.next_if(|other| other < id).is_some() {}
-        others.peek() != Some(id)
-    })
-}
-
 impl ApplyContext<'_> {
     /// Inserts a new instance and adds it to its resource and to all indexes.
     pub(crate) fn add_instance(&mut self, id: InstanceId, row: InstanceRow) {
@@ -76,6 +63,10 @@ impl ApplyContext<'_> {
     /// Queues the owning resource for evaluation but, unlike `edit`, does not mark it as out of
     /// date.
     pub(crate) fn set_cascade_replace(&mut self, id: InstanceId, cascade: bool) {
+        if self.state.deferral(id) == Some(true) {
+            let stack = self.state.stack_of(id);
+            self.edit_stack(stack).deferred_instances.insert(id, false);
+        }
         let row = &mut self.state.instance_mut(id).row;
         if std::mem::replace(&mut row.cascade_replace, cascade) != cascade {
             let owner = row.resource;
@@ -171,8 +162,9 @@ impl ApplyContext<'_> {
     }
 
     fn count_running(&mut self, id: InstanceId, began: bool) {
-        for required in self.state.instance(id).row.requires.clone() {
-            self.count_busy(required, began);
+        let requires = self.state.instance(id).row.requires.clone();
+        for required in &requires {
+            self.count_busy(*required, began);
         }
         let stack = self.state.stack_of(id);
         let running = &mut self.state.stack_mut(stack).running;
@@ -184,7 +176,7 @@ impl ApplyContext<'_> {
         self.schedule_stack_check(stack);
     }
 
-    fn count_busy(&mut self, required: InstanceId, began: bool) {
+    pub(super) fn count_busy(&mut self, required: InstanceId, began: bool) {
         let Some(instance) = self.state.instances.get_mut(&required) else {
             return;
         };
@@ -195,7 +187,15 @@ impl ApplyContext<'_> {
         }
         let crossed = instance.busy_requirers == u32::from(began);
         let (owner, current) = (instance.row.resource, instance.row.is_current());
-        if crossed && !(current && self.state.resource(owner).settled) {
+        if !crossed {
+            return;
+        }
+        // The count delays only creates, updates and early deletions. `wake_neighbours` covers the
+        // last of these.
+        let resource = self.state.resource(owner);
+        let is_removed =
+            resource.definition().is_none() && self.state.has(Feature::DeferredInstances);
+        if !(is_removed || (current && resource.settled)) {
             self.enqueue(owner);
         }
     }
@@ -203,8 +203,8 @@ impl ApplyContext<'_> {
     /// Re-evaluates the dependencies and dependents that may be waiting for this instance's
     /// lifecycle state to change.
     pub(super) fn wake_neighbours(&mut self, id: InstanceId) {
-        let dependencies: Vec<InstanceId> = self.state.instance(id).row.requires.to_vec();
-        for required in dependencies {
+        let requires = self.state.instance(id).row.requires.clone();
+        for &required in &requires {
             if self.state.instances.contains_key(&required)
                 && may_delete_before_create(self.state, required)
             {
@@ -231,58 +231,6 @@ impl ApplyContext<'_> {
             .map(|instance| instance.row.resource)
             .collect();
         self.enqueue_all(dependents);
-    }
-
-    /// Sets an instance's dependencies, skipping instances that no longer exist. `requires` must be
-    /// sorted and deduplicated.
-    pub(crate) fn set_requires(&mut self, id: InstanceId, requires: Box<[InstanceId]>) {
-        let instances = &self.state.instances;
-        let requires = if requires
-            .iter()
-            .all(|required| instances.contains_key(required))
-        {
-            requires
-        } else {
-            requires
-                .iter()
-                .copied()
-                .filter(|required| instances.contains_key(required))
-                .collect()
-        };
-        let instance = self.state.instance_mut(id);
-        if instance.row.requires == requires {
-            return;
-        }
-        let busy = instance.row.in_flight().is_some();
-        let before = std::mem::replace(&mut instance.row.requires, requires.clone());
-        self.touched.instances.insert(id);
-        for added in difference(&requires, &before) {
-            self.state.required_by.insert(*added, id);
-            if busy {
-                self.count_busy(*added, true);
-            }
-            self.wake_deposed(*added);
-        }
-        for removed in difference(&before, &requires) {
-            self.state.required_by.remove(*removed, id);
-            if busy {
-                self.count_busy(*removed, false);
-            }
-            self.wake_deposed(*removed);
-        }
-        let owner = self.state.instance(id).row.resource;
-        self.enqueue(owner);
-    }
-
-    /// If the instance awaits deletion, schedules a check of whether the deletion can start. Called
-    /// when the instance's dependents change.
-    fn wake_deposed(&mut self, id: InstanceId) {
-        if let Some(instance) = self.state.instances.get(&id)
-            && (instance.unwanted || !instance.row.is_current())
-        {
-            let owner = instance.row.resource;
-            self.enqueue(owner);
-        }
     }
 
     /// Sets whether an instance is current or deposed (replaced and awaiting deletion).
@@ -410,28 +358,6 @@ impl ApplyContext<'_> {
             self.state.add_to_host(host, id, stack);
         }
         self.touched.instances.insert(id);
-    }
-
-    /// Removes the dependency edges that point to an instance, and returns the dependents that were
-    /// detached. Dependents that must be deleted before the instance stay attached.
-    pub(crate) fn detach_requirers(&mut self, id: InstanceId) -> Box<[InstanceId]> {
-        let requirers = self.state.requirers_of(id);
-        let stays = |requirer: &InstanceId| !self.state.instance(*requirer).cascade_delete;
-        let requirers: Box<[InstanceId]> = requirers.filter(stays).collect();
-        self.detach(id, &requirers);
-        requirers
-    }
-
-    pub(super) fn detach(&mut self, id: InstanceId, requirers: &[InstanceId]) {
-        for requirer in requirers {
-            let requires = &self.state.instance(*requirer).row.requires;
-            let without = requires
-                .iter()
-                .copied()
-                .filter(|required| *required != id)
-                .collect();
-            self.set_requires(*requirer, without);
-        }
     }
 
     /// Re-evaluates `holder` because another resource needs its object's name. `holder` may now be

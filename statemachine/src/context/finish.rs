@@ -40,6 +40,15 @@ impl ApplyContext<'_> {
                 self.state.timed.remove(id)
             };
         }
+        for id in touched.resources.into_sorted() {
+            self.write_resource(id, touched.declared_edges.contains(&id));
+        }
+        for (id, number) in touched.edge_pages.into_sorted() {
+            self.write_edge_page(id, number);
+        }
+        for id in touched.instances.into_sorted() {
+            self.write_instance(id);
+        }
         let state = &*self.state;
         let rows = &mut self.rows;
         if touched.cluster {
@@ -52,16 +61,6 @@ impl ApplyContext<'_> {
             let stack = state.stacks.get(&id);
             let value = stack.map(|stack| RowValue::Stack(Box::new(stack.row.clone())));
             rows.insert(RowKey::Stack(id), value);
-        }
-        for id in touched.resources.into_sorted() {
-            let resource = state.resources.get(&id);
-            let value = resource.map(|resource| RowValue::Resource(Box::new(resource.row.clone())));
-            rows.insert(RowKey::Resource(id), value);
-        }
-        for id in touched.instances.into_sorted() {
-            let instance = state.instances.get(&id);
-            let value = instance.map(|instance| RowValue::Instance(Box::new(instance.row.clone())));
-            rows.insert(RowKey::Instance(id), value);
         }
         for member in touched.engines {
             let engine = state.engines.get(&member);

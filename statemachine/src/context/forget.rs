@@ -5,7 +5,7 @@ use crate::id::InstanceId;
 use crate::level::Feature;
 use crate::permit::legacy::is_exempt;
 use crate::permit::{Forget, GrantUpdate, Permit};
-use crate::row::{RowKey, TombstoneRow};
+use crate::row::{IdSet, RowKey, TombstoneRow};
 use crate::state::instance::LifecycleState;
 
 impl ApplyContext<'_> {
@@ -50,9 +50,8 @@ impl ApplyContext<'_> {
             let is_missing = self.state.instance(id).row.consent.is_missing;
             self.write_tombstone(id, is_missing || (has_vanished && is_spared));
         }
-        let requirers: Vec<InstanceId> = self.state.requirers_of(id).collect();
-        self.detach(id, &requirers);
-        self.set_requires(id, Box::default());
+        self.detach_from_removed(id);
+        self.set_requires(id, IdSet::default());
         self.set_physical_id(id, None);
         let instance = self
             .state

@@ -27,6 +27,9 @@ pub(crate) fn cascade_source(state: &State, id: InstanceId) -> Option<ResourceId
     if early_deletes.is_empty() || !is_idle_or_deleting(row) || !requires_replacement(state, id) {
         return None;
     }
+    if state.deferral(id).is_some() {
+        return None;
+    }
     let owner_of = |required: InstanceId| state.instance(required).row.resource;
     let required = row.requires.iter().copied();
     let mut required = required.filter(|required| early_deletes.contains(required));
@@ -103,6 +106,11 @@ fn is_up_to_date(state: &State, id: InstanceId) -> bool {
     state.resource(row.resource).unsettled == 0 && has_desired_fingerprint(state, id)
 }
 
+/// Returns whether the instance has `cascade_replace` set, or a later log entry will set the flag.
+fn is_flagged(state: &State, id: InstanceId) -> bool {
+    state.instance(id).row.cascade_replace || state.deferral(id) == Some(true)
+}
+
 /// Returns the direct and indirect dependencies of `dependents` that are being replaced. Any of
 /// them may be the reason why a dependent has `cascade_replace` set.
 ///
@@ -114,7 +122,7 @@ fn replaced_dependencies(state: &State, dependents: BTreeSet<InstanceId>) -> BTr
         let dependency = state.instance(id).row.requires.iter();
         for dependency in dependency.filter(|dependency| seen.insert(**dependency)) {
             let row = &state.instance(*dependency).row;
-            if row.cascade_replace {
+            if is_flagged(state, *dependency) {
                 pending.push(*dependency);
             }
             let owner = state.resource(row.resource);
@@ -129,6 +137,21 @@ fn replaced_dependencies(state: &State, dependents: BTreeSet<InstanceId>) -> BTr
     replaced
 }
 
+/// Returns the direct and indirect dependents of `id`. A dependent that fails `filter` is skipped,
+/// and the walk does not continue through it.
+fn find_dependents(
+    state: &State,
+    id: InstanceId,
+    filter: impl Fn(&State, InstanceId) -> bool,
+) -> BTreeSet<InstanceId> {
+    let (mut pending, mut found) = (vec![id], BTreeSet::new());
+    while let Some(dependency) = pending.pop() {
+        let is_new = |dependent: &InstanceId| filter(state, *dependent) && found.insert(*dependent);
+        pending.extend(state.requirers_of(dependency).filter(is_new));
+    }
+    found
+}
+
 impl ApplyContext<'_> {
     /// Flags the dependents in `cascade` with `cascade_replace`, so that they are replaced along
     /// with `id`. Applies only if `id` is deleted before its replacement is created.
@@ -138,9 +161,16 @@ impl ApplyContext<'_> {
     pub(crate) fn start_cascade(&mut self, id: InstanceId, cascade: &[InstanceId]) {
         if !cascade.is_empty() && self.state.instance(id).row.may_delete_before_create() {
             let cascade: BTreeSet<&InstanceId> = cascade.iter().collect();
-            self.flag_dependents(id, true, |state, dependent| {
+            let found = find_dependents(self.state, id, |state, dependent| {
                 cascade.contains(&dependent) && state.instance(dependent).row.is_current()
             });
+            for dependent in found {
+                if self.admit_examination(dependent) {
+                    self.set_cascade_replace(dependent, true);
+                } else {
+                    self.defer_instance(dependent, true);
+                }
+            }
         }
     }
 
@@ -151,34 +181,11 @@ impl ApplyContext<'_> {
     /// The caller must cancel those replacements too.
     pub(crate) fn cancel_cascade(&mut self, id: InstanceId) -> BTreeSet<InstanceId> {
         self.set_cascade_replace(id, false);
-        let spared = self.flag_dependents(id, false, |state, dependent| {
-            state.instance(dependent).row.cascade_replace
-        });
-        replaced_dependencies(self.state, spared)
-    }
-
-    /// Walks the direct and indirect dependents of `id`, and sets their `cascade_replace` flag to
-    /// `cascade`. Returns the dependents visited.
-    ///
-    /// A dependent that fails `filter` is skipped, and the walk does not continue through it.
-    fn flag_dependents(
-        &mut self,
-        id: InstanceId,
-        cascade: bool,
-        filter: impl Fn(&State, InstanceId) -> bool,
-    ) -> BTreeSet<InstanceId> {
-        let (mut pending, mut found) = (vec![id], BTreeSet::new());
-        while let Some(dependency) = pending.pop() {
-            let dependent = self.state.requirers_of(dependency);
-            pending
-                .extend(dependent.filter(|dependent| {
-                    filter(self.state, *dependent) && found.insert(*dependent)
-                }));
+        let spared = find_dependents(self.state, id, is_flagged);
+        for dependent in &spared {
+            self.set_cascade_replace(*dependent, false);
         }
-        found
-            .iter()
-            .for_each(|id| self.set_cascade_replace(*id, cascade));
-        found
+        replaced_dependencies(self.state, spared)
     }
 
     /// Recomputes the instance's role in delete-first replacements.
@@ -195,7 +202,7 @@ impl ApplyContext<'_> {
             instance.cascade_delete = cascades;
             let (owner, requires) = (instance.row.resource, instance.row.requires.clone());
             self.enqueue(owner);
-            for required in requires {
+            for &required in &requires {
                 if may_delete_before_create(self.state, required) {
                     let dependency = self.state.instance(required).row.resource;
                     self.enqueue(dependency);
@@ -222,10 +229,13 @@ impl ApplyContext<'_> {
     pub(crate) fn wake_cascade_dependents(&mut self, id: InstanceId) {
         let requirers = self.state.requirers_of(id);
         let affected = requirers.filter(|requirer| requires_replacement(self.state, *requirer));
-        let owners: Vec<ResourceId> = affected
-            .map(|requirer| self.state.instance(requirer).row.resource)
-            .collect();
-        self.enqueue_all(owners);
+        let affected: Vec<InstanceId> = affected.collect();
+        let stack = self.state.stack(self.state.stack_of(id));
+        // Only an early deletion can draw another dependent into a cascade.
+        let is_deleted_early = stack.early_deletes.contains(&id);
+        for requirer in affected {
+            self.examine(requirer, is_deleted_early);
+        }
     }
 
     /// Re-evaluates the stack's cascading deletes after its protection settings or approvals have

@@ -54,7 +54,7 @@ pub(crate) fn chain_member(state: &State, id: ResourceId) -> Option<&InstanceRow
         && row.effect.is_none()
         && is_undisturbed(state, current)
         && state.type_name(row.definition) == state.type_name(definition)
-        && row.requires[..] == dependency_instances(state, id)[..]
+        && row.requires == dependency_instances(state, id)
         && automatic_trigger(state, id).is_none();
     is_member.then_some(row)
 }

@@ -8,7 +8,7 @@ use crate::hook::{awaits_enclosing_update, hook_readiness};
 use crate::id::{InstanceId, ResourceId};
 use crate::level::Feature;
 use crate::message::Message;
-use crate::outcome::WaitReason;
+use crate::outcome::{StackBlocker, WaitReason};
 use crate::permit::{Evidence, Forget, Permit};
 use crate::readiness::Readiness;
 use crate::rollout::awaits_enclosing_rollout;
@@ -48,6 +48,9 @@ pub(crate) fn delete_readiness(
             Role::Current => failed_without_retry(1),
             Role::Deposed { .. } => WaitReason::SuccessorNotSettled,
         });
+    }
+    if state.deferral(id).is_some() {
+        return Readiness::Blocked(WaitReason::Stack(StackBlocker::ChangePending));
     }
     if let Some(wait) = delete_order_wait(state, id).or_else(|| delete_blocker(state, id, covered))
     {
@@ -139,7 +142,7 @@ pub(crate) fn deletes_before_create(state: &State, id: InstanceId) -> bool {
 /// A dependent does so if it has a running action, is `Unknown`, or is about to be deleted. A
 /// dependent with `cascade_delete` set blocks until it is gone, even if deleting it has failed or
 /// needs approval.
-fn blocks_early_delete(state: &State, requirer: InstanceId) -> bool {
+pub(crate) fn blocks_early_delete(state: &State, requirer: InstanceId) -> bool {
     let instance = state.instance(requirer);
     instance.cascade_delete
         || instance.row.in_flight().is_some()
@@ -206,7 +209,7 @@ impl ApplyContext<'_> {
     /// those rules determine which deletions must happen first.
     pub(crate) fn retain_next(&mut self) -> bool {
         while let Some(id) = self.retaining.pop_first() {
-            if !self.state.resources.contains_key(&id) {
+            if !self.state.resources.contains_key(&id) || self.defer_retention(id) {
                 continue;
             }
             if let Some(permit) = instance_to_retain(self.state, id) {

@@ -5,6 +5,7 @@ pub(crate) mod cascade;
 pub(crate) mod chain;
 pub(crate) mod create_update;
 pub(crate) mod current;
+mod deferred;
 pub(crate) mod delete;
 pub(crate) mod drift;
 pub(crate) mod evaluate;

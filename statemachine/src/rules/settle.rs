@@ -5,7 +5,7 @@ use crate::context::ApplyContext;
 use crate::hook;
 use crate::id::{InstanceId, ResourceId, RetrySubject};
 use crate::permit::GrantUpdate;
-use crate::row::ObservedState;
+use crate::row::{IdSet, ObservedState};
 use crate::state::State;
 
 impl ApplyContext<'_> {
@@ -59,12 +59,11 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Returns the current instances of all direct dependencies, sorted by id.
-pub(crate) fn dependency_instances(state: &State, id: ResourceId) -> Box<[InstanceId]> {
+/// Returns the current instances of all direct dependencies.
+pub(crate) fn dependency_instances(state: &State, id: ResourceId) -> IdSet<InstanceId> {
     let requires = &state.resource(id).row.requires;
     let mut dependencies = Vec::with_capacity(requires.len());
     dependencies.extend(requires.iter().filter_map(|id| state.resource(*id).current));
-    dependencies.sort();
     dependencies.into()
 }
 

@@ -50,7 +50,8 @@ impl ApplyContext<'_> {
         let readiness = match probe {
             Readiness::Idle => {
                 let is_blocked = self.state.required_by.has_dependents(id)
-                    && !deletes_before_create(self.state, id);
+                    && (self.state.instance(id).busy_requirers > 0
+                        || !deletes_before_create(self.state, id));
                 unless_blocked(is_blocked, || delete_readiness(self.state, id, |_| false))
             }
             other => other,
@@ -80,7 +81,7 @@ impl ApplyContext<'_> {
         if before.is_awaited() == slot.is_awaited() {
             return;
         }
-        for required in requires {
+        for &required in &requires {
             if self.state.instances.contains_key(&required)
                 && may_delete_before_create(self.state, required)
             {

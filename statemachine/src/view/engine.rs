@@ -213,7 +213,7 @@ impl StateMachine {
             let dependency = state.resource(*required);
             let used_instance = dependency
                 .current
-                .filter(|current| row.requires.binary_search(current).is_ok());
+                .filter(|current| row.requires.contains(current));
             let Some(used_instance) = used_instance else {
                 return Some(Dependencies::Changed(dependency.row.name.clone()));
             };

@@ -7,6 +7,7 @@ pub mod audit;
 pub mod blobs;
 mod declared;
 pub mod displacement;
+mod edges;
 pub mod engine;
 pub mod instance;
 #[cfg(test)]
@@ -62,6 +63,7 @@ pub struct State {
     pub dependents: EdgeIndex<ResourceId>,
     /// Instance dependency edges.
     pub required_by: EdgeIndex<InstanceId>,
+    pub edges: edges::StoredEdges,
     /// Number of instances in the `Unknown` lifecycle state. Lets `wake_unknown_requirers` skip its
     /// search for such instances when none exist.
     pub unknown_instances: usize,
@@ -266,7 +268,7 @@ impl State {
         let row = &self.instances.get(&id)?.row;
         let stack = self.resource(row.resource).row.stack;
         let resource = self.stack(stack).names.get(name)?;
-        let is_required = |other: &InstanceId| row.requires.binary_search(other).is_ok();
+        let is_required = |other: &InstanceId| row.requires.contains(other);
         self.instances_of(*resource).filter(is_required).min()
     }
 

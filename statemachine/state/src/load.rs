@@ -7,9 +7,11 @@ use crate::{DependentRange, Engine, Resource, RetryState, Stack, Stage, State};
 use anneal_model::command::Policy;
 use anneal_model::id::{InstanceId, RequestId, ResourceId, RetrySubject, Revision, StackId, Text};
 use anneal_model::row::{
-    DesiredRow, InstanceRow, RetryRow, RevisionRow, Role, RowKey, RowValue, StageRow, StagedRow,
+    DeclaredEdges, DesiredRow, EdgePage, InstanceRow, RetryRow, RevisionRow, Role, RowKey,
+    RowValue, StageRow, StagedRow,
 };
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// An inconsistency in the persisted rows.
@@ -32,6 +34,8 @@ pub enum LoadError {
 struct DeferredRows {
     resources: Vec<(ResourceId, Box<anneal_model::row::ResourceRow>)>,
     instances: Vec<(InstanceId, Box<InstanceRow>)>,
+    declared_edges: BTreeMap<ResourceId, DeclaredEdges>,
+    edge_pages: BTreeMap<InstanceId, BTreeMap<u64, EdgePage>>,
     retries: Vec<(RetrySubject, RetryRow)>,
     revisions: Vec<(StackId, Revision, Box<RevisionRow>)>,
     undo_items: Vec<(StackId, Revision, Text, Option<Box<DesiredRow>>)>,
@@ -47,6 +51,8 @@ pub fn fill(rows: impl IntoIterator<Item = (RowKey, RowValue)>) -> Result<State,
         insert_row(&mut state, &mut deferred, key, value)?;
     }
     index_stacks(&mut state);
+    (state.edges).join_resources(&mut deferred.resources, deferred.declared_edges)?;
+    (state.edges).join_instances(&mut deferred.instances, deferred.edge_pages)?;
     for (id, row) in deferred.resources {
         insert_resource(&mut state, id, *row)?;
     }
@@ -54,6 +60,7 @@ pub fn fill(rows: impl IntoIterator<Item = (RowKey, RowValue)>) -> Result<State,
     for (id, row) in deferred.instances {
         insert_instance(&mut state, id, row)?;
     }
+    state.drop_stale_edges();
     count_busy(&mut state);
     for (subject, row) in deferred.retries {
         insert_retry_state(&mut state, subject, &row)?;
@@ -94,6 +101,13 @@ fn insert_row(
         }
         (RowKey::Resource(id), RowValue::Resource(row)) => deferred.resources.push((id, row)),
         (RowKey::Instance(id), RowValue::Instance(row)) => deferred.instances.push((id, row)),
+        (RowKey::DeclaredEdges(id), RowValue::DeclaredEdges(edges)) => {
+            deferred.declared_edges.insert(id, *edges);
+        }
+        (RowKey::EdgePage(id, number), RowValue::EdgePage(page)) => {
+            let pages = deferred.edge_pages.entry(id).or_default();
+            pages.insert(number, *page);
+        }
         // The state machine writes these rows but never reads them.
         (RowKey::Attribute(..), RowValue::Attribute(_))
         | (RowKey::Private(_), RowValue::Private(_))
@@ -186,7 +200,7 @@ fn index_stacks(state: &mut State) {
     }
 }
 
-fn dangling(key: RowKey, target: impl std::fmt::Debug) -> LoadError {
+pub(crate) fn dangling(key: RowKey, target: impl std::fmt::Debug) -> LoadError {
     LoadError::Dangling(key, format!("{target:?}"))
 }
 

@@ -63,6 +63,12 @@ impl State {
         !self.unsettling.contains_key(&id)
     }
 
+    /// Returns the instance's entry in its stack's `deferred_instances`.
+    pub fn deferral(&self, id: InstanceId) -> Option<bool> {
+        let stack = self.stack(self.stack_of(id));
+        stack.row.deferred_instances.get(&id).copied()
+    }
+
     /// Returns whether the stack is still applying a staged plan. Until that ends, a resource may
     /// have its new definition but not yet its grant.
     pub fn awaits_plan_items(&self, stack: StackId) -> bool {

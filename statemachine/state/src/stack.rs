@@ -55,6 +55,8 @@ pub struct Stack {
     /// When a resource settles, its instance starts to depend on the new instances of its
     /// dependencies. Settling earlier could create a dependency cycle between instances.
     pub deferred_settles: BTreeSet<ResourceId>,
+    /// Resources whose retained instances can be forgotten once `row.deferred_instances` is empty.
+    pub deferred_retentions: BTreeSet<ResourceId>,
     /// Number of the stack's instances on each host.
     pub hosts: BTreeMap<Text, u64>,
     /// Declared renames, as `(previous name, renamed resource)`.
@@ -113,6 +115,7 @@ impl Stack {
             held: BTreeSet::new(),
             unsettling: 0,
             deferred_settles: BTreeSet::new(),
+            deferred_retentions: BTreeSet::new(),
             hosts: BTreeMap::new(),
             moved: BTreeSet::new(),
             parameter_users: BTreeSet::new(),
@@ -123,11 +126,12 @@ impl Stack {
     }
 
     /// Returns whether the stack has work that continues in later log entries: applying a queued
-    /// change, or notifying the dependents of changed resources.
+    /// change, notifying the dependents of changed resources, or examining deferred instances.
     pub fn has_pending_changes(&self) -> bool {
         !self.row.queue.is_empty()
             || !self.row.unsettling.is_empty()
             || !self.row.settling.is_empty()
+            || !self.row.deferred_instances.is_empty()
     }
 
     /// Returns whether `resource` is being abandoned: removed from the state with its objects left

@@ -1,6 +1,7 @@
 //! Integration tests for the state machine.
 
 mod digests;
+mod edges;
 mod lease_model;
 mod levels;
 mod many_dependents;

@@ -87,6 +87,8 @@ const REQUIRED_EVENTS: &[&str] = &[
     "an interrupted call takes effect later",
     "a provider fails before any effect",
     "rejected: too many resources",
+    "an instance's dependencies are paged",
+    "declared dependencies have their own row",
     "an entry is applied while unsettle notifications are pending",
     "a resource unsettles while settle notifications are pending",
 ];
@@ -227,6 +229,18 @@ fn cascading_replacements_preserve_invariants() {
     let make_config = |seed| Config::from_seed(seed).with_replace_only_providers(seed);
     let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 2, make_config, random_leader);
     let required = ["a dependent is deleted in a cascade"];
+    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+}
+
+#[test]
+fn deferred_instances_preserve_invariants() {
+    let make_config = |seed| Config::from_seed(seed).with_deferred_instances(seed);
+    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 20, make_config, random_leader);
+    let required = [
+        "a dependent's replacement is deferred",
+        "a stored row lists a removed dependency",
+        "an instance is deferred",
+    ];
     assert_eq!(coverage.missing(&required), Vec::<&str>::new());
 }
 

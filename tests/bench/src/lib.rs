@@ -9,6 +9,7 @@ pub mod browser;
 pub mod calls;
 pub mod compare;
 pub mod curves;
+pub mod dependencies;
 pub mod groups;
 pub mod heat;
 pub mod idle;

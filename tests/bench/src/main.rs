@@ -4,8 +4,8 @@
 use std::process::ExitCode;
 
 use anneal_bench::{
-    beside, browser, calls, compare, curves, groups, heat, idle, interrupt, modules, openstack,
-    patch, profile, reaction, restart, secure, table, teams,
+    beside, browser, calls, compare, curves, dependencies, groups, heat, idle, interrupt, modules,
+    openstack, patch, profile, reaction, restart, secure, table, teams,
 };
 use anneal_tests::interrupted;
 use clap::{Parser, Subcommand};
@@ -40,6 +40,8 @@ enum Command {
     Groups(groups::Flags),
     /// Compare changing one module's input in a large and a small Terraform configuration
     Modules(modules::Flags),
+    /// Measure the slowest log entry for a resource with many dependents or many dependencies
+    Dependencies(dependencies::Flags),
     /// Measure recovery time after members are killed or restarted
     Restart(restart::Flags),
     /// Measure the overhead of TLS and encryption
@@ -74,6 +76,7 @@ fn run(cli: Cli) -> Result<(), String> {
         Command::Patch(flags) => patch::run(&flags),
         Command::Groups(flags) => groups::run(&flags),
         Command::Modules(flags) => modules::run(&flags),
+        Command::Dependencies(flags) => dependencies::run(&flags),
         Command::Restart(flags) => restart::run(&flags),
         Command::Secure(flags) => secure::run(&flags),
         Command::Idle(flags) => idle::run(&flags),

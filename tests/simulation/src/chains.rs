@@ -81,7 +81,7 @@ pub fn check_follower(
         ),
         (
             "a follower keeps its dependencies",
-            old.requires[..] == assignment.requires_after[..],
+            old.requires == assignment.requires_after,
         ),
         (
             "a follower runs after its dependencies",

@@ -34,6 +34,8 @@ pub struct Config {
     /// Limits the work that the state machine does per log entry. Sets both the number of queued
     /// resource changes that an entry processes and the number of dependents that it notifies.
     pub per_entry: u32,
+    /// Overrides `per_entry` for queued resource changes.
+    pub items_per_entry: Option<u32>,
     /// Fault injection rates.
     pub faults: Faults,
     /// The cluster's initial feature level.
@@ -117,6 +119,7 @@ impl Config {
             } else {
                 10_000
             },
+            items_per_entry: None,
             faults,
             level: 0,
             last_level: NEWEST,
@@ -190,6 +193,32 @@ impl Config {
         self.density = self.density.max(rng.between(30, 80));
         self.delete_first = 60;
         self
+    }
+
+    /// Sets up the run so that deletions often affect more instances than a log entry may examine.
+    /// Changes are applied at once and faults are rare, so that stacks get far enough to replace
+    /// objects that have dependents.
+    pub fn with_deferred_instances(self, seed: u64) -> Self {
+        let config = self.up_to_newest_level();
+        let mut config = match seed % 4 {
+            0 => config.with_consent(seed),
+            1 => config.with_calls_that_outlive_engines(seed),
+            2 => config.with_dictated_actions(seed),
+            _ => config,
+        };
+        if !seed.is_multiple_of(3) {
+            (config.faults, config.disruption) = (Faults::default(), 2);
+        }
+        Self {
+            per_entry: 1,
+            items_per_entry: Some(10_000),
+            stacks: 1,
+            max_stack_size: 7,
+            max_resources: 1_000_000,
+            object_names: 30,
+            steps: 400,
+            ..config.with_replace_only_providers(seed)
+        }
     }
 
     /// Makes most resource types behave like Terraform plugins, whose calls keep running after the

@@ -241,11 +241,7 @@ impl Engine {
             return None;
         }
         let prerequisites: BTreeSet<InstanceId> = match running.action {
-            Action::Delete => reference
-                .dependents
-                .get(&instance)
-                .cloned()
-                .unwrap_or_default(),
+            Action::Delete => reference.dependents_blocking_delete(instance),
             _ => row.requires.iter().copied().collect(),
         };
         for other in prerequisites {

@@ -256,6 +256,15 @@ fn compare_instances(machine: &StateMachine, model: &ReferenceModel) -> Result<(
                 ),
             );
         }
+        if model.is_deleting(*id) {
+            let found: BTreeSet<_> = machine.dependents_blocking_delete(*id).collect();
+            if found != model.dependents_blocking_delete(*id) {
+                return violated(
+                    INVARIANT,
+                    format!("the delete of i{id} waits for {found:?}"),
+                );
+            }
+        }
         let assignment = machine.assignment(*id);
         let respects_permits = assignment.as_ref().is_none_or(|view| match view.action {
             Action::Create => view.revoked || model.may_create(row.resource),

@@ -46,7 +46,7 @@ use super::users::{ExpectedDeclaration, Users};
 use super::world::{Call, World};
 use crate::dispatcher::SimDispatcher;
 use crate::permits::PermitOracle;
-use crate::reference::{ReferenceModel, Rows, apply_row_changes};
+use crate::reference::{ReferenceModel, Rows, apply_row_changes, join_edges};
 use crate::sim::dispatch::DispatcherState;
 
 /// A running simulation.
@@ -58,6 +58,8 @@ pub struct Sim {
     /// persisted rows, as after a restart. Both state machines must produce identical results.
     twin: Option<MachineUnderTest>,
     /// The rows as a store would persist them.
+    stored: Rows,
+    /// The stored rows, with every dependency list in its owner's row.
     pub rows: Rc<Rows>,
     /// All committed entries with their log indexes.
     pub log: Vec<(u64, Command)>,
@@ -121,6 +123,7 @@ impl Sim {
         Sim {
             machine: MachineUnderTest::default(),
             twin: Some(MachineUnderTest::default()),
+            stored: Rows::new(),
             rows: Rc::default(),
             log: Vec::new(),
             index: 0,
@@ -194,9 +197,8 @@ impl Sim {
         self.trace(|| format!("     => {}", super::trace::format_outcome(&applied.outcome)));
         self.check_twin(&command, &applied)?;
         let old = Rc::clone(&self.rows);
-        let mut rows = (*old).clone();
-        apply_row_changes(&mut rows, &applied.rows);
-        self.rows = Rc::new(rows);
+        apply_row_changes(&mut self.stored, &applied.rows);
+        self.rows = Rc::new(join_edges(&self.stored, &mut self.coverage)?);
         if let Some(trace) = &mut self.trace_lines {
             super::trace::append_row_changes(trace, &old, &self.rows);
         }
@@ -477,7 +479,7 @@ impl Sim {
     pub fn reload_twin(&mut self) -> Result<(), Violation> {
         self.coverage.record("the state is reloaded from rows");
         self.trace(|| "(twin reloaded from the rows)".into());
-        let twin = MachineUnderTest::load(&self.rows)?;
+        let twin = MachineUnderTest::load(&self.stored)?;
         compare(&twin, &self.reference())?;
         self.twin = Some(twin);
         Ok(())
@@ -490,7 +492,7 @@ impl Sim {
         for (index, command) in &self.log {
             apply_row_changes(&mut rows, &machine.apply(*index, command).rows);
         }
-        if rows == *self.rows {
+        if rows == self.stored {
             return Ok(());
         }
         violated(

@@ -330,7 +330,7 @@ fn predecessors_of_lost_create(
             && !(it.traits.derived_id && it.had_lost_call)
     };
     let all = required.iter().all(is_unchanged);
-    all.then(|| LostPredecessors::Present(row.requires.clone()))
+    all.then(|| LostPredecessors::Present(row.requires.iter().copied().collect()))
 }
 
 /// Checks that each dependency is either up to date, or was applied by an earlier step in
@@ -355,14 +355,14 @@ fn check_dependencies(
     }
 }
 
-/// Checks that `instance` can be deleted because nothing depends on it any more. Dependents listed
+/// Checks that `instance` can be deleted because no dependent is in the way. Dependents listed
 /// in `progress.done` are ignored, because this engine has just deleted them.
 fn check_no_dependents(
     machine: &StateMachine,
     instance: InstanceId,
     progress: &ChunkProgress,
 ) -> Result<(), DeclineReason> {
-    let mut dependents = machine.dependent_instances(instance);
+    let mut dependents = machine.dependents_blocking_delete(instance);
     match dependents.find(|other| !progress.done.contains(other)) {
         Some(other) => Err(DeclineReason::StillRequired(other)),
         None => Ok(()),

@@ -4,7 +4,7 @@ use anneal_proto::log::v1 as proto;
 use anneal_statemachine::{
     id::{InstanceId, ResourceId, Token},
     row::{
-        Action, AssignmentRow, ConsentExtras, EffectRow, InstanceConsent, InstanceExtras,
+        Action, AssignmentRow, ConsentExtras, EffectRow, IdSet, InstanceConsent, InstanceExtras,
         InstanceRow, ObservedState, Output, ReportedDrift, Role, Sparse,
     },
 };
@@ -85,7 +85,7 @@ pub(super) fn read_instance(row: proto::InstanceRow) -> Result<InstanceRow, Deco
             .into_iter()
             .map(read_output)
             .collect::<Result<_, _>>()?,
-        requires: read_instance_ids(row.requires),
+        requires: read_id_set(row.requires),
         observed: read_observed(row.observed)?,
         seen_present: row.seen_present,
         delete_begun: row.delete_begun,
@@ -130,11 +130,15 @@ pub(super) fn read_instance(row: proto::InstanceRow) -> Result<InstanceRow, Deco
     })
 }
 
-pub(super) fn instance_ids(ids: &[InstanceId]) -> Vec<u64> {
-    ids.iter().map(|id| id.0).collect()
+pub(super) fn instance_ids<'a>(ids: impl IntoIterator<Item = &'a InstanceId>) -> Vec<u64> {
+    ids.into_iter().map(|id| id.0).collect()
 }
 
 pub(super) fn read_instance_ids(ids: Vec<u64>) -> Box<[InstanceId]> {
+    ids.into_iter().map(InstanceId).collect()
+}
+
+fn read_id_set(ids: Vec<u64>) -> IdSet<InstanceId> {
     ids.into_iter().map(InstanceId).collect()
 }
 
@@ -249,8 +253,8 @@ fn read_assignment(row: proto::AssignmentRow) -> Result<AssignmentRow, DecodeErr
         chunk: row.chunk.map(|place| (place.chunk, place.place)),
         lost: row.lost,
         since_ms: row.since_ms,
-        requires_before: read_instance_ids(row.requires_before),
-        requires_after: read_instance_ids(row.requires_after),
+        requires_before: read_id_set(row.requires_before),
+        requires_after: read_id_set(row.requires_after),
         first_delete: row.first_delete,
         detached: read_instance_ids(row.cut),
     })

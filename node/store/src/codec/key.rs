@@ -50,6 +50,8 @@ const REVISION: u8 = 18;
 const PAST: u8 = 19;
 const TOKEN: u8 = 20;
 const REVOKED_CERTIFICATE: u8 = 21;
+const DECLARED_EDGES: u8 = 22;
+const EDGE_PAGE: u8 = 23;
 const SIGNAL: u8 = 80;
 const DELETED_STACK: u8 = 60;
 const AUDIT: u8 = 110;
@@ -63,6 +65,8 @@ pub fn family(key: &RowKey) -> &'static str {
         | RowKey::Stack(_)
         | RowKey::Resource(_)
         | RowKey::Instance(_)
+        | RowKey::DeclaredEdges(_)
+        | RowKey::EdgePage(..)
         | RowKey::Retry(_)
         | RowKey::Engine(_)
         | RowKey::Stage(_)
@@ -88,6 +92,8 @@ pub fn encode(key: &RowKey) -> Vec<u8> {
         RowKey::Stack(stack) => build(STACK, &[stack.0], b""),
         RowKey::Resource(resource) => build(RESOURCE, &[resource.0], b""),
         RowKey::Instance(instance) => build(INSTANCE, &[instance.0], b""),
+        RowKey::DeclaredEdges(resource) => build(DECLARED_EDGES, &[resource.0], b""),
+        RowKey::EdgePage(instance, number) => build(EDGE_PAGE, &[instance.0, *number], b""),
         RowKey::Retry(RetrySubject::Resource(id)) => build(RESOURCE_RETRY, &[id.0], b""),
         RowKey::Retry(RetrySubject::Instance(id)) => build(INSTANCE_RETRY, &[id.0], b""),
         RowKey::Engine(member) => build(ENGINE, &[*member], b""),
@@ -132,6 +138,8 @@ pub fn decode(key: &[u8]) -> Result<RowKey, DecodeError> {
         STACK => RowKey::Stack(StackId(parts.number()?)),
         RESOURCE => RowKey::Resource(ResourceId(parts.number()?)),
         INSTANCE => RowKey::Instance(InstanceId(parts.number()?)),
+        DECLARED_EDGES => RowKey::DeclaredEdges(ResourceId(parts.number()?)),
+        EDGE_PAGE => RowKey::EdgePage(InstanceId(parts.number()?), parts.number()?),
         RESOURCE_RETRY => RowKey::Retry(RetrySubject::Resource(ResourceId(parts.number()?))),
         INSTANCE_RETRY => RowKey::Retry(RetrySubject::Instance(InstanceId(parts.number()?))),
         ENGINE => RowKey::Engine(parts.number()?),
@@ -326,6 +334,8 @@ mod tests {
             RowKey::Signal(instance, "1".into()),
             RowKey::DeletedStack(stack),
             RowKey::Audit(7),
+            RowKey::DeclaredEdges(ResourceId(5)),
+            RowKey::EdgePage(instance, 2),
         ];
         let mut encoded: Vec<_> = keys.iter().map(encode).collect();
         for (key, bytes) in keys.iter().zip(&encoded) {

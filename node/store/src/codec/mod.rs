@@ -7,6 +7,7 @@ mod access;
 mod change;
 mod command;
 mod consent;
+mod edges;
 mod event;
 mod instance;
 pub mod key;

@@ -17,7 +17,7 @@ use prost::Message;
 
 use super::stack::{read_stack, stack};
 use super::{
-    DecodeError, access, consent, decode_strict, instance, operation, parts, permit, record,
+    DecodeError, access, consent, decode_strict, edges, instance, operation, parts, permit, record,
     request_outcome, required, signal,
 };
 
@@ -28,6 +28,8 @@ pub fn encode_row(value: &RowValue) -> Bytes {
         RowValue::Stack(row) => stack(row).encode_to_vec(),
         RowValue::Resource(row) => resource(row).encode_to_vec(),
         RowValue::Instance(row) => instance::instance(row).encode_to_vec(),
+        RowValue::DeclaredEdges(row) => edges::declared(row).encode_to_vec(),
+        RowValue::EdgePage(row) => edges::page(row).encode_to_vec(),
         RowValue::Attribute(row) => attribute(row).encode_to_vec(),
         RowValue::Private(bytes)
         | RowValue::Properties(bytes)
@@ -66,6 +68,10 @@ pub fn decode_row(key: &RowKey, bytes: Bytes) -> Result<RowValue, DecodeError> {
         RowKey::Instance(_) => {
             RowValue::Instance(instance::read_instance(decode_strict(bytes)?)?.into())
         }
+        RowKey::DeclaredEdges(_) => {
+            RowValue::DeclaredEdges(edges::read_declared(decode_strict(bytes)?).into())
+        }
+        RowKey::EdgePage(..) => RowValue::EdgePage(edges::read_page(decode_strict(bytes)?).into()),
         RowKey::Attribute(..) => RowValue::Attribute(read_attribute(decode_strict(bytes)?)?),
         RowKey::Private(_) => RowValue::Private(bytes),
         RowKey::Properties(_) => RowValue::Properties(bytes),

@@ -2,7 +2,7 @@
 
 use anneal_proto::log::v1 as proto;
 use anneal_statemachine::{
-    id::{ResourceId, Revision},
+    id::{InstanceId, ResourceId, Revision},
     row::{
         Deadline, PendingStep, SettleCursor, StackConsent, StackRow, StopReason, UnsettleCursor,
         Verification,
@@ -18,6 +18,11 @@ pub(super) fn stack(row: &StackRow) -> proto::StackRow {
         Some(StopReason::Halted) => proto::Stop::Halted,
         Some(StopReason::TimedOut) => proto::Stop::TimedOut,
         Some(StopReason::RollbackDue) => proto::Stop::RollbackDue,
+    };
+    let deferred = |replace: bool| {
+        let entries = row.deferred_instances.iter();
+        let ids = entries.filter_map(|(id, value)| (*value == replace).then_some(id.0));
+        ids.collect()
     };
     proto::StackRow {
         namespace: parts::text(&row.namespace),
@@ -58,6 +63,8 @@ pub(super) fn stack(row: &StackRow) -> proto::StackRow {
                 through: unsettling.through.0,
             })
             .collect(),
+        deferred_instances: deferred(false),
+        deferred_replace: deferred(true),
         last_action: row.last_action.as_ref().map(operation::last_action),
         abandoning: row.abandoning,
         permits: permit::stack_permits(row.permits),
@@ -86,6 +93,8 @@ pub(super) fn read_stack(row: proto::StackRow) -> Result<StackRow, DecodeError> 
         proto::Stop::TimedOut => Some(StopReason::TimedOut),
         proto::Stop::RollbackDue => Some(StopReason::RollbackDue),
     };
+    let deferred =
+        |ids: Vec<u64>, replace: bool| ids.into_iter().map(move |id| (InstanceId(id), replace));
     Ok(StackRow {
         namespace: row.namespace.into(),
         name: row.name.into(),
@@ -131,6 +140,9 @@ pub(super) fn read_stack(row: proto::StackRow) -> Result<StackRow, DecodeError> 
                 after: ResourceId(unsettling.after),
                 through: ResourceId(unsettling.through),
             })
+            .collect(),
+        deferred_instances: deferred(row.deferred_instances, false)
+            .chain(deferred(row.deferred_replace, true))
             .collect(),
         last_action: row
             .last_action

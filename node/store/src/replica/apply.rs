@@ -93,7 +93,9 @@ impl ApplyBatch<'_> {
             }
             state.journal.record(index, &change.key);
             match &change.key {
-                RowKey::Instance(instance) => self.changes.instances.push(*instance),
+                RowKey::Instance(instance) | RowKey::EdgePage(instance, _) => {
+                    self.changes.instances.push(*instance);
+                }
                 RowKey::Engine(_) => self.changes.engines = true,
                 RowKey::Record(key) => self.changes.records.push((**key).clone()),
                 RowKey::Stack(stack) => match &change.value {

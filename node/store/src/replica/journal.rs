@@ -38,6 +38,7 @@ impl WriteJournal {
         let owner = match key {
             RowKey::Resource(id) => RowOwner::Resource(*id),
             RowKey::Instance(id)
+            | RowKey::EdgePage(id, _)
             | RowKey::Attribute(id, _)
             | RowKey::Private(id)
             | RowKey::Properties(id) => RowOwner::Instance(*id),

@@ -4,6 +4,7 @@
 mod access;
 pub(crate) mod commands;
 mod consent;
+mod edges;
 pub(crate) mod entries;
 pub(crate) mod events;
 mod permits;

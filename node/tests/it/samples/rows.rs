@@ -62,6 +62,7 @@ pub(crate) fn all() -> Vec<Sample<Row>> {
     all.extend(outcomes());
     all.extend(consent::rows());
     all.extend(super::permits::rows());
+    all.extend(super::edges::rows());
     all.extend(super::records::rows().into_iter().map(named));
     // This exhaustive match fails to compile when a row kind is added, as a reminder to add a
     // sample.
@@ -74,6 +75,8 @@ pub(crate) fn all() -> Vec<Sample<Row>> {
             | RowKey::Stack(_)
             | RowKey::Resource(_)
             | RowKey::Instance(_)
+            | RowKey::DeclaredEdges(_)
+            | RowKey::EdgePage(..)
             | RowKey::Attribute(..)
             | RowKey::Private(_)
             | RowKey::Properties(_)
@@ -674,6 +677,7 @@ pub(super) fn stack(stop: Option<StopReason>, deadline: Option<Deadline>) -> Sta
         revised_wall_ms: 1_700_000_000_001,
         settling: Vec::new(),
         unsettling: Vec::new(),
+        deferred_instances: Default::default(),
         last_action: None,
         abandoning: false,
         snapshots: Vec::new(),

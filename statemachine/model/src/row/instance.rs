@@ -3,7 +3,7 @@
 use crate::digest::Digest;
 use crate::id::{InstanceId, ResourceId, Text};
 use crate::row::{
-    Action, AssignmentRow, Hold, InstanceRow, ObservedState, ReportedDrift, Role, Sparse,
+    Action, AssignmentRow, Hold, IdSet, InstanceRow, ObservedState, ReportedDrift, Role, Sparse,
 };
 
 impl InstanceRow {
@@ -17,7 +17,7 @@ impl InstanceRow {
             definition: Default::default(),
             fingerprint: None,
             outputs: Box::default(),
-            requires: Box::default(),
+            requires: IdSet::default(),
             observed: ObservedState::Absent,
             seen_present: false,
             delete_begun: false,

@@ -2,8 +2,9 @@
 
 use crate::command::{ConsentScope, Import, PlannedStep, StackAction, StackOptions};
 use crate::digest::Digest;
-use crate::id::{RequestId, ResourceId, Revision, Text};
+use crate::id::{InstanceId, RequestId, ResourceId, Revision, Text};
 use crate::row::{StackConsent, StackPermits};
+use std::collections::BTreeMap;
 
 /// The persisted state of a stack.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +47,9 @@ pub struct StackRow {
     /// Resources that have left their desired state but have not notified all their dependents yet.
     /// Each cursor records where to resume. Processed last in, first out.
     pub unsettling: Vec<UnsettleCursor>,
+    /// Instances that a later log entry must examine, because another instance's deletion affects
+    /// them. The value is `true` if that entry must also set the instance's `cascade_replace`.
+    pub deferred_instances: BTreeMap<InstanceId, bool>,
     /// Creation time, in milliseconds since the Unix epoch.
     pub created_wall_ms: u64,
     /// Time of the latest revision, in milliseconds since the Unix epoch.
@@ -149,6 +153,7 @@ impl StackRow {
             queue: Vec::new(),
             settling: Vec::new(),
             unsettling: Vec::new(),
+            deferred_instances: BTreeMap::new(),
             created_wall_ms: wall_ms,
             revised_wall_ms: wall_ms,
             last_action: None,

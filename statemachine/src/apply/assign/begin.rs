@@ -10,7 +10,7 @@ use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, Text, Token};
 use crate::message::Message;
 use crate::permit::{Create, Delete, GrantUpdate, Permit, Update};
-use crate::row::{Action, AssignmentRow, EffectRow, InstanceRow};
+use crate::row::{Action, AssignmentRow, EffectRow, IdSet, InstanceRow};
 use crate::rules::cascade::cascade_source;
 use crate::rules::delete::deletes_before_create;
 use crate::rules::probe::compute_target_fingerprint;
@@ -60,10 +60,7 @@ impl ApplyContext<'_> {
             ));
         }
         let after = dependency_instances(self.state, id);
-        let mut both: Vec<InstanceId> = before.iter().chain(after.iter()).copied().collect();
-        both.sort();
-        both.dedup();
-        self.set_requires(instance, both.into());
+        self.set_requires(instance, before.iter().chain(&after).copied().collect());
         let outlives_engine = self.state.resource(id).traits().outlives_engine;
         let effect = EffectRow {
             host: call_host(self.state, item, outlives_engine),
@@ -135,16 +132,19 @@ impl ApplyContext<'_> {
         let definition = row.definition;
         let first_delete = !row.delete_begun;
         // If the instance is deleted before its replacement is created, some dependents may still
-        // exist. Remove their recorded dependency on this instance.
-        let detached = if deletes_before_create(self.state, id) {
-            self.detach_requirers(id)
+        // exist. Remove their recorded dependency on this instance, unless they must be deleted
+        // first.
+        let remains = |requirer: &InstanceId| !self.state.instance(*requirer).cascade_delete;
+        let remaining: Vec<InstanceId> = if deletes_before_create(self.state, id) {
+            self.state.requirers_of(id).filter(remains).collect()
         } else {
-            Box::default()
+            Vec::new()
         };
+        let detached = self.detach_requirers(id, &remaining);
         if first_delete {
             self.emit_cascade_delete(id);
         }
-        self.emit_delete_before_create(id, &detached);
+        self.emit_delete_before_create(id, &remaining);
         let outlives_engine = self.state.instance(id).row.traits.outlives_engine;
         let effect = EffectRow {
             host: call_host(self.state, item, outlives_engine),
@@ -176,15 +176,15 @@ impl ApplyContext<'_> {
         self.emit_instance(id, EventKind::Replacing, message);
     }
 
-    /// Emits an event that explains why instance `id` is deleted while the instances in `detached`
-    /// still depend on it. Does nothing if `detached` is empty.
-    fn emit_delete_before_create(&mut self, id: InstanceId, detached: &[InstanceId]) {
-        let Some(first) = detached.first() else {
+    /// Emits an event that explains why instance `id` is deleted while the instances in `remaining`
+    /// still depend on it. Does nothing if `remaining` is empty.
+    fn emit_delete_before_create(&mut self, id: InstanceId, remaining: &[InstanceId]) {
+        let Some(first) = remaining.first() else {
             return;
         };
         let owner = self.state.instance(*first).row.resource;
         let dependent = self.state.resource(owner).row.name.clone();
-        let more = Some(detached.len() as u64 - 1).filter(|more| *more > 0);
+        let more = Some(remaining.len() as u64 - 1).filter(|more| *more > 0);
         let resource = &self.state.resource(self.state.instance(id).row.resource);
         let is_removed = resource.definition().is_none();
         let message = match name_claimant(self.state, id).filter(|_| is_removed) {
@@ -215,8 +215,8 @@ impl ApplyContext<'_> {
             chunk: chunk_position,
             lost: false,
             since_ms: self.stamp.state_ms,
-            requires_before: Box::default(),
-            requires_after: Box::default(),
+            requires_before: IdSet::default(),
+            requires_after: IdSet::default(),
             first_delete: false,
             detached: Box::default(),
         }

@@ -226,7 +226,7 @@ impl ApplyContext<'_> {
         if self.state.instance(id).row.is_absent() {
             // The instance has no object, so discard any id that the aborted call reported.
             self.set_physical_id(id, None);
-            self.set_requires(id, Box::default());
+            self.set_requires(id, Default::default());
         }
         self.record_target_fingerprint(id);
     }

@@ -112,7 +112,7 @@ impl ApplyContext<'_> {
             row.on_hold = false;
             row.observed = ObservedState::Absent;
         });
-        self.set_requires(id, Box::default());
+        self.set_requires(id, Default::default());
     }
 
     fn on_probed_present(

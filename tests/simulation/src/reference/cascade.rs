@@ -4,6 +4,7 @@
 use anneal_statemachine::command::Hook;
 use anneal_statemachine::digest::Digest;
 use anneal_statemachine::id::{InstanceId, ResourceId};
+use anneal_statemachine::level::Feature;
 use anneal_statemachine::row::{Action, ObservedState, Role};
 
 use super::*;
@@ -46,6 +47,10 @@ impl ReferenceModel<'_> {
         if !(self.is_deleting(instance) || (is_present && !self.in_flight(instance))) {
             return false;
         }
+        // The stack starts no action until the cascade has reached this instance.
+        if self.is_deferred(instance) {
+            return false;
+        }
         if !self.requires_replacement(instance) || !self.deletes_before_create(upstream) {
             return false;
         }
@@ -67,6 +72,21 @@ impl ReferenceModel<'_> {
         self.refers_to(instance, self.instances[&upstream].resource)
             && !self.is_replacement_forbidden(row.resource)
             && !self.is_up_to_date(instance)
+    }
+
+    /// Returns the dependents that must be gone before an engine starts the instance's deletion.
+    pub fn dependents_blocking_delete(&self, instance: InstanceId) -> BTreeSet<InstanceId> {
+        let mut dependents = self.dependents.get(&instance).cloned().unwrap_or_default();
+        if self.level >= Feature::EdgeRows.since() && self.deletes_before_create(instance) {
+            dependents.retain(|dependent| self.blocks_early_delete(*dependent));
+        }
+        dependents
+    }
+
+    /// Returns whether the instance waits for a later log entry to examine it.
+    pub(super) fn is_deferred(&self, instance: InstanceId) -> bool {
+        let stack = self.stack_of(self.instances[&instance].resource);
+        stack.is_some_and(|stack| stack.deferred_instances.contains_key(&instance))
     }
 
     /// Returns whether the object is never deleted, because it is retained, external or missing.

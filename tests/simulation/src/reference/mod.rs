@@ -5,6 +5,7 @@
 //! state machine's queries, and uses only the row types and digest functions.
 
 mod cascade;
+mod edges;
 mod holds;
 mod obstacles;
 mod order;
@@ -18,10 +19,11 @@ use anneal_statemachine::command::{DeletionPolicy, Policy, TypeTraits};
 use anneal_statemachine::digest::{Digest, fingerprint_with};
 use anneal_statemachine::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
 use anneal_statemachine::row::{
-    DefinitionRow, EngineRow, InstanceRow, ObservedState, Predecessor, ResourceRow, RetryRow, Role,
-    RowChange, RowKey, RowValue, SignalWaitRow, StackRow, UnsettleCursor,
+    DefinitionRow, EngineRow, IdSet, InstanceRow, ObservedState, Predecessor, ResourceRow,
+    RetryRow, Role, RowChange, RowKey, RowValue, SignalWaitRow, StackRow, UnsettleCursor,
 };
 
+pub use edges::join_edges;
 pub use queries::ExpectedStatus;
 
 /// All persisted rows of a state machine.
@@ -75,6 +77,8 @@ pub enum Obstacle {
     StillRequired,
     /// An earlier step of the stack's plan has not finished.
     EarlierStep,
+    /// A later log entry must examine the instance first.
+    Deferred,
     /// The replacement instance has not settled yet.
     SuccessorNotSettled,
     /// This old instance must be deleted before its replacement can be created.
@@ -460,12 +464,15 @@ impl<'a> ReferenceModel<'a> {
 }
 
 /// Returns whether the state machine has unfinished bookkeeping for the stack. Either changes are
-/// still queued, or some resources have not yet been notified that a dependency became settled or
-/// unsettled.
+/// still queued, some resources have not yet been notified that a dependency became settled or
+/// unsettled, or some instances have yet to be examined.
 pub fn has_pending_changes(stack: &StackRow) -> bool {
-    !stack.queue.is_empty() || !stack.settling.is_empty() || !stack.unsettling.is_empty()
+    !stack.queue.is_empty()
+        || !stack.settling.is_empty()
+        || !stack.unsettling.is_empty()
+        || !stack.deferred_instances.is_empty()
 }
 
-pub fn to_set(ids: &[InstanceId]) -> BTreeSet<InstanceId> {
+pub fn to_set(ids: &IdSet<InstanceId>) -> BTreeSet<InstanceId> {
     ids.iter().copied().collect()
 }

@@ -291,6 +291,9 @@ impl ReferenceModel<'_> {
                 Role::Deposed { .. } => Obstacle::SuccessorNotSettled,
             });
         }
+        if self.is_deferred(instance) {
+            return Some(Obstacle::Deferred);
+        }
         if self.delete_awaits_step(instance) {
             return Some(Obstacle::EarlierStep);
         }

@@ -135,7 +135,7 @@ impl Sim {
             quota_attempts: 4,
             permanent_attempts: 1,
             conflict_attempts: 2,
-            items_per_entry: self.config.per_entry,
+            items_per_entry: self.config.items_per_entry.unwrap_or(self.config.per_entry),
             tells_per_entry: self.config.per_entry,
             max_resources: self.config.max_resources,
             heat_reports_drift: false,
