@@ -120,7 +120,7 @@ fn pages_do_not_change_the_value_of_an_attribute() {
         let whole = compiled(json!({ "g": group(COUNT), "user": user }), value.clone());
         assert_eq!((page_count(&paged), page_count(&whole)), (5, 0), "{value}");
         assert!(!output(&whole).is_null(), "{value}");
-        assert_eq!(output(&paged).to_string(), output(&whole).to_string());
+        assert_eq!(output(&paged), output(&whole), "{value}");
     }
 }
 
