@@ -12,6 +12,7 @@ use anneal_node::dispatch::StackGate;
 use anneal_node::member::{Config, Member, MemberError};
 use anneal_node::replica::{Replica, ReplicaConfig};
 use anneal_node::storage::directory::DirectoryError;
+use anneal_node::telemetry::alarms::STATE_LOCK_LEFT;
 use anneal_tfconfig::identity::{state_directory, state_directory_problem};
 
 use crate::cli::WaitMode;
@@ -227,7 +228,14 @@ impl Embedded {
         let _ = std::fs::remove_file(shared_file());
         if is_busy(&member) {
             output::note("waiting for running actions to finish; press Ctrl-C to exit immediately");
+            if member.replica().read(|machine| {
+                (machine.stacks())
+                    .any(|stack| stack.running > 0 && stack.row.options.publishes_state)
+            }) {
+                output::note("  that would leave the backend locked until the next apply");
+            }
         }
+        let alarms = member.replica().alarms().clone();
         let interrupted = async {
             match Interrupts::listen() {
                 Ok(mut interrupts) => interrupts.next().await,
@@ -241,6 +249,10 @@ impl Embedded {
                 }
             }
             () = interrupted => exit_immediately(GAVE_UP),
+        }
+        // Alarms end with the member, and nothing else records such a lock.
+        if let Some(alarm) = (alarms.all().iter()).find(|alarm| alarm.name == STATE_LOCK_LEFT) {
+            output::note(&format!("warning: {}", alarm.text));
         }
     }
 }

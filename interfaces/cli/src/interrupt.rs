@@ -1,5 +1,7 @@
 //! Async listeners for Ctrl-C, SIGTERM and SIGHUP.
 
+use std::io::IsTerminal;
+
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::exit::{Failure, Outcome};
@@ -9,6 +11,7 @@ use crate::exit::{Failure, Outcome};
 pub(crate) struct Interrupts {
     interrupt: Signal,
     terminate: Signal,
+    hang_up: Option<HangUps>,
 }
 
 impl Interrupts {
@@ -21,16 +24,39 @@ impl Interrupts {
         Ok(Self {
             interrupt: listen(SignalKind::interrupt())?,
             terminate: listen(SignalKind::terminate())?,
+            hang_up: None,
+        })
+    }
+
+    /// If this process runs the member, also listens for SIGHUP, so that closing the terminal lets
+    /// running actions finish and releases the lock of a backend.
+    pub(crate) fn while_waiting(owns_member: bool) -> Outcome<Self> {
+        let hang_up = (owns_member && !ignores_hang_ups()).then(HangUps::listen);
+        Ok(Self {
+            hang_up: hang_up.transpose()?,
+            ..Self::listen()?
         })
     }
 
     /// Waits for the next signal.
     pub(crate) async fn next(&mut self) {
+        let hang_up = async { self.hang_up.as_mut()?.0.recv().await };
         tokio::select! {
+            Some(()) = hang_up => {}
             _ = self.interrupt.recv() => {}
             _ = self.terminate.recv() => {}
         }
     }
+}
+
+/// Returns whether the process was started by `nohup`, or the like. Without `/proc`, relies on
+/// `nohup` redirecting standard error away from a terminal.
+fn ignores_hang_ups() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    // The lowest bit stands for signal 1, which is SIGHUP.
+    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    mask.map_or_else(|| !std::io::stderr().is_terminal(), |mask| mask & 1 == 1)
 }
 
 /// Listens for SIGHUP. Once a listener has been created, the signal no longer terminates the

@@ -1,5 +1,7 @@
 //! The `http` backend.
 
+use std::time::{Duration, SystemTime};
+
 use base64::prelude::{BASE64_STANDARD, Engine};
 use reqwest::{Method, StatusCode, Url};
 use serde_json::{Map, Value as Json, json};
@@ -13,6 +15,11 @@ use crate::transport::{Request, Response, Tls, Transport, parse_url};
 const SETTINGS: &str = "address update_method lock_address lock_method unlock_address \
     unlock_method username password headers skip_cert_verification client_ca_certificate_pem \
     client_certificate_pem client_private_key_pem retry_max retry_wait_min retry_wait_max";
+
+/// The holder of the lock that only tests whether the state is locked. At most 80 characters.
+pub(crate) const PROBE_HOLDER: &str = "Anneal's lock probe (an apply releases it after 4 minutes)";
+/// Longer than the three requests of a probe can take.
+const PROBE_LIFETIME: Duration = Duration::from_secs(4 * 60);
 
 pub(crate) struct Http {
     pub(crate) settings: Settings,
@@ -90,29 +97,90 @@ impl Http {
         Ok(Some(request.header("content-type", "application/json")))
     }
 
+    /// The protocol has no query for the holder, so this takes and releases the lock.
     pub(crate) async fn lock_holder(&self) -> Result<Option<LockHolder>, Error> {
-        let (lock, unlock) = (self.lock_request("lock")?, self.lock_request("unlock")?);
-        let Some((lock, unlock)) = lock.zip(unlock) else {
-            return Ok(None);
-        };
-        let id = uuid::Uuid::new_v4().to_string();
-        let info = json!({ "ID": id, "Operation": "import", "Who": "anneal" }).to_string();
-        let response = self.send(lock.body(info.clone())).await?;
-        if matches!(response.status, StatusCode::CONFLICT | StatusCode::LOCKED) {
-            return Ok(Some(LockHolder::parse(&response.body)));
-        }
-        response.success()?;
-        match self
-            .send(unlock.body(info))
-            .await
-            .and_then(Response::success)
-        {
-            Ok(_) => Ok(None),
-            Err(error) => Err(Error::Request(format!(
-                "cannot release the lock {id}, so run Terraform's `force-unlock`: {error}"
-            ))),
+        match self.probe().await? {
+            Some(holder) if is_left_probe(&holder, SystemTime::now()) => {
+                self.release_probe(&holder).await?;
+                self.probe().await
+            }
+            holder => Ok(holder),
         }
     }
+
+    async fn probe(&self) -> Result<Option<LockHolder>, Error> {
+        let probe = LockHolder {
+            id: uuid::Uuid::new_v4().to_string(),
+            who: PROBE_HOLDER.to_owned(),
+            created: humantime::format_rfc3339_seconds(SystemTime::now()).to_string(),
+        };
+        let mut response = self.send_probe("lock", &probe).await;
+        if is_ambiguous(&response) {
+            // Some servers release any lock, so find out whether the probe holds this one.
+            response = self.send_probe("lock", &probe).await;
+        }
+        let may_hold = is_ambiguous(&response);
+        let holder = response.and_then(|response| match response {
+            Some(response)
+                if matches!(response.status, StatusCode::CONFLICT | StatusCode::LOCKED) =>
+            {
+                Ok(Some(LockHolder::parse(&response.body)))
+            }
+            response => response.map(Response::success).transpose().map(|_| None),
+        });
+        match holder {
+            Err(error) if may_hold => Err(left_probe(&probe, &error)),
+            Err(error) => Err(error),
+            Ok(Some(holder)) if holder.id != probe.id => Ok(Some(holder)),
+            Ok(_) => self.release_probe(&probe).await.map(|()| None),
+        }
+    }
+
+    async fn release_probe(&self, probe: &LockHolder) -> Result<(), Error> {
+        let response = self.send_probe("unlock", probe).await;
+        let released = response.and_then(|response| response.map(Response::success).transpose());
+        released
+            .map(drop)
+            .map_err(|error| left_probe(probe, &error))
+    }
+
+    /// Sends nothing unless the backend has addresses for both `lock` and `unlock`.
+    async fn send_probe(
+        &self,
+        operation: &str,
+        probe: &LockHolder,
+    ) -> Result<Option<Response>, Error> {
+        let can_lock = self
+            .lock_request("lock")?
+            .and(self.lock_request("unlock")?)
+            .is_some();
+        let Some(request) = self.lock_request(operation)?.filter(|_| can_lock) else {
+            return Ok(None);
+        };
+        let LockHolder { id, who, created } = probe;
+        let info = json!({ "ID": id, "Operation": "probe", "Who": who, "Created": created });
+        self.send(request.body(info.to_string())).await.map(Some)
+    }
+}
+
+/// Returns whether a request may have had an effect, although it failed.
+fn is_ambiguous(response: &Result<Option<Response>, Error>) -> bool {
+    match response {
+        Ok(response) => {
+            (response.as_ref()).is_some_and(|response| response.status.is_server_error())
+        }
+        Err(error) => matches!(error, Error::Request(_)),
+    }
+}
+
+/// Returns whether `holder` is a probe whose process can no longer be running.
+fn is_left_probe(holder: &LockHolder, now: SystemTime) -> bool {
+    let created = humantime::parse_rfc3339_weak(&holder.created);
+    holder.who == PROBE_HOLDER && created.is_ok_and(|created| created + PROBE_LIFETIME < now)
+}
+
+fn left_probe(probe: &LockHolder, error: &Error) -> Error {
+    Error::Request(format!("{error}; the state may remain locked by {probe}"))
 }
 
 /// Returns the setting `name`, or else the variable `TF_HTTP_NAME`.

@@ -32,6 +32,8 @@ pub struct Publisher {
     pub stack: String,
     /// Tells apart stacks of the same name. Unlike `cluster`, survives a restore from a backup.
     pub created_ms: u64,
+    /// The stack's revision at the time of the write.
+    pub revision: u64,
 }
 
 #[derive(Deserialize)]

@@ -413,3 +413,45 @@ async fn locks_are_found() {
     }
     assert_eq!(server.take().matches("UNLOCK / ").count(), 1);
 }
+
+#[tokio::test]
+async fn http_probe_recovers_only_the_locks_of_probes() {
+    // A server that releases any lock, and whose first answer to a free lock is an error.
+    let state = Arc::new(Mutex::new((None::<Json>, true)));
+    let shared = Arc::clone(&state);
+    let answer = move |method: Method, body: String| async move {
+        let (lock, fails) = &mut *shared.lock().unwrap();
+        let is_lock = method == "LOCK";
+        if let Some(held) = lock.as_ref().filter(|_| is_lock) {
+            return (StatusCode::LOCKED, held.to_string());
+        }
+        *lock = is_lock.then(|| serde_json::from_str(&body).unwrap());
+        if std::mem::take(fails) {
+            return (StatusCode::BAD_GATEWAY, String::new());
+        }
+        (StatusCode::OK, String::new())
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, Router::new().fallback(answer)).into_future());
+    let settings = json!({ "lock_address": url, "unlock_address": url });
+    let (server, environment) = (Server::start(&[]).await, environment(&KEYS));
+    let connection = server
+        .connect(("http", "default"), settings, &environment)
+        .await
+        .unwrap();
+    assert_eq!(connection.lock_holder().await, Ok(None));
+    assert_eq!(state.lock().unwrap().0, None);
+
+    for (who, year, is_kept) in [
+        (crate::http::PROBE_HOLDER, 2000, false),
+        (crate::http::PROBE_HOLDER, 9000, true),
+        ("ann", 2000, true),
+    ] {
+        let created = format!("{year}-01-01T00:00:00Z");
+        state.lock().unwrap().0 = Some(json!({ "ID": "1", "Who": who, "Created": created }));
+        let is_found = connection.lock_holder().await.unwrap().is_some();
+        let is_held = state.lock().unwrap().0.is_some();
+        assert_eq!((is_found, is_held), (is_kept, is_kept), "{who} {year}");
+    }
+}

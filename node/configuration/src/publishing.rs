@@ -1,6 +1,7 @@
 //! Decides whether, and where, the stack publishes its state after a plan is applied.
 
 mod backend;
+mod objects;
 
 use anneal_backend::Backend;
 use anneal_hcl_config::Config;
@@ -49,7 +50,9 @@ impl Publishing {
         };
         let given = settings.publishing.clone().unwrap_or_default();
         let mode = Mode::try_from(given.mode).map_err(|_| refuse("the mode is unknown"))?;
-        if mode == Mode::Off || (mode == Mode::Unspecified && before.is_none()) {
+        let has_no_stack =
+            settings.destroy && request.stack.is_none() && request.terraform_state.is_none();
+        if mode == Mode::Off || has_no_stack || (mode == Mode::Unspecified && before.is_none()) {
             return Ok(Self {
                 before,
                 after: None,

@@ -4,14 +4,14 @@ use std::time::{Duration, SystemTime};
 
 use anneal_backend::{Backend, Connection, Content, Environment, Lock, Locking};
 use anneal_planner::configuration::publication::{
-    Destination, digest, is_destroyed, is_own_lock, lock_version, progress,
+    Destination, digest, is_destroyed, is_own_lock, lock_attempt_key, progress,
 };
 use anneal_proto::stored::v1::{Publication, publication::Outcome};
 use anneal_statemachine::{
     command::CommandKind,
     id::{Revision, StackId},
     outcome::Outcome as CommandOutcome,
-    record::{RecordKey, RecordWrite},
+    record::{RecordAudit, RecordKey, RecordWrite},
     row::StackRow,
 };
 use anneal_store::replica::Leadership;
@@ -22,7 +22,7 @@ use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Context, alarm,
+    Context,
     next_state::{self, Objects},
 };
 
@@ -92,8 +92,8 @@ impl<'a> Attempt<'a> {
         })?;
         let saved = progress.clone();
         // An earlier leader's lock may have been broken while the cluster was down.
-        if progress.locked_by != leadership.nonce {
-            (progress.locked_by, progress.locked_revision) = (0, 0);
+        if progress.lock_leader_nonce != leadership.nonce {
+            (progress.lock_leader_nonce, progress.locked_revision) = (0, 0);
         }
         Some(Self {
             context,
@@ -128,7 +128,7 @@ impl<'a> Attempt<'a> {
                 let Err(problem) = self.lock_for_actions().await else {
                     return Ok(());
                 };
-                self.conclude(lock_version(&self.row), Err(problem), reports_failure)
+                self.conclude(lock_attempt_key(&self.row), Err(problem), reports_failure)
                     .await
             })),
             Work::Withdraw => runtime.block_on(cancel.run_until_cancelled(self.withdraw())),
@@ -145,7 +145,9 @@ impl<'a> Attempt<'a> {
         if self.row.options.publishes_state && !self.row.abandoning {
             return Err(Problem::Overtaken);
         }
-        self.release_or_report().await?;
+        if !self.try_release().await? {
+            self.give_up_lock().await?;
+        }
         self.remove().await
     }
 
@@ -159,7 +161,7 @@ impl<'a> Attempt<'a> {
         let content = connection.content().await?;
         let previous = next_state::previous_state(&content.bytes, &self.progress, &destination);
         if let Err(reason) = previous.map(drop) {
-            return self.stop_publishing(&reason).await;
+            return self.refuse(&content, &reason).await;
         }
         self.progress.locked_revision = self.row.revision.0;
         self.progress.set_outcome(Outcome::Unspecified);
@@ -187,7 +189,7 @@ impl<'a> Attempt<'a> {
         let before = connection.content().await?;
         let next = match next_state::compute(objects, &before.bytes, &self.progress, &destination) {
             Ok(next) => next,
-            Err(reason) => return self.stop_publishing(&reason).await,
+            Err(reason) => return self.refuse(&before, &reason).await,
         };
         let written = digest(&next.bytes);
         // An unconfirmed write is repeated, because its digest may be missing from DynamoDB.
@@ -209,16 +211,25 @@ impl<'a> Attempt<'a> {
         // Keep the lock for an action that started during this attempt.
         self.check_leadership().await?;
         self.check_version(version)?;
-        self.release().await
+        self.release().await.map_err(|problem| match problem {
+            Problem::Failed(error) => Problem::Failed(format!(
+                "serial {} is written, but the lock {} cannot be released: {error}",
+                next.serial, self.progress.lock_id
+            )),
+            problem => problem,
+        })
     }
 
-    /// Makes the record refer to `destination`. Fails if a conflict has stopped publishing there.
+    /// Makes the record refer to `destination`. Fails while a conflict stops publishing there.
     async fn switch_to(&mut self, destination: &Destination) -> Result<(), Problem> {
-        if self.progress.lock_backend != destination.backend {
-            self.release_or_report().await?;
-            // If only the credentials have changed, the new ones recover a lock that remains.
-            if !self.progress.lock_id.is_empty() {
+        if self.progress.lock_backend != destination.backend && !self.try_release().await? {
+            // If only the credentials have changed, the new ones reach the same lock.
+            let connection = self.connect(&destination.backend).await?;
+            let holder = connection.lock_holder().await?;
+            if holder.is_some_and(|holder| holder.id == self.progress.lock_id) {
                 self.progress.lock_backend.clone_from(&destination.backend);
+            } else {
+                self.give_up_lock().await?;
             }
         }
         self.progress.backend.clone_from(&destination.name);
@@ -228,15 +239,30 @@ impl<'a> Attempt<'a> {
             let earlier = std::mem::take(&mut self.progress.digest);
             self.remember(earlier);
         } else if self.progress.outcome() == Outcome::Conflict {
-            return Err(Problem::Conflict(self.progress.problem.clone()));
+            if !self.holds_own_state(destination).await.unwrap_or(false) {
+                return Err(Problem::Conflict(self.progress.problem.clone()));
+            }
+            self.progress.set_outcome(Outcome::Unspecified);
         }
         Ok(())
     }
 
-    async fn stop_publishing(&mut self, reason: &str) -> Result<(), Problem> {
+    /// Reads the backend without the lock, which would get in the way of the other writer.
+    async fn holds_own_state(&self, destination: &Destination) -> Result<bool, Problem> {
+        let content = self.connect(&destination.backend).await?.content().await?;
+        Ok(destination.may_overwrite(&content.bytes, &self.progress))
+    }
+
+    /// Ends an attempt that must not replace `content`. Content that is no state, such as an error
+    /// page or none at all, may be temporary, and so counts as a failed read.
+    async fn refuse(&mut self, content: &Content, reason: &str) -> Result<(), Problem> {
+        const HINT: &str = "`anneal plan` explains how to continue";
+        if !next_state::is_state(&content.bytes) {
+            return Err(Problem::Failed(format!("{reason}; {HINT}")));
+        }
         self.release().await?;
         Err(Problem::Conflict(format!(
-            "{reason}. Publishing has stopped; `anneal plan` explains how to continue"
+            "{reason}. Publishing has stopped; {HINT}"
         )))
     }
 
@@ -254,11 +280,11 @@ impl<'a> Attempt<'a> {
         self.save().await?;
         match connection.lock(&self.lock()).await? {
             Locking::HeldBy(holder) if !is_own_lock(&self.progress, &holder.id) => {
-                self.progress.locked_by = 0;
+                self.progress.lock_leader_nonce = 0;
                 Err(Problem::Locked(format!("the state is locked by {holder}")))
             }
             _ => {
-                self.progress.locked_by = self.leadership.nonce;
+                self.progress.lock_leader_nonce = self.leadership.nonce;
                 self.save().await
             }
         }
@@ -306,33 +332,52 @@ impl<'a> Attempt<'a> {
             };
             let completed = completed.await;
             // If the response is lost, the next lock without an id may be someone else's.
-            self.progress.locked_by = 0;
+            self.progress.lock_leader_nonce = 0;
             self.save().await?;
             // A later leader may be using the lock by now.
             self.check_leadership().await?;
             connection.unlock(&lock).await?;
             completed?;
         }
-        self.progress.locked_by = 0;
-        self.progress.lock_id.clear();
-        self.progress.lock_backend.clear();
+        self.forget_lock();
         self.save().await
     }
 
-    /// Like [`Self::release`], for a backend that the stack no longer uses. Such a backend may be
-    /// gone for good and must not hold up the stack, so a failure only raises an alarm.
-    async fn release_or_report(&mut self) -> Result<(), Problem> {
+    /// Like [`Self::release`], for settings that the stack no longer uses. Their backend may be gone
+    /// for good and must not hold up the stack, so a failure only returns `false`.
+    async fn try_release(&mut self) -> Result<bool, Problem> {
         match tokio::time::timeout(WITHDRAW_TIMEOUT, self.release()).await {
-            Err(_) | Ok(Err(Problem::Failed(_))) => {}
-            Ok(released) => return released,
+            Err(_) | Ok(Err(Problem::Failed(_))) => Ok(false),
+            Ok(released) => released.map(|()| true),
         }
+    }
+
+    /// Leaves the lock to the operator. The record forgets the lock's id first, so that the alarm
+    /// never names a lock that the cluster goes on to use. The audit log outlives the alarm.
+    async fn give_up_lock(&mut self) -> Result<(), Problem> {
         let (namespace, stack) = (&self.row.namespace, &self.row.name);
         let (backend, id) = (&self.progress.backend, &self.progress.lock_id);
         let lock = format!("{id} in {backend}, of stack {namespace}/{stack}");
         anneal_telemetry::warn!(%lock, "failed to release the lock of a backend");
-        alarm::report_left_lock(self.context.replica.alarms(), &lock);
-        self.progress.locked_by = 0;
+        let audit = RecordAudit {
+            action: "leave_backend_lock".into(),
+            namespace: namespace.clone(),
+            stack: stack.clone(),
+            target: format!("{id} in {backend}").into(),
+        };
+        self.forget_lock();
+        self.commit(Some(self.progress.encode_to_vec()), None, Some(audit))
+            .await?;
+        self.saved = self.progress.clone();
+        let context = self.context;
+        (context.left_locks).report(context.replica.alarms(), lock, context.gate.is_some());
         Ok(())
+    }
+
+    fn forget_lock(&mut self) {
+        self.progress.lock_leader_nonce = 0;
+        self.progress.lock_id.clear();
+        self.progress.lock_backend.clear();
     }
 
     /// Records the result of [`Self::publish`], or a failure of [`Self::lock_for_actions`].
@@ -383,6 +428,7 @@ impl<'a> Attempt<'a> {
             namespace: self.row.namespace.to_string(),
             stack: self.row.name.to_string(),
             created_ms: self.row.created_wall_ms,
+            revision: self.row.revision.0,
         });
         Ok(objects)
     }
@@ -441,7 +487,7 @@ impl<'a> Attempt<'a> {
 
     async fn save(&mut self) -> Result<(), Problem> {
         if self.progress != self.saved {
-            self.commit(Some(self.progress.encode_to_vec()), None)
+            self.commit(Some(self.progress.encode_to_vec()), None, None)
                 .await?;
             self.saved = self.progress.clone();
         }
@@ -454,7 +500,7 @@ impl<'a> Attempt<'a> {
             let is_current = state.stack(self.stack)?.row.revision == self.row.revision;
             is_current.then_some(state.publication(self.stack)?.version)
         });
-        self.commit(None, Some(version.ok_or(Problem::Overtaken)?))
+        self.commit(None, Some(version.ok_or(Problem::Overtaken)?), None)
             .await
     }
 
@@ -462,16 +508,25 @@ impl<'a> Attempt<'a> {
         &self,
         value: Option<Vec<u8>>,
         expected_version: Option<u64>,
+        audit: Option<RecordAudit>,
     ) -> Result<(), Problem> {
-        let command = CommandKind::WriteRecords {
+        let is_audited = audit.is_some();
+        let mut command = CommandKind::WriteRecords {
             request: None,
             writes: vec![RecordWrite {
                 key: RecordKey::publication(self.row.namespace.clone(), self.stack),
                 value: value.map(Into::into),
                 expected_version,
             }],
-            audit: None,
+            audit,
         };
+        if is_audited {
+            command = CommandKind::Audited {
+                caller: "the cluster".into(),
+                trace: None,
+                kind: Box::new(command),
+            };
+        }
         let committed = self
             .context
             .replica

@@ -25,6 +25,7 @@ use anneal_statemachine::id::StackId;
 use anneal_store::replica::Replica;
 use tokio_util::sync::CancellationToken;
 
+pub use alarm::LeftLocks;
 pub use router::run;
 
 /// Returns a stack's export with its secrets. May block.
@@ -40,4 +41,5 @@ pub struct Context {
     pub gate: Option<Arc<dyn Fn(StackId) -> bool + Send + Sync>>,
     /// Cancelled when the member has finished its last action. Each task then makes a last attempt.
     pub finish: CancellationToken,
+    pub left_locks: LeftLocks,
 }

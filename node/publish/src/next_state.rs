@@ -9,7 +9,8 @@ use anneal_terraform::state_file::StateFile;
 pub(crate) struct Objects {
     exported: ExportedConfiguration,
     is_destroyed: bool,
-    /// Lets another cluster see that the published objects already belong to a stack.
+    /// Lets another cluster see that the published objects already belong to a stack, and lets a
+    /// reader see whether that stack has changed since.
     pub(crate) publisher: Option<anneal_backend::Publisher>,
 }
 
@@ -76,6 +77,12 @@ pub(crate) fn compute(
     encode(&state)
 }
 
+/// Returns whether `content` is a Terraform state of any version, or an encrypted one.
+pub(crate) fn is_state(content: &[u8]) -> bool {
+    let json: serde_json::Value = serde_json::from_slice(content).unwrap_or_default();
+    json["version"].is_u64() || json.get("encrypted_data").is_some()
+}
+
 /// Parses `before`, or returns the reason why `before` belongs to someone else.
 pub(crate) fn previous_state(
     before: &[u8],
@@ -86,7 +93,7 @@ pub(crate) fn previous_state(
     if before.is_empty() {
         return may_overwrite
             .then_some(None)
-            .ok_or_else(|| "someone else has deleted the state".to_owned());
+            .ok_or_else(|| "the state no longer exists".to_owned());
     }
     // The parser's own message could quote a secret.
     let state = anneal_backend::State::parse(before.to_vec()).map_err(|error| error.to_string());
@@ -155,6 +162,19 @@ mod tests {
                 "{reason}"
             );
         }
+    }
+
+    #[test]
+    fn only_a_state_counts_as_a_write() {
+        let contents = [
+            "",
+            "<html>",
+            r#"{"error":1}"#,
+            r#"{"version":3}"#,
+            r#"{"encrypted_data":""}"#,
+        ];
+        let found = contents.map(|content| is_state(content.as_bytes()));
+        assert_eq!(found, [false, false, false, true, true]);
     }
 
     #[test]

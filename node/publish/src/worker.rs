@@ -13,7 +13,7 @@ use anneal_planner::configuration::publication::{
 };
 use anneal_proto::stored::v1::publication::Outcome;
 use anneal_statemachine::{StateMachine, id::StackId};
-use anneal_store::replica::Leadership;
+use anneal_store::{publication::awaits_backend_lock, replica::Leadership};
 use tokio::{
     sync::{Notify, Semaphore},
     time::{Instant, sleep, timeout_at},
@@ -63,7 +63,7 @@ impl Worker {
     pub(crate) async fn run(self) {
         let (mut attempted, mut retry_at) = (None, Instant::now());
         let (mut attempts, mut failures) = (0_u32, 0_u32);
-        let mut is_idle = false;
+        let (mut is_idle, mut had_outcome) = (false, false);
         loop {
             is_idle &= !self.wake.has_changed.swap(false, Ordering::SeqCst);
             let is_last = self.context.finish.is_cancelled();
@@ -71,7 +71,10 @@ impl Worker {
             let checked_ms = self.leadership.state_ms();
             let due = |state: &StateMachine| self.due(state, is_last, &mut is_idle);
             let work = is_open.then(|| self.context.replica.read(due)).flatten();
-            if work != attempted {
+            // A plan asks for an immediate attempt by clearing the outcome's version.
+            let has_outcome = work.is_some() && self.has_outcome();
+            let is_requested = std::mem::replace(&mut had_outcome, has_outcome) && !has_outcome;
+            if work != attempted || is_requested {
                 (attempts, failures, retry_at) = (0, 0, Instant::now());
                 attempted.clone_from(&work);
             }
@@ -108,6 +111,11 @@ impl Worker {
         }
     }
 
+    fn has_outcome(&self) -> bool {
+        let progress = (self.context.replica).read(|state| progress(state, self.stack));
+        progress.is_some_and(|progress| !progress.version.is_empty())
+    }
+
     /// Returns when the stack will need the lock to retry a failed action, if that is after
     /// `checked_ms`. No log entry marks that time.
     fn next_failed_retry(&self, checked_ms: u64) -> Option<Instant> {
@@ -134,10 +142,9 @@ impl Worker {
                 .is_some_and(|due_ms| due_ms <= self.leadership.state_ms())
         };
         if !is_last && !is_destroyed(state, self.stack) && (view.can_progress || is_retry_due()) {
-            let is_locked = (progress.locked_by, progress.locked_revision)
-                == (self.leadership.nonce, row.revision.0);
+            let awaits_lock = awaits_backend_lock(state, self.stack, self.leadership.nonce);
             let is_stopped = blocking_outcome(state, self.stack) == Some(Outcome::Conflict);
-            return (!is_locked && !is_stopped).then_some(Work::Lock(row.revision));
+            return (awaits_lock && !is_stopped).then_some(Work::Lock(row.revision));
         }
         if was_idle && !is_last {
             *is_idle = true;

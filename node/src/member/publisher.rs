@@ -27,6 +27,7 @@ pub(super) fn start(context: &Context) -> Arc<dyn Part> {
         export: Arc::new(move |stack| export_with_secrets(&replica, &registry, stack)),
         gate: gate.map(|gate| Arc::new(move |stack| gate.is_open(stack)) as _),
         finish: finish.clone(),
+        left_locks: anneal_publish::LeftLocks::default(),
     });
     let stop = context.stop.clone();
     let task = tokio::spawn(async move {

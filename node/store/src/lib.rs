@@ -10,6 +10,7 @@ pub mod cluster_id;
 pub mod codec;
 mod digest;
 pub mod network;
+pub mod publication;
 pub mod replica;
 pub mod storage;
 pub mod types;

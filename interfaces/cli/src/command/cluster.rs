@@ -106,8 +106,8 @@ pub(crate) struct MemberArgs {
 /// Arguments of `anneal cluster alarms`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Alarms clear automatically when their cause is resolved, except for `clock_jumped`, \
-     which must be cleared with --clear."
+    after_help = "Alarms clear automatically when their cause is resolved, except for `clock_jumped` \
+     and `state_lock_left`, which must be cleared with --clear."
 )]
 pub(crate) struct Alarms {
     /// Clear this alarm on all members

@@ -323,7 +323,7 @@ pub(crate) async fn wait_quietly(
 ) -> Outcome {
     let progress = Progress::on_stderr(ctx.json_progress_interval());
     let mut tracker = ChangeTracker::after(change.index, change.revision, goal);
-    let end = wait_for_goal(
+    let mut end = wait_for_goal(
         session,
         &mut change,
         goal,
@@ -332,10 +332,12 @@ pub(crate) async fn wait_quietly(
         &mut tracker,
     )
     .await?;
-    match end {
+    let published = publication::wait(session, &change, &mut end, wait_mode).await;
+    let reported = match end {
         WaitResult::Reached(_) => Ok(()),
         other => report::report_result(ctx, session, &change, goal, other, &tracker).await,
-    }
+    };
+    publication::combine(reported, published)
 }
 
 /// Follows the stack's events and shows progress, until the stack reaches `goal` or the wait ends
@@ -351,10 +353,10 @@ async fn wait_for_goal(
 ) -> Outcome<WaitResult> {
     let client = &session.client;
     let deadline = Instant::now() + wait_mode.limit();
-    let mut interrupts = Interrupts::listen()?;
+    let mut interrupts = Interrupts::while_waiting(session.owns_member())?;
     let start_index = tracker.cursor().index.max(change.index);
     let mut follow = client.follow(change.stack, goal, start_index);
-    let mut was_paused = false;
+    let (mut was_paused, mut lock_notice) = (false, publication::LockNotice::default());
     let mut printer = ProvisionerOutput::new(client, change.stack);
     let mut polls = interval(POLL_INTERVAL);
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -412,6 +414,7 @@ async fn wait_for_goal(
                 if paused && !std::mem::replace(&mut was_paused, paused) {
                     progress.notice("the stack is paused; to continue, run `anneal stack resume`");
                 }
+                lock_notice.update(client, change, &stack, &progress).await;
                 progress.stack(&stack)?;
             }
             Ok(Step::Ended(ended)) => {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use anneal_client::{Error, Read};
-use tokio::time::sleep;
+use anneal_client::{Client, Error, Read, v1};
+use tokio::time::{sleep, timeout};
 
 use super::{CommittedChange, WaitResult};
 use crate::cli::WaitMode;
@@ -12,9 +12,41 @@ use crate::context::Session;
 use crate::duration::FOREVER;
 use crate::exit::{Failure, Outcome};
 use crate::interrupt::Interrupts;
-use crate::output::{self, text};
+use crate::output::{self, progress::Progress, text};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Time limit for finding the holder of a lock. The CLI handles no events meanwhile.
+const LOCK_NOTICE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Says once that a change waits for someone else's lock on the backend.
+#[derive(Default)]
+pub(super) struct LockNotice {
+    is_shown: bool,
+}
+
+impl LockNotice {
+    pub(super) async fn update(
+        &mut self,
+        client: &Client,
+        change: &CommittedChange<'_>,
+        stack: &v1::Stack,
+        progress: &Progress,
+    ) {
+        let mut reasons = stack.reason_details.iter();
+        if self.is_shown || !reasons.any(|reason| reason.code == "waiting_for_backend_lock") {
+            return;
+        }
+        // Only `show_stack` names the holder. Without an answer, the notice still explains the wait.
+        let shown = client.show_stack(change.stack, Read::default());
+        let notice = match timeout(LOCK_NOTICE_TIMEOUT, shown).await {
+            Ok(Ok(shown)) => (shown.publication)
+                .filter(|publication| publication.status == "locked")
+                .map(|lock| format!("waiting for {}: {}", lock.backend, lock.problem)),
+            _ => Some(stack.reason.clone()),
+        };
+        self.is_shown = notice.inspect(|notice| progress.notice(notice)).is_some();
+    }
+}
 
 /// Waits for the publication of the change that ended with `end`, and brings `end` up to date.
 pub(super) async fn wait(
@@ -35,7 +67,7 @@ pub(super) async fn wait(
         WaitMode::Limited(limit) => limit,
         _ => FOREVER,
     };
-    let mut interrupts = Interrupts::listen()?;
+    let mut interrupts = Interrupts::while_waiting(session.owns_member())?;
     tokio::select! {
         result = poll(session, change, end) => return result,
         // Even after the time limit, find out whether the stack publishes at all.
@@ -92,9 +124,18 @@ async fn poll(session: &Session, change: &CommittedChange<'_>, end: &mut WaitRes
                 return Ok(());
             }
             "failed" | "conflict" => {
-                let stack = change.stack;
+                let (stack, is_failed) = (change.stack, publication.status == "failed");
+                let hint = match (is_failed, session.continues_in_background()) {
+                    (false, _) => "",
+                    (true, true) => {
+                        "\n  the cluster keeps retrying; to stop, apply with --publish-state=false"
+                    }
+                    (true, false) => {
+                        "\n  the backend may stay locked until you apply again, or with --publish-state=false"
+                    }
+                };
                 return Err(Failure::new(format!(
-                    "{stack}: cannot publish the state to {backend}: {problem}"
+                    "{stack}: cannot publish the state to {backend}: {problem}{hint}"
                 )));
             }
             _ if problem.is_empty() || problem == noted => {}

@@ -411,6 +411,9 @@ async fn report_failed(
         "failed"
     };
     let mut message = format!("{}: {verdict}", change.stack);
+    // The publication's own error says how to continue.
+    let is_only_unpublished = failures.is_empty()
+        && (observed.reason_details.iter()).any(|reason| reason.code == "state_not_published");
     let reason = if failures.is_empty() {
         observed.reason
     } else {
@@ -427,7 +430,7 @@ async fn report_failed(
         });
     }
     message.push_str(&failures.text(change.stack));
-    if !failures.only_needs_approval() {
+    if !failures.only_needs_approval() && !is_only_unpublished {
         if failures.can_retry() {
             let retry = retry_hint(failures.next_retry_ms(), session.continues_in_background());
             message.push_str(&format!("\n  {retry}"));

@@ -174,10 +174,11 @@ impl StackIdentity {
             name: stack.name.clone(),
             origin: describe(stack),
             is_selectable: self.is_named(stack),
-            is_other_environment: self.is_parameterized && self.has_source(stack),
+            is_other_environment: self.may_be_other_environment(&stack.tags)
+                && self.has_source(stack),
             is_distinct: !self.is_named(stack)
                 && identity_of(stack).is_some()
-                && (self.is_parameterized || !self.has_source(stack)),
+                && (self.may_be_other_environment(&stack.tags) || !self.has_source(stack)),
             is_missing: false,
         });
         Ok(Selection {

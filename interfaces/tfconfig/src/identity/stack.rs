@@ -61,6 +61,8 @@ pub struct StackIdentity {
     /// Whether an identifying setting is not a constant in the backend block. One directory can
     /// then have several environments.
     pub(super) is_parameterized: bool,
+    /// The identifying settings that are constants in the backend block.
+    constants: Vec<String>,
     /// The readable location and workspace.
     source: String,
     /// The names for a new stack, in order of preference.
@@ -119,6 +121,7 @@ impl StackIdentity {
             module: module.clone(),
             reference,
             is_parameterized: !parameters.is_empty(),
+            constants: constants.into_values().flatten().collect(),
             source: module.with_workspace(if request.is_local { "." } else { &location }, '@'),
             names: Vec::new(),
             legacy_name: module.stack_name(&module.directory_name()),
@@ -201,6 +204,22 @@ impl StackIdentity {
 
     pub(super) fn backend_tag(&self) -> Option<String> {
         Some(readable_tag(BACKEND_TAG, self.backend.as_ref()?))
+    }
+
+    /// Returns whether other parameters alone may select the state that a stack's `tags` name.
+    /// Otherwise, a constant in the backend block has been edited.
+    pub(super) fn may_be_other_environment(&self, tags: &[String]) -> bool {
+        let delimited = |text: &str| format!("/{}/", text.replace([':', '='], "/"));
+        let theirs = tags.iter().find(|tag| tag.starts_with(BACKEND_TAG));
+        let is_edited = self
+            .backend_tag()
+            .zip(theirs)
+            .is_some_and(|(ours, theirs)| {
+                let (ours, theirs) = (delimited(&ours), delimited(theirs));
+                let mut constants = self.constants.iter().map(|text| delimited(&readable(text)));
+                constants.any(|constant| ours.contains(&constant) && !theirs.contains(&constant))
+            });
+        self.is_parameterized && !is_edited
     }
 }
 

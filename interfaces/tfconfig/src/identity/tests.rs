@@ -113,6 +113,21 @@ fn tag(remote: &str, block: &'static str, input: &'static str) -> String {
 }
 
 #[test]
+fn edited_constant_of_a_partial_backend_is_not_another_environment() {
+    let (mut clone, mut stacks) = (Checkout::new("h:a/infra", PARTIAL), Vec::new());
+    clone.init(&["key=prod"]).unwrap();
+    clone.apply(&mut stacks, &Choice::ByIdentity).unwrap();
+    let is_distinct = |clone: &Checkout, key: &str| {
+        clone.init(&[key]).unwrap();
+        let selected = clone.apply(&mut stacks.clone(), &Choice::ByIdentity);
+        selected.unwrap().related[0].is_distinct
+    };
+    assert!(is_distinct(&clone, "key=staging"));
+    clone.block = r#"backend "s3" { bucket = "b2" }"#;
+    assert!(!is_distinct(&clone, "key=prod"));
+}
+
+#[test]
 fn stored_identities_never_change() {
     let tags = [tag("h:a/infra", S3, ""), tag("h:a/infra", "", "")];
     assert_eq!(

@@ -15,6 +15,7 @@ use anneal_definition::{
         BACKEND, IMPORTED_STATE, OutputValue, SourceOutput, SourceOutputs, SourceStack, is_record,
     },
 };
+use anneal_planner::configuration::publication::{self, PublishedRevision};
 use anneal_proto::{stored::v1 as stored, v1};
 use anneal_statemachine::{
     StateMachine, access::Role, digest::Digest, id::StackId, level::Feature, row::StackRow,
@@ -97,6 +98,16 @@ impl OutputReader for Api {
         if found.is_deleting {
             return Err(format!("stack {} is being deleted", found.name));
         }
+        let (namespace, name) = (&found.namespace, &found.name);
+        // A stack that reads itself must be able to resolve its own conflict.
+        let is_reader = (namespace, name) == (&header.namespace, &header.name);
+        if !is_reader && (self.replica).read(|state| publication::has_conflict(state, found.id)) {
+            return Err(format!(
+                "the outputs of stack {namespace}/{name} may be out of date, because someone else \
+                 has written to its Terraform backend; resolve that conflict first, as `anneal \
+                 plan` in that stack's directory explains"
+            ));
+        }
         let declared = self.declared_outputs(found.id);
         let declared = declared.ok_or_else(|| format!("cannot read stack {}", found.name))?;
         let reads_secrets = has_role(header, Role::Operator, &found.namespace);
@@ -117,6 +128,11 @@ impl OutputReader for Api {
         });
         let mut summaries = stacks.into_iter().filter_map(|id| self.summary(id));
         summaries.any(|summary| summary.imported_state.as_deref() == Some(fingerprint))
+    }
+
+    fn is_outdated(&self, published: PublishedRevision<'_>) -> bool {
+        let cluster_id = &self.replica.addressee().cluster_id;
+        (self.replica).read(|state| publication::is_outdated(state, cluster_id, published))
     }
 }
 

@@ -3,33 +3,22 @@
 //! A Terraform run that has written to the backend, or that holds the lock, may have objects that
 //! the stack does not know. Applying would then duplicate or delete those objects.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anneal_backend::{Backend, Connection, Environment, Error, LockHolder, State, block_on};
-use anneal_hcl_config::address::InstanceAddress;
 use anneal_hcl_plan::Plan;
 use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::json;
 use anneal_planner::configuration::publication::{Destination, PublicationRecord, is_own_lock};
 use anneal_planner::configuration::{ConfigurationRequest, Purpose};
-use anneal_proto::stored::v1::{Publication, publication::Outcome};
-use anneal_terraform::PortableState;
-use anneal_terraform::state_file::StateFile;
-use serde_json::Value as Json;
+use anneal_proto::stored::v1::Publication;
 
-use super::OPT_OUT;
+use super::{OPT_OUT, objects};
 use crate::remote_state::{HTTP_TYPE, fingerprint, imported_state};
 
 /// Number of further reads before a write or a lock counts as someone else's. This member's copy of
 /// the publication record may lag behind the leader's, and an `http` lock need not name its holder.
 const REREADS: u32 = 2;
 const REREAD_DELAY: Duration = Duration::from_millis(250);
-/// Maximum number of objects that an error names.
-const MAX_NAMED_OBJECTS: usize = 20;
-
-/// An object's resource name, and its id as JSON.
-type Object = (String, String);
 
 /// The result of reading the backend.
 struct Found {
@@ -61,13 +50,8 @@ impl<'a> Check<'a> {
             }
             return Err(self.foreign_write(found.state.as_ref()));
         }
-        let progress = self.progress();
-        if progress.outcome() == Outcome::Conflict
-            && progress.generation == self.destination.generation
-        {
-            return Err(
-                self.conflict("publishing has stopped, because someone else wrote to the state")
-            );
+        if let Some(record) = &self.request.publication {
+            record.request_retry(matches!(self.request.purpose, Purpose::Apply { .. }));
         }
         Ok(())
     }
@@ -87,30 +71,22 @@ impl<'a> Check<'a> {
             _ => {}
         }
         // An incremental plan lacks some objects. If that plan fails here, a full plan follows.
-        let known = self.known_objects(plan);
+        let lost = objects::only_in_state(self.request, plan, &state.bytes);
         // The parser's message could quote a secret.
-        let listed =
-            objects(&state.bytes).ok_or_else(|| self.unreadable("the state is malformed"))?;
-        let lost = listed
-            .into_iter()
-            .filter(|(_, object)| !known.contains(object));
-        let lost = Vec::from_iter(lost.map(|(address, _)| address));
+        let lost = lost.ok_or_else(|| self.unreadable("the state is malformed"))?;
         if lost.is_empty() {
             return Ok(Some(state));
         }
-        let mut names = lost[..lost.len().min(MAX_NAMED_OBJECTS)].join(", ");
-        if lost.len() > MAX_NAMED_OBJECTS {
-            names = format!("{names} and {} more", lost.len() - MAX_NAMED_OBJECTS);
-        }
         let reason = format!(
-            "serial {} has objects that are not in the stack, or have another id there: {names}",
-            state.serial
+            "serial {} has objects that are not in the stack, or have another id there: {}",
+            state.serial,
+            objects::list(&lost)
         );
         Err(self.refusal(&reason).with_detail(format!(
             "Publishing would erase the only record of these objects. Add an `import` block for \
              each object that the stack should manage, or remove the object with Terraform's \
-             `state rm ADDRESS`. Then repeat this command.\n{}\n{OPT_OUT}",
-            self.keep_terraform()
+             `state rm ADDRESS`. Then repeat this command.\n{}",
+            self.keep_terraform(&state)
         )))
     }
 
@@ -170,50 +146,29 @@ impl<'a> Check<'a> {
         record.and_then(PublicationRecord::read).unwrap_or_default()
     }
 
-    /// Returns the objects that the stack has, or that `plan` imports.
-    fn known_objects(&self, plan: &Plan) -> BTreeSet<Object> {
-        let instances = self
-            .request
-            .stack
-            .into_iter()
-            .flat_map(|stack| &stack.instances);
-        let stored = instances.filter_map(|instance| {
-            let attributes = PortableState::from_private(&instance.private)?.attributes;
-            Some((instance.name.clone(), id_in(&attributes)?))
-        });
-        let imports = plan
-            .resources
-            .iter()
-            .filter(|change| change.import_id.is_some());
-        let imports = imports.filter_map(|change| {
-            let attributes = json::encode(&change.before.unmark_deep().0).ok()?;
-            Some((change.address.to_resource_name(), id_in(&attributes)?))
-        });
-        let file = self.request.terraform_state.and_then(objects);
-        let file = file.into_iter().flatten().map(|(_, object)| object);
-        stored.chain(imports).chain(file).collect()
-    }
-
     fn foreign_write(&self, state: Option<&State>) -> Diagnostic {
-        self.conflict(&match state {
-            Some(state) => format!(
-                "someone else has written serial {} of the state",
-                state.serial
-            ),
-            None => "someone else has deleted the state".to_owned(),
-        })
-    }
-
-    fn conflict(&self, reason: &str) -> Diagnostic {
-        self.refusal(reason).with_detail(format!(
-            "{}\nTo keep the stack and overwrite that state, run `anneal apply \
-             --publish-state=resume`. For a destroy, save a plan with that flag and --destroy, \
-             and apply the plan.\n{OPT_OUT}",
-            self.keep_terraform()
+        const RESUME: &str = "run `anneal apply --publish-state=resume`. For a destroy, save a plan \
+            with that flag and --destroy, and apply the plan.";
+        // Without a state, the stack is the only record of its objects, and must not be abandoned.
+        let Some(state) = state else {
+            return self
+                .refusal("the state no longer exists")
+                .with_detail(format!(
+                    "If the state returns, repeat this command. To write the state anew, \
+                 {RESUME}\n{OPT_OUT}"
+                ));
+        };
+        let reason = format!(
+            "someone else has written serial {} of the state",
+            state.serial
+        );
+        self.refusal(&reason).with_detail(format!(
+            "To keep the stack and overwrite that state, {RESUME}\n{}",
+            self.keep_terraform(state)
         ))
     }
 
-    fn keep_terraform(&self) -> String {
+    fn keep_terraform(&self, state: &State) -> String {
         let import = "`anneal apply --import-state --publish-state`";
         if self.request.stack.is_none() {
             return format!("To keep Terraform's state, run {import}.");
@@ -223,8 +178,17 @@ impl<'a> Check<'a> {
             "" | "default" => name.clone(),
             namespace => format!("{name} --namespace {namespace}"),
         };
-        format!(
+        let advice = format!(
             "To keep Terraform's state, run `anneal stack abandon {stack} --wait`, and then {import}."
+        );
+        let forgotten = objects::only_in_stack(self.request, &state.bytes);
+        if forgotten.is_empty() {
+            return advice;
+        }
+        format!(
+            "{advice} That discards the only record of these objects, so first import those that \
+             still exist with Terraform: {}.",
+            objects::list(&forgotten)
         )
     }
 
@@ -239,27 +203,4 @@ impl<'a> Check<'a> {
             "cannot publish the state to {name}: {reason}; nothing was changed"
         ))
     }
-}
-
-/// Returns the managed objects of a state file with their addresses, including deposed objects.
-fn objects(state: &[u8]) -> Option<Vec<(String, Object)>> {
-    let mut objects = Vec::new();
-    let state = StateFile::read(state).ok()?;
-    for resource in state
-        .resources
-        .iter()
-        .filter(|resource| !resource.is_data_source())
-    {
-        for instance in &resource.instances {
-            let address = resource.address_of(instance);
-            let name = address.parse::<InstanceAddress>().ok()?.to_resource_name();
-            let id = instance.values().remove("id").unwrap_or_default();
-            objects.push((address, (name, id.to_string())));
-        }
-    }
-    Some(objects)
-}
-
-fn id_in(attributes: &str) -> Option<String> {
-    Some(serde_json::from_str::<Json>(attributes).ok()?["id"].to_string())
 }

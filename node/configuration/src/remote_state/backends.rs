@@ -5,6 +5,9 @@
 //! fingerprint of the state's lineage and serial. Comparing fingerprints instead of backend
 //! settings tells a caller nothing about hidden stacks unless the caller has read the real state,
 //! and lets no stack block a state that its author could not read.
+//!
+//! A published state names its stack and that stack's revision, and is frozen once the stack has
+//! changed without publishing there.
 
 use std::path::Path;
 
@@ -16,6 +19,7 @@ use anneal_definition::source_stack::{
 use anneal_hcl_config::backend::Backend;
 use anneal_hcl_value::json;
 use anneal_planner::configuration::ConfigurationRequest;
+use anneal_planner::configuration::publication::PublishedRevision;
 use anneal_terraform::state_file::StateFile;
 
 /// The type whose permission a request to a backend needs, because a configuration can aim that
@@ -26,6 +30,11 @@ const FROZEN: &str = "Anneal has imported this state, so its outputs are no long
     stack that replaced it does not match this data source, is not visible to you, or was deleted. \
     Ask for the viewer role in that stack's namespace, or select the stack with backend = \
     \"anneal\". If the configuration has returned to Terraform, push a state with a higher serial.";
+
+const OUTDATED: &str = "A stack published this state, but may have changed since without publishing \
+    here, so these outputs may be out of date. If the stack exists, correct this data source, ask \
+    for the viewer role in the stack's namespace, or publish the state again. If the configuration \
+    has returned to Terraform, check its plan, and push the state with a higher serial.";
 
 /// Reads the outputs in `backend` with the credentials that the namespace's plugins have. Relative
 /// paths in the settings start at `directory`. Blocks.
@@ -62,16 +71,27 @@ pub(super) fn read(
     Ok(SourceStack::new(namespace, name, 0, outputs.collect()))
 }
 
-/// Fails if a stack has imported exactly `state`.
+/// Fails if a stack has imported exactly `state`, or has changed since it published `state`.
 pub(super) fn reject_frozen(
     request: &ConfigurationRequest<'_>,
     state: &State,
 ) -> Result<(), String> {
+    let reader = request.output_reader;
+    if let Some((reader, publisher)) = reader.zip(state.publisher.as_ref())
+        && reader.is_outdated(PublishedRevision {
+            cluster_id: &publisher.cluster,
+            namespace: &publisher.namespace,
+            stack: &publisher.stack,
+            created_ms: publisher.created_ms,
+            revision: publisher.revision,
+        })
+    {
+        return Err(OUTDATED.to_owned());
+    }
     let Some(fingerprint) = fingerprint(state) else {
         return Ok(());
     };
     let is_remembered = stored(request, FROZEN_STATES).any(|known| known == fingerprint);
-    let reader = request.output_reader;
     if is_remembered || reader.is_some_and(|reader| reader.is_imported(&fingerprint)) {
         return Err(FROZEN.to_owned());
     }

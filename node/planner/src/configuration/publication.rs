@@ -7,10 +7,11 @@ use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
     command::CommandKind,
-    id::StackId,
+    id::{Revision, StackId},
     record::{RecordKey, RecordWrite},
     row::StackRow,
 };
+pub use anneal_store::publication::{PublishedRevision, progress};
 use anneal_store::replica::Replica;
 use anneal_submission::SubmitError;
 use prost::Message;
@@ -27,8 +28,8 @@ pub struct Destination {
     pub name: String,
     /// The encoded backend, which may contain credentials.
     pub backend: String,
-    /// The revision from which publishing was last enabled or resumed. A conflict lasts until this
-    /// number changes.
+    /// The revision from which publishing was last enabled or resumed. A change of this number
+    /// ends a conflict.
     pub generation: u64,
     /// The [`digest`] of Terraform's state that the plan of this generation found in the backend.
     /// The first publication may overwrite that state.
@@ -108,12 +109,26 @@ impl PublicationRecord {
     /// Makes a finished publication due again, so that the publisher reads the backend, records a
     /// conflict and raises the alarm. Has no effect unless this member is the leader.
     pub fn request_attempt(&self) {
+        self.make_due(|_, outcome| outcome == Outcome::Published);
+    }
+
+    /// Makes the publisher read the backend again after a plan has found the stack's own state
+    /// there, which ends a conflict. An apply also ends the delay after a failed attempt. Has no
+    /// effect unless this member is the leader.
+    pub fn request_retry(&self, is_apply: bool) {
+        // A plan must not restart a deletion that has stopped.
+        self.make_due(|row, outcome| {
+            !row.deleting
+                && (outcome == Outcome::Conflict || (is_apply && outcome == Outcome::Failed))
+        });
+    }
+
+    fn make_due(&self, applies: impl FnOnce(&StackRow, Outcome) -> bool) {
         let write = self.replica.read(|state| {
-            let mut progress = progress(state, self.stack)?;
+            let (row, mut progress) = (state.stack(self.stack)?.row, progress(state, self.stack)?);
             progress.version.clear();
-            let namespace = state.stack(self.stack)?.row.namespace.clone();
-            (progress.outcome() == Outcome::Published).then_some(RecordWrite {
-                key: RecordKey::publication(namespace, self.stack),
+            applies(row, progress.outcome()).then_some(RecordWrite {
+                key: RecordKey::publication(row.namespace.clone(), self.stack),
                 value: Some(progress.encode_to_vec().into()),
                 expected_version: Some(state.publication(self.stack)?.version),
             })
@@ -130,15 +145,10 @@ impl PublicationRecord {
         };
         let replica = self.replica.clone();
         runtime.spawn(async move {
-            // If this write is lost, the next plan is refused too, and asks again.
+            // If this write is lost, the next plan asks again.
             let _ = replica.propose_until_applied(&leadership, command).await;
         });
     }
-}
-
-/// Returns the stack's publication record, or `None` if the leader has nothing to do for the stack.
-pub fn progress(state: &StateMachine, stack: StackId) -> Option<Publication> {
-    Some(Publication::decode(&*state.publication(stack)?.value).unwrap_or_default())
 }
 
 /// Returns whether the stack's deletion waits only for the empty state to be published.
@@ -164,21 +174,66 @@ pub fn has_failed(progress: &Publication) -> bool {
 /// so a lock without an id counts while the cluster is known to hold one.
 pub fn is_own_lock(progress: &Publication, id: &str) -> bool {
     if id.is_empty() {
-        return progress.locked_by != 0 && progress.backend.starts_with("http:");
+        return progress.lock_leader_nonce != 0 && progress.backend.starts_with("http:");
     }
     progress.lock_id == id
 }
 
-/// Returns the version under which the record notes a failure to lock the backend for the actions
-/// of the current revision. Like a version of the objects, the text starts with the revision.
-pub fn lock_version(row: &StackRow) -> String {
+/// Identifies the attempt to lock the backend for the current revision. Like a version of the
+/// objects, the key starts with the revision.
+pub fn lock_attempt_key(row: &StackRow) -> String {
     format!("{}.lock", row.revision.0)
 }
 
 /// Returns the outcome that keeps the stack's actions from starting, if there is one.
 pub fn blocking_outcome(state: &StateMachine, stack: StackId) -> Option<Outcome> {
     let progress = progress(state, stack)?;
-    (progress.version == lock_version(state.stack(stack)?.row)).then(|| progress.outcome())
+    (progress.version == lock_attempt_key(state.stack(stack)?.row)).then(|| progress.outcome())
+}
+
+/// Returns whether someone else is known to have written to the stack's backend.
+pub fn has_conflict(state: &StateMachine, stack: StackId) -> bool {
+    progress(state, stack).is_some_and(|progress| progress.outcome() == Outcome::Conflict)
+}
+
+/// Returns whether the state that was written at `published` may lack later changes of its stack.
+/// `cluster_id` identifies this cluster, which can tell nothing about the stacks of another.
+pub fn is_outdated(
+    state: &StateMachine,
+    cluster_id: &str,
+    published: PublishedRevision<'_>,
+) -> bool {
+    let PublishedRevision {
+        namespace,
+        stack,
+        created_ms,
+        revision,
+        ..
+    } = published;
+    // Abandoning a stack adds a revision that changes no object.
+    let is_behind = |last: Revision, is_abandoned: bool| {
+        revision.saturating_add(u64::from(is_abandoned)) < last.0
+    };
+    let live = (state.stack_named(namespace, stack)).and_then(|id| state.stack(id));
+    if let Some(view) = live.filter(|view| view.row.created_wall_ms == created_ms) {
+        let is_behind = is_behind(view.row.revision, view.row.abandoning);
+        return match progress(state, view.id) {
+            Some(progress) if view.row.options.publishes_state && !view.row.abandoning => {
+                // As in Terraform, the latest publication stays valid while an apply is running.
+                let is_latest = (1..=revision).contains(&progress.revision);
+                has_failed(&progress) || (is_behind && !is_latest)
+            }
+            _ => is_behind,
+        };
+    }
+    let mut deleted = state.deleted_stacks().map(|(_, row)| row);
+    let deleted = deleted.find(|row| {
+        (&*row.namespace, &*row.name, row.created_wall_ms) == (namespace, stack, created_ms)
+    });
+    // The records of deleted stacks expire.
+    deleted.map_or(published.cluster_id == cluster_id, |row| {
+        is_behind(row.revision, row.abandoned)
+    })
 }
 
 /// Refuses to delete a stack whose backend someone else is known to have written to.
@@ -206,7 +261,7 @@ pub fn check_deletion(replica: &Replica, namespace: &str, name: &str) -> Result<
 pub fn describe(state: &StateMachine, stack: StackId) -> Option<v1::Publication> {
     let progress = progress(state, stack)?;
     let row = state.stack(stack)?.row;
-    let blocked = Some(lock_version(row)).filter(|version| *version == progress.version);
+    let blocked = blocking_outcome(state, stack).map(|_| progress.version.clone());
     let version = blocked.or_else(|| settled_version(state, stack));
     let (status, problem) = match (version, progress.outcome()) {
         _ if row.abandoning || !row.options.publishes_state => ("pending", ""),
@@ -230,14 +285,16 @@ pub fn describe(state: &StateMachine, stack: StackId) -> Option<v1::Publication>
     })
 }
 
-/// Returns the warning for a plan that would leave an earlier failure to publish in place.
+/// Returns the warning for a plan that would leave an earlier failure to publish in place. A plan
+/// succeeds only if it ends a conflict.
 pub(super) fn warning(
     state: &StateMachine,
     stack: StackId,
     destination: &Destination,
 ) -> Option<v1::Problem> {
     let progress = progress(state, stack)?;
-    (has_failed(&progress) && progress.generation == destination.generation).then(|| v1::Problem {
+    let is_current = progress.generation == destination.generation;
+    (is_current && progress.outcome() == Outcome::Failed).then(|| v1::Problem {
         severity: "warning".to_owned(),
         message: format!(
             "the state is not published to {}: {}",

@@ -68,11 +68,10 @@ impl Scheduler {
         }
     }
 
-    /// Skips every stack for which `gate` is closed, or whose backend the `leadership` has yet
-    /// to lock.
-    pub(super) fn set_gate(&mut self, gate: Option<StackGate>, leadership: u64) {
+    /// Skips every stack for which `gate` is closed, or whose backend this leader has yet to lock.
+    pub(super) fn set_gate(&mut self, gate: Option<StackGate>, leadership_nonce: u64) {
         self.selector.gate = gate;
-        self.selector.leadership = leadership;
+        self.selector.leadership_nonce = leadership_nonce;
     }
 
     /// Registers a type declared by a worker.

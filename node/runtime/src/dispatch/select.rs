@@ -20,13 +20,14 @@ use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{AssignItem, AssignWork};
 use anneal_statemachine::id::{EngineRef, StackId, Text};
 use anneal_statemachine::view::{Work, WorkView};
+use anneal_store::publication::awaits_backend_lock;
 
 use self::policy::TurnPolicy;
 use self::profile::{TypeProfile, type_profile};
 use super::bulk::BulkMode;
 pub use super::candidate::Candidate;
 use super::candidate::Candidates;
-use super::gate::{StackGate, awaits_backend_lock};
+use super::gate::StackGate;
 use super::load::{EngineLoads, LoadKind};
 use super::overdue::OverdueQueue;
 use super::rate::RateLimits;
@@ -94,8 +95,7 @@ pub struct Selector {
     scoped_names: HashMap<Text, BTreeSet<Text>>,
     truncated: bool,
     pub(super) gate: Option<StackGate>,
-    /// The nonce of this member's leadership.
-    pub(super) leadership: u64,
+    pub(super) leadership_nonce: u64,
 }
 
 /// The inputs of one scheduling pass.
@@ -129,7 +129,7 @@ impl Selector {
             scoped_names: HashMap::new(),
             truncated: false,
             gate: None,
-            leadership: 0,
+            leadership_nonce: 0,
         }
     }
 
@@ -358,7 +358,7 @@ impl Selector {
         batch: &mut Batch,
     ) -> bool {
         let is_open = self.gate.as_ref().is_none_or(|gate| gate.is_open(stack))
-            && !awaits_backend_lock(ctx.machine, stack, self.leadership);
+            && !awaits_backend_lock(ctx.machine, stack, self.leadership_nonce);
         if !is_open || !self.has_capacity_for_stack(ctx, stack, batch) {
             return false;
         }

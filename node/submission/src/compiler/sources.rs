@@ -7,6 +7,7 @@ use anneal_definition::{
     source_stack::{BACKEND, SourceStack, is_record},
 };
 use anneal_proto::v1;
+use anneal_store::publication::PublishedRevision;
 
 use crate::error::SubmitError;
 
@@ -29,7 +30,8 @@ pub trait OutputReader: Send + Sync {
     ///
     /// # Errors
     ///
-    /// Returns a message if several stacks match, or if the stack cannot be read.
+    /// Returns a message if several stacks match, if the stack cannot be read, or if someone else
+    /// is known to have written to the stack's Terraform backend.
     fn read(
         &self,
         header: &v1::SubmitHeader,
@@ -42,6 +44,10 @@ pub trait OutputReader: Send + Sync {
     /// Returns whether any stack, even one that the caller may not view, imported the Terraform
     /// state with this fingerprint.
     fn is_imported(&self, fingerprint: &str) -> bool;
+
+    /// Returns whether a state may lack changes that its stack made after `published`, even if the
+    /// caller may not view the stack.
+    fn is_outdated(&self, published: PublishedRevision<'_>) -> bool;
 }
 
 /// Where a compilation gets the values of other stacks' outputs from.

@@ -5,7 +5,7 @@
 use std::collections::HashSet;
 
 use anneal_planner::configuration::publication;
-use anneal_proto::{codes, v1};
+use anneal_proto::{codes, stored::v1::publication::Outcome, v1};
 use anneal_statemachine::{
     StateMachine,
     id::{InstanceId, ResourceId, RetrySubject, StackId, Text},
@@ -48,11 +48,6 @@ pub(crate) fn status_reason(
         reasons.push(approvals_pending(view));
     }
     reasons.extend(failed_deletion(state, view.id).map(|failed| failed.message(None)));
-    let has_failed = publication::progress(state, view.id)
-        .is_some_and(|progress| publication::has_failed(&progress));
-    let is_unpublished = has_failed
-        || publication::blocking_outcome(state, view.id).is_some()
-        || super::is_deletion_unpublished(state, view.id);
     if let Some(host) = view.lost_host {
         reasons.push(Message::HostUnavailable { host: host.clone() });
     }
@@ -69,11 +64,21 @@ pub(crate) fn status_reason(
             count: view.drifted as u64,
         });
     }
-    if is_unpublished {
-        let stack = view.row.name.clone();
-        reasons.push(Message::StateNotPublished { stack });
-    }
+    reasons.extend(publication_problem(state, view));
     reasons.iter().map(coded).collect()
+}
+
+fn publication_problem(state: &StateMachine, view: &StackView<'_>) -> Option<Message> {
+    if !view.row.options.publishes_state || view.row.abandoning {
+        return None;
+    }
+    let stack = view.row.name.clone();
+    if publication::blocking_outcome(state, view.id) == Some(Outcome::Locked) {
+        return Some(Message::WaitingForBackendLock { stack });
+    }
+    let is_unpublished = publication::has_failed(&publication::progress(state, view.id)?)
+        || super::is_deletion_unpublished(state, view.id);
+    is_unpublished.then_some(Message::StateNotPublished { stack })
 }
 
 /// Builds the message that tells the operator how to approve the stack's pending actions.

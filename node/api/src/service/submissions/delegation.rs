@@ -134,7 +134,11 @@ impl Api {
             let send = move |channel, request| request_plan(channel, request, delegation);
             let member = (*member, address.as_str());
             match call_member_without_timeout(&self.replica, member, chunks(received), send).await {
-                Ok(items) => return Ok(items.into_inner()),
+                Ok(items) => {
+                    // The plan may have found a conflict resolved, which only the leader can record.
+                    (record.iter()).for_each(|record| record.request_retry(is_apply));
+                    return Ok(items.into_inner());
+                }
                 Err(error) if is_from_member(&error) => {
                     // The plan may have found a conflict, which only the leader can record.
                     record.iter().for_each(PublicationRecord::request_attempt);
