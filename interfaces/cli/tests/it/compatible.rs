@@ -195,6 +195,15 @@ fn a_remote_backend_needs_a_lasting_state() {
     );
     let moved = "init -migrate-state -backend-config=schema_name=other";
     expect(estate.run(moved, ""), 1, "cannot migrate");
+
+    // The directory now selects another backend, whose stack would create every object again.
+    let run = |arguments| finish(estate.spawn_with_state_directory(arguments));
+    for arguments in ["init", "apply -auto-approve -start-empty", "plan"] {
+        expect(run(arguments), 1, "Backend configuration changed");
+    }
+    let confirmed = "init -reconfigure -backend-config=schema_name=other";
+    expect(run(confirmed), 0, "successfully initialized");
+    expect(run("plan -start-empty"), 0, "");
 }
 
 #[test]
