@@ -113,10 +113,16 @@ def switch(lab: Lab) -> None:
     lab.create_bucket()
     lab.start_cluster(1)
     with_opentofu = ("--all", "--tf-path", lab.tofu, "--")
-    terragrunt(lab, staging, *with_opentofu, "apply")
+    terragrunt(lab, staging, "--filter", "!./app", *with_opentofu, "apply")
 
     terragrunt(lab, staging / "subnets", "--", "apply", "-auto-approve", *SWITCH)
     expect(len(lab.query("stack", "list")), 1, "stacks after the first unit's switch")
+    # `app` was never applied, so it has nothing to import.
+    refusal = terragrunt(lab, staging, "--all", "--", "apply", *SWITCH, codes=(1,))
+    expect_text(refusal, "--start-empty instead of --import-state")
+    expect(calls(lab, "Create")["NetworkInterface"], 0, "creates of an import")
+    start = ("apply", "-auto-approve", "-start-empty", "-publish-state")
+    terragrunt(lab, staging / "app", "--", *start)
     terragrunt(lab, staging, "--all", "--", "apply", *SWITCH)
     expect(len(lab.query("stack", "list")), 3, "stacks")
     terragrunt(lab, staging, "--all", "--", "plan", "-detailed-exitcode")
