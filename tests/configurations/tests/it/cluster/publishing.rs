@@ -279,9 +279,19 @@ fn published_state_is_imported_only_after_its_stack_was_abandoned() {
     project.ok(&["apply", "--yes", "--tag", "blue"]);
     backend.stored().state["serial"] = 2.into();
     assert!(project.fails(&["tofu", "plan"]).contains("serial 1, now 2"));
+    assert!(
+        project
+            .fails(&["destroy", "--yes"])
+            .contains("serial 1, now 2")
+    );
     backend.stored().state["serial"] = 1.into();
     project.ok(&["apply", "--yes", "--publish-state"]);
-    project.ok(&["apply", "--yes", "--publish-state=false"]);
+    // Terraform drops the publisher's name when it writes.
+    let opt_out = ["apply", "--yes", "--publish-state=false"];
+    let publisher = backend.stored().state["anneal_publisher"].take();
+    assert!(project.fails(&opt_out).contains("was written after stack"));
+    backend.stored().state["anneal_publisher"] = publisher;
+    project.ok(&opt_out);
     project.ok(&import);
     project.destroy();
     assert!(project.fails(&import).contains("which was destroyed"));
