@@ -312,6 +312,8 @@ fn listed(size: usize, has_user: bool) -> String {
                 "min_size": 0, "max_size": 9999, "desired_capacity": size,
                 "resource": { "type": "other.yaml" },
             } },
+            // A signal compiles the stored files, so the template must use every submitted file.
+            "files": { "type": "outer.yaml" },
             "grow": { "type": "OS::Heat::ScalingPolicy", "properties": {
                 "auto_scaling_group_id": { "get_resource": "scaling" },
                 "adjustment_type": "change_in_capacity", "scaling_adjustment": 1,
@@ -338,7 +340,7 @@ fn resizing_a_listed_group_redefines_a_single_page() {
         let definitions = difference.set.iter().flat_map(|it| &it.definition);
         let edges = definitions.map(|it| it.references.len() + it.depends_on.len());
         assert!(edges.sum::<usize>() < 2 * 64 + 20);
-        assert!(stack.rows_read < 2 * 64 + 20 + PAGE, "{}", stack.rows_read);
+        assert!(stack.rows_read < 3 * 64 + PAGE, "{}", stack.rows_read);
         stack.store.apply(difference);
     };
     let added = "scaling/383/only scaling/383 scaling//page5 scaling";
