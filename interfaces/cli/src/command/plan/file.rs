@@ -218,7 +218,11 @@ impl SavedPlan {
                 replace: options.replace.clone(),
                 ..Default::default()
             },
-            adopted: adopted(plan),
+            adopted: if options.submit.adopt {
+                adopted(plan)
+            } else {
+                Vec::new()
+            },
             template: Some((&submission.document).into()),
             environments: submission.environments.iter().map(Into::into).collect(),
             files: submission.files.iter().map(Into::into).collect(),
