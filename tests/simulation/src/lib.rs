@@ -13,6 +13,7 @@ pub mod config;
 pub mod consent;
 pub mod coverage;
 pub mod dispatcher;
+pub mod edges;
 pub mod engines;
 pub mod harness;
 pub mod incremental;

@@ -45,8 +45,9 @@ use super::transitions::check_entry;
 use super::users::{ExpectedDeclaration, Users};
 use super::world::{Call, World};
 use crate::dispatcher::SimDispatcher;
+use crate::edges::join_edges;
 use crate::permits::PermitOracle;
-use crate::reference::{ReferenceModel, Rows, apply_row_changes, join_edges};
+use crate::reference::{ReferenceModel, Rows, apply_row_changes};
 use crate::sim::dispatch::DispatcherState;
 
 /// A running simulation.

@@ -5,7 +5,6 @@
 //! state machine's queries, and uses only the row types and digest functions.
 
 mod cascade;
-mod edges;
 mod holds;
 mod obstacles;
 mod order;
@@ -23,7 +22,6 @@ use anneal_statemachine::row::{
     RetryRow, Role, RowChange, RowKey, RowValue, SignalWaitRow, StackRow, UnsettleCursor,
 };
 
-pub use edges::join_edges;
 pub use queries::ExpectedStatus;
 
 /// All persisted rows of a state machine.

@@ -7,9 +7,9 @@ use anneal_statemachine::id::InstanceId;
 use anneal_statemachine::level::Feature;
 use anneal_statemachine::row::{Action, EdgePage, RowKey, RowValue};
 
-use super::Rows;
 use crate::coverage::Coverage;
 use crate::invariants::{Violation, violated};
+use crate::reference::Rows;
 
 const INVARIANT: &str = "a dependency list is stored once, and only while its owner exists";
 
