@@ -62,7 +62,7 @@ pub(crate) fn effective_grant(state: &State, id: ResourceId, index: u64) -> Opti
         grant = Some(after_automatic_change(state, id, grant, index));
     }
     if has_changed(Origin::Submission) {
-        let extended = after_submission(state, id, grant, index);
+        let extended = after_submitted_dependency(state, id, grant, index);
         let unused = grant.map_or(ActionSet::NONE, Grant::actions) | ActionSet::UPDATE;
         let has_failed = current.is_some_and(is_failed_create);
         grant = Some(if has_failed {
@@ -105,6 +105,26 @@ pub(crate) fn after_drift(before: Option<Grant>, index: u64) -> Grant {
             Grant::new(GrantSource::Repair, actions, index)
         }
         source => Grant::new(source.unwrap_or(GrantSource::Repair), actions, index),
+    }
+}
+
+/// Extends `before` for a user's change to one of the resource's dependencies.
+///
+/// That change may be older than a rollback, and finish after it. A replacement could then be the
+/// work of the rollback, so a resource that the rollback affects inherits no permit to replace.
+pub(crate) fn after_submitted_dependency(
+    state: &State,
+    id: ResourceId,
+    before: Option<Grant>,
+    index: u64,
+) -> Grant {
+    match before.filter(|grant| grant.source() == GrantSource::Rollback && grant.is_pending()) {
+        Some(rollback) => {
+            let actions = rollback.actions() | ActionSet::CREATE | ActionSet::UPDATE;
+            let grant = Grant::new(GrantSource::Rollback, actions, index);
+            after_automatic_change(state, id, Some(grant), index)
+        }
+        None => after_submission(state, id, before, index),
     }
 }
 

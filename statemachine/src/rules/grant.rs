@@ -11,8 +11,8 @@ use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::HoldReason;
 use crate::permit::inherit::{
-    after_automatic_change, after_drift, after_submission, effective_grant, is_pending_repair,
-    pending_grant, undoable,
+    after_automatic_change, after_drift, after_submission, after_submitted_dependency,
+    effective_grant, is_pending_repair, pending_grant, undoable,
 };
 use crate::permit::{
     GrantUpdate, allows, includes_successor, is_failed_create, live_grant, needs_grant,
@@ -318,7 +318,9 @@ fn inherit_cascade_grant(context: &mut ApplyContext<'_>, id: InstanceId) {
     let source = cascade_source(state, id).and_then(|it| effective_grant(state, it, 1));
     let before = effective_grant(state, owner, context.index);
     let after = match source.map(Grant::source) {
-        Some(GrantSource::Submission) => after_submission(state, owner, before, context.index),
+        Some(GrantSource::Submission) => {
+            after_submitted_dependency(state, owner, before, context.index)
+        }
         Some(GrantSource::Repair | GrantSource::Rollback) => {
             after_automatic_change(state, owner, before, context.index)
         }
@@ -377,12 +379,16 @@ fn finish_grant(context: &mut ApplyContext<'_>, id: ResourceId, through: u64) {
     if context.loading || context.state.resource(id).fallback().is_some() {
         return;
     }
+    // A newer grant belongs to a later request. Inheriting below would backdate it to `through`.
+    if live_grant(context.state, id).is_some_and(|grant| grant.index() > through) {
+        return;
+    }
     let Some(grant) = effective_grant(context.state, id, through) else {
         return;
     };
     // A submission's grant for a stateless resource permits nothing, so avoid rewriting the row.
     let matters = grant.source() != GrantSource::Submission || needs_grant(context.state, id);
-    if matters && grant.is_pending() && grant.index() <= through {
+    if matters && grant.is_pending() {
         let is_kept = grant.source() == GrantSource::Plan && grant.allows(ActionSet::DELETE);
         let actions = ActionSet::DELETE.when(is_kept);
         set_grant(

@@ -244,7 +244,9 @@ impl InstanceCheck<'_> {
         }
         // One entry can put a deposed instance back into use and replace it again.
         let is_replaced = matches!(new.role, Role::Deposed { since, .. } if since == self.index);
-        if old.delete_begun || !(is_replaced || (old.role == Role::Current && is_deleted)) {
+        // One entry can also undo a declined deletion, and then replace the instance.
+        let is_still_deleting = old.delete_begun && new.delete_begun;
+        if is_still_deleting || !(is_replaced || (old.role == Role::Current && is_deleted)) {
             return Ok(());
         }
         let is_shielded = |model: &ReferenceModel, id| {
@@ -295,10 +297,16 @@ impl InstanceCheck<'_> {
         let is_unneeded = before.is_obsolete(self.id)
             || !after.is_desired(old.resource)
             || !after.needs_permit(old.resource);
+        // Objects of different types may have equal ids.
+        let type_of = |row: &InstanceRow| {
+            (before.definition(row.definition)).map(|definition| definition.type_name.clone())
+        };
         let is_tracked_elsewhere = old.physical_id.is_some()
-            && reports(self.entry)
-                .iter()
-                .any(|item| item.result.physical_id() == old.physical_id.as_ref());
+            && reports(self.entry).iter().any(|item| {
+                let reporter = before.instances.get(&item.instance);
+                item.result.physical_id() == old.physical_id.as_ref()
+                    && reporter.is_none_or(|row| type_of(row) == type_of(old))
+            });
         if !old.seen_present
             || is_released
             || is_host_lost

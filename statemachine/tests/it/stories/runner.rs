@@ -138,6 +138,12 @@ impl ScenarioRunner {
                     failed: Some(failed),
                 })
             }
+            "rollback_to" => self.change(Change::Rollback {
+                base: self.revision(),
+                to: Revision(words[1].parse().expect("the revision should be a number")),
+                difference: difference(&words[2..]),
+                failed: None,
+            }),
             "namespace" => {
                 self.namespace = words[1].to_owned();
                 self.stack = self.machine.stack_named(&self.namespace, "demo");
