@@ -27,7 +27,8 @@ pub(crate) fn cascade_source(state: &State, id: InstanceId) -> Option<ResourceId
     if early_deletes.is_empty() || !is_idle_or_deleting(row) || !requires_replacement(state, id) {
         return None;
     }
-    if state.deferral(id).is_some() {
+    let is_kept_by_plan = state.is_left_alone(id) && state.wanted_unless_cascaded(id);
+    if is_kept_by_plan || state.deferral(id).is_some() {
         return None;
     }
     let owner_of = |required: InstanceId| state.instance(required).row.resource;

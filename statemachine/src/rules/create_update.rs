@@ -72,10 +72,15 @@ pub(crate) fn apply_readiness(
 }
 
 /// Returns the obsolete instance that is still using the name this resource needs, if any.
+///
+/// Ignores an instance that was set aside as missing. Its object is never deleted, so waiting for
+/// that deletion would not end.
 pub(crate) fn obsolete_name_holder(state: &State, id: ResourceId) -> Option<InstanceId> {
     let holder = state.resource(id).retry_state.as_ref()?.holder?;
     let instance = state.instances.get(&holder)?;
-    (instance.unwanted || state.is_deletion_postponed(holder)).then_some(holder)
+    let is_set_aside = !instance.row.is_current() && instance.row.consent.is_missing;
+    let is_obsolete = instance.unwanted || state.is_deletion_postponed(holder);
+    (is_obsolete && !is_set_aside).then_some(holder)
 }
 
 /// Returns the reason to wait if the current instance has a running action or must be probed first.

@@ -176,6 +176,24 @@ impl ApplyContext<'_> {
         self.enqueue_all(owners);
     }
 
+    /// Re-evaluates a stack's pending deletions after its options have changed, because the new
+    /// options may hold them.
+    ///
+    /// This cannot be left to a queued review. A member that restarts in the meantime would derive
+    /// the holds from the new options, and so disagree with the other members.
+    pub(crate) fn wake_unwanted(&mut self, stack: StackId) {
+        let state = &*self.state;
+        let stack = state.stack(stack);
+        if stack.unwanted == 0 {
+            return;
+        }
+        let is_unwanted = |instance| state.instance(instance).unwanted;
+        let resources = stack.names.values().copied();
+        let owners = resources.filter(|id| state.instances_of(*id).any(is_unwanted));
+        let owners: Vec<_> = owners.collect();
+        self.enqueue_all(owners);
+    }
+
     /// Cancels an unapproved replacement if the resource's desired state has changed in the
     /// meantime. The new desired state may not need a replacement.
     pub(crate) fn release_outdated_hold(&mut self, id: ResourceId) {

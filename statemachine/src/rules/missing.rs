@@ -40,6 +40,7 @@ impl ApplyContext<'_> {
             row.drift = None;
             row.consent.extras.edit(|extras| extras.is_missing = true);
         });
+        self.wake_blocked(id);
         self.depose(permit, false);
         true
     }
@@ -123,6 +124,7 @@ impl ApplyContext<'_> {
             ));
         }
         self.set_role(id, Role::Current);
+        self.wake_blocked(id);
         self.update_grants(GrantUpdate::Restored(owner));
         self.edit(id, |row| {
             row.drift = Some(ReportedDrift::Vanished);

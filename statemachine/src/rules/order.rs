@@ -48,6 +48,7 @@ pub(crate) fn is_deleted_first(state: &State, id: InstanceId) -> bool {
         row.drift == Some(ReportedDrift::Replaced)
             && row.fingerprint.is_none()
             && !is_irreplaceable(state, row.resource)
+            && !state.is_left_alone(id)
     };
     deletion_step(state, id).is_some_and(|(_, is_first)| is_first)
         && (!state.wanted_unless_cascaded(id) || is_replaced())

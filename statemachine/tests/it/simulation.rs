@@ -244,6 +244,52 @@ fn deferred_instances_preserve_invariants() {
     assert_eq!(coverage.missing(&required), Vec::<&str>::new());
 }
 
+/// Returns the settings of a run in which each log entry applies only one queued change.
+fn with_long_queues(seed: u64) -> Config {
+    let config = Config::from_seed(seed).up_to_newest_level();
+    let config = match seed % 4 {
+        0 => config.with_consent(seed),
+        1 => config.with_calls_that_outlive_engines(seed),
+        2 => config.with_dictated_actions(seed),
+        _ => config,
+    };
+    Config {
+        per_entry: 1,
+        max_stack_size: 7,
+        ..config.with_replace_only_providers(seed)
+    }
+}
+
+fn assert_seeds_pass(seeds: &[u64], make_config: fn(u64) -> Config) {
+    for &seed in seeds {
+        if let Err(trace) = harness::check_seed(seed, &make_config(seed), random_leader) {
+            panic!("{trace}");
+        }
+    }
+}
+
+#[test]
+fn long_queues_preserve_invariants() {
+    harness::check_seeds(DEFAULT_SEEDS / 40, with_long_queues, random_leader);
+}
+
+#[test]
+fn protection_holds_deletions_while_changes_are_queued() {
+    assert_seeds_pass(&[1_469, 1_923, 2_396], with_long_queues);
+}
+
+#[test]
+fn skipped_instance_is_not_deleted_early() {
+    assert_seeds_pass(&[54], with_long_queues);
+    let make_config = |seed| Config::from_seed(seed).with_deferred_instances(seed);
+    assert_seeds_pass(&[302, 398, 730], make_config);
+}
+
+#[test]
+fn create_does_not_wait_for_deletion_of_missing_name_holder() {
+    assert_seeds_pass(&[2_088], with_long_queues);
+}
+
 #[test]
 fn calls_that_outlive_engines_preserve_invariants() {
     let make_config = |seed| Config::from_seed(seed).with_calls_that_outlive_engines(seed);

@@ -77,6 +77,7 @@ impl ApplyContext<'_> {
                 self.wake_cascades(id);
             }
             if has_changed && self.state.has(Feature::Permits) && !self.state.stack(id).converged {
+                self.wake_unwanted(id);
                 self.review_resources(id, 0);
             }
             self.wake_held(id);

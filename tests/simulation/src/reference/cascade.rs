@@ -57,6 +57,11 @@ impl ReferenceModel<'_> {
         if self.is_never_deleted(instance) || self.is_never_deleted(upstream) {
             return false;
         }
+        let is_in_use =
+            row.role == Role::Current && self.is_desired(row.resource) && !row.delete_begun;
+        if is_in_use && self.is_left_alone(instance) {
+            return false;
+        }
         // If `instance` is certain to be deleted anyway, delete it before `upstream`. A deletion
         // that has begun counts as certain, except during its first attempt, which the engine may
         // still decline.

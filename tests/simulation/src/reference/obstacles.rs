@@ -111,7 +111,9 @@ impl ReferenceModel<'_> {
     /// for deletion, returns that instance.
     pub fn obsolete_name_holder(&self, resource: ResourceId) -> Option<InstanceId> {
         let holder = self.retry_state(RetrySubject::Resource(resource))?.holder?;
-        (self.instances.contains_key(&holder) && self.is_obsolete(holder)).then_some(holder)
+        let row = self.instances.get(&holder)?;
+        let is_set_aside = row.role != Role::Current && row.consent.is_missing;
+        (self.is_obsolete(holder) && !is_set_aside).then_some(holder)
     }
 
     pub fn apply_obstacle_of_instance(&self, current: InstanceId) -> Option<Obstacle> {

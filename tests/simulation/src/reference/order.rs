@@ -54,6 +54,7 @@ impl<'a> ReferenceModel<'a> {
         }
         let is_replaced = row.drift == Some(ReportedDrift::Replaced)
             && row.fingerprint.is_none()
+            && !self.is_left_alone(instance)
             && !self.is_protected(row.resource)
             && !self.policy(row.resource).restricted.replace;
         is_replaced
