@@ -35,8 +35,8 @@ use self::excerpt::{ExcerptResources, omitted_in_moved};
 use self::fold::{Folder, Neighbour, Neighbours, Scope, Uses};
 use self::inputs::{add_parameters, environment};
 use self::nested::{
-    Deployed, ExpandedResources, InspectionTarget, MEMBER_PREFIX, NestingLevel, Pages,
-    SizeEstimator, former_names, join, keep_processed_signals,
+    Deployed, ExpandedResources, InspectionTarget, MEMBER_PREFIX, NestingLevel, SizeEstimator,
+    former_names, join, keep_processed_signals,
 };
 use self::resource::{Outline, ResourceCompiler, ResourceKind, StackContext};
 use self::root::RootTemplate;
@@ -195,14 +195,12 @@ fn compile_into(
     };
     let missing = match target {
         None => {
-            let pages = expanded.add_pages(&outputs, blocks);
             let readers = providers.secret_readers();
             let readers = readers.map(|readers| [&outputs[..], &[readers]].concat());
             let readers = readers.as_deref().unwrap_or(&outputs);
             let mut missing = join(
                 &mut expanded.resources,
                 &expanded.composites,
-                &pages,
                 readers,
                 blocks,
             );
@@ -219,7 +217,6 @@ fn compile_into(
             join(
                 &mut expanded.resources,
                 &expanded.composites,
-                &Pages::default(),
                 &target.extend_outputs(&outputs),
                 blocks,
             );

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use anneal_definition::nested::{MemberHealth, is_page};
+use anneal_definition::nested::MemberHealth;
 use anneal_statemachine::{
     StateMachine,
     event::EventKind,
@@ -145,10 +145,6 @@ impl Activity for StackActivity<'_> {
         }
         let mut has_work = false;
         each_inside(self.replica, self.stack, group, |state, name| {
-            // A page also waits for members that have failed.
-            if is_page(name) {
-                return;
-            }
             let id = state.resource_named(self.stack, name);
             let phase = id.and_then(|id| state.resource_brief(id)?.phase);
             has_work |= matches!(

@@ -65,10 +65,6 @@ pub const RESOLVER_SUFFIX: &str = "//known";
 /// members that were removed from the group.
 pub const ROLLOUT_SUFFIX: &str = "//rollout";
 
-/// Separates the path of a large group from the number of a *page*, as in `group//page3`. A page is
-/// a generated resource that collects the attributes of a range of members.
-pub const PAGE_INFIX: &str = "//page";
-
 /// Marks a group member that a rolling update added. The marker is a key in the source text that is
 /// stored for the member.
 pub const ADDED_BY_ROLLOUT: &str = "added_by_rollout";
@@ -104,12 +100,6 @@ pub const RESOLVED_ATTRIBUTE: &str = "known";
 /// Returns whether `name` is the path of a resource inside a nested template or group.
 pub fn is_nested(name: &str) -> bool {
     name.contains('/')
-}
-
-/// Returns whether `name` is a page of a large group (see [`PAGE_INFIX`]).
-pub fn is_page(name: &str) -> bool {
-    let stem = name.trim_end_matches(|digit: char| digit.is_ascii_digit());
-    stem.ends_with(PAGE_INFIX)
 }
 
 /// Returns whether a hidden parameter holds the stack's internal bookkeeping, as opposed to a

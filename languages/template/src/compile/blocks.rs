@@ -38,7 +38,7 @@ use anneal_definition::{Budget, CompileIndex, Incremental, Input, Problems};
 use self::digest::Seed;
 pub(crate) use self::digest::{Digest, Hasher};
 use self::finish::Stale;
-pub(crate) use self::index::{BlockId, Expansion, member_number, member_run};
+pub(crate) use self::index::{BlockId, Expansion, member_run};
 use self::index::{BlockIndex, BlockMap, Summary};
 pub(crate) use self::passes::Requests;
 pub(crate) use self::top_level::Selection;
@@ -124,7 +124,7 @@ pub(crate) struct Blocks {
     list: Vec<Block>,
     /// Maps each block id to the block's index in `list`.
     by_id: BlockMap<usize>,
-    /// Number of resources that are omitted or in skipped blocks, without pages.
+    /// Number of resources that are omitted or in skipped blocks.
     skipped_resources: usize,
 }
 
@@ -242,7 +242,7 @@ impl Blocks {
         if !is_reusable {
             return None;
         }
-        self.skipped_resources += expansion.resources;
+        self.skipped_resources += summary.resources.len();
         self.push(id.clone(), Arc::clone(summary), None);
         self.list.last().map(|block| &block.summary.expansion)
     }

@@ -270,8 +270,7 @@ fn ordinary_resources_pay_for_themselves() {
     let outputs = json!({ "ids": { "value": { "get_attr": ["g", "id"] } } });
     let root = template(json!({ "resources": { "g": members }, "outputs": outputs }));
     let nested = compiled(&[("a.yaml", root), ("m.yaml", member)], &limits).unwrap();
-    let pages = 3_000_usize.div_ceil(64);
-    assert_eq!(nested.resources.len(), 6_001 + pages);
+    assert_eq!(nested.resources.len(), 6_001);
     let flat = resources(numbered(3_000, |n| holding(json!([n, "a", "b", "c"]))));
     compiled(&[("a.yaml", flat)], &limits).unwrap();
 }

@@ -3,7 +3,6 @@
 //!
 //! Nested templates and groups appear as entries even if they have no resource row of their own.
 
-use anneal_definition::nested::is_page;
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
@@ -276,13 +275,12 @@ fn next_entries(
 
 fn summarize_nested(state: &StateMachine, stack: StackId, name: &str) -> Option<NestedSummary> {
     let path = Text::from(format!("{name}/"));
-    // The pages of a large group sort before its members, and would crowd them out of the sample.
     let resources = state
         .resources_after(stack, Some(&path))
-        .filter_map(|id| state.resource(id))
-        .take_while(|resource| resource.name.starts_with(&*path))
-        .filter(|resource| !is_page(resource.name))
         .take(MAX_NESTED_SCANNED);
+    let resources = resources
+        .filter_map(|id| state.resource(id))
+        .take_while(|resource| resource.name.starts_with(&*path));
     let mut found: Option<NestedSummary> = None;
     let mut is_any_running = false;
     for resource in resources {

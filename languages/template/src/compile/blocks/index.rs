@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use anneal_definition::nested::PAGE_INFIX;
 use anneal_definition::value::Value;
 use anneal_definition::{CompileIndex, CustomCheck, Reference};
 
@@ -22,22 +21,11 @@ const NAME_BYTES: usize = 48;
 /// Returns the *run* to which the group member `name` belongs. A run is a fixed range of
 /// `MEMBERS_PER_BLOCK` member numbers: 0 to 63 form run 0, and so on. Removing a member therefore
 /// affects no other run.
+///
+/// The member number is the start of the name, as in `7` or `7-1f0c9a2e`.
 pub(crate) fn member_run(name: &str) -> Option<u64> {
-    Some(member_number(name)? / MEMBERS_PER_BLOCK)
-}
-
-/// Returns the number at the start of a member's name, as in `7` or `7-1f0c9a2e`.
-pub(crate) fn member_number(name: &str) -> Option<u64> {
     let digits = name.bytes().take_while(u8::is_ascii_digit).count();
-    name[..digits].parse().ok()
-}
-
-/// Returns the run of a member or a page. `rest` follows the group's path and a slash.
-fn run_of(rest: &str) -> Option<u64> {
-    match rest.strip_prefix(&PAGE_INFIX[1..]) {
-        Some(run) => run.parse().ok(),
-        None => member_run(rest),
-    }
+    Some(name[..digits].parse::<u64>().ok()? / MEMBERS_PER_BLOCK)
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,13 +40,11 @@ pub(crate) struct BlockId {
 impl BlockId {
     /// Returns whether the resource `name` belongs to this block. Helper resources that the
     /// compiler generates for the template or group as a whole, such as `group//rollout`, are not
-    /// part of the block, but the page of a run is.
+    /// part of the block.
     pub(crate) fn contains(&self, name: &str) -> bool {
-        name.strip_prefix(&*self.prefix)
-            .is_some_and(|rest| match self.run {
-                Some(run) => run_of(rest) == Some(run),
-                None => !rest.starts_with('/'),
-            })
+        name.strip_prefix(&*self.prefix).is_some_and(|rest| {
+            !rest.starts_with('/') && (self.run.is_none() || self.run == member_run(rest))
+        })
     }
 }
 
@@ -86,9 +72,8 @@ impl<T> BlockMap<T> {
     pub(super) fn owner(&self, name: &str) -> Option<&T> {
         name.match_indices('/').find_map(|(at, _)| {
             let (prefix, rest) = name.split_at(at + 1);
-            let runs = self.0.get(prefix)?;
-            let of_group = run_of(rest).and_then(|run| runs.get(&Some(run)));
-            of_group.or_else(|| runs.get(&None).filter(|_| !rest.starts_with('/')))
+            let runs = self.0.get(prefix).filter(|_| !rest.starts_with('/'))?;
+            runs.get(&member_run(rest)).or_else(|| runs.get(&None))
         })
     }
 

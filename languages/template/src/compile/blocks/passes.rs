@@ -14,7 +14,6 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use anneal_definition::lookup::LookupTable;
-use anneal_definition::nested::is_page;
 use anneal_definition::order::dependency_names;
 use anneal_definition::{CompiledResource, Reference};
 
@@ -47,10 +46,8 @@ impl Requests {
         }
         // A nested template or group is compiled with only the attributes that something
         // references, so a new reference changes its definition. Other resources are unaffected.
-        // Track incoming references only for pages, and for blocks that contain a nested template
-        // or group.
-        let has_composites = |at: usize| blocks.list[at].summary.expansion.has_composites;
-        let target = target.filter(|at| has_composites(**at) || is_page(resource));
+        // Track incoming references only for blocks that contain a nested template or group.
+        let target = target.filter(|at| blocks.list[**at].summary.expansion.has_composites);
         for (block, requests) in [(source, &mut self.outgoing), (target, &mut self.incoming)] {
             if let Some(block) = block {
                 requests.entry(*block).or_default().insert(Reference {
@@ -116,32 +113,6 @@ impl Blocks {
             let outside = needed.into_iter().filter(|name| !block.id.contains(name));
             summary.needed = outside.map(str::to_owned).collect();
         }
-    }
-
-    /// Adds the page `name` to the block of its members, if any. Returns `false` if that block is
-    /// skipped. The references to the page reveal whether the skipped block has the right page.
-    pub(crate) fn add_page(&mut self, name: &str) -> bool {
-        let Some(&at) = self.by_id.owner(name) else {
-            return true;
-        };
-        if self.list[at].is_skipped() {
-            return false;
-        }
-        let resources = &mut Arc::make_mut(&mut self.list[at].summary).resources;
-        let page = ResourceSummary {
-            name: name.into(),
-            depth: 0,
-            is_final: false,
-        };
-        let place = resources.partition_point(|resource| resource.name < page.name);
-        resources.insert(place, page);
-        true
-    }
-
-    /// Yields the outside resources on which the resources in skipped blocks depend.
-    pub(crate) fn needed_by_skipped(&self) -> impl Iterator<Item = &str> {
-        let needed = skipped(&self.list).flat_map(|summary| &summary.needed);
-        needed.map(String::as_str)
     }
 
     pub(super) fn skipped_resource(&self, name: &str) -> Option<&ResourceSummary> {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use anneal_definition::body::{self, BodyExtras};
 use anneal_definition::nested::{RESOLVED_ATTRIBUTE, RESOLVER_SUFFIX, with_marks};
+use anneal_definition::order::dependency_names;
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{CompiledOutput, CompiledResource, Definition, Meta, Reference, budget};
 use anneal_template_eval::function::{self, Function};
@@ -14,9 +15,7 @@ use serde_json::Value as Json;
 
 use super::MEMBER_PREFIX;
 use super::cost::{NAME_BYTES, names_bytes, references_bytes};
-use super::final_resources::final_resources;
 use super::group::{DEPLOYMENT_ATTRIBUTES, Group, INSTANCE_LIST, member_attribute};
-use super::pages::{Pages, from_pages, group_of};
 use crate::compile::blocks::{Blocks, Requests};
 
 /// The type of the resource that represents a nested template or group as a whole, so that other
@@ -70,8 +69,6 @@ pub(super) enum CompositeContents {
         /// omitted.
         selectors: BTreeMap<String, String>,
         group: Group,
-        /// The full names of the group's pages (see `pages.rs`), if any.
-        pages: Vec<String>,
     },
     /// The nested template or group cannot be expanded yet, because a property such as `count` is
     /// not known.
@@ -86,9 +83,13 @@ struct MemberAttribute<'x> {
 }
 
 impl ExpandedComposite {
-    pub(super) fn new(contents: CompositeContents, depends_on: &BTreeSet<String>) -> Self {
+    /// Creates the expansion of an `OS::Heat::Stack` that points to an existing stack. The
+    /// expansion contains no resources. `reference` identifies the stack, and becomes the result of
+    /// `get_resource`.
+    pub(super) fn existing_stack(reference: &str, depends_on: &BTreeSet<String>) -> Self {
+        let id = (ID.to_owned(), Value::Text(reference.to_owned()));
         Self {
-            contents,
+            contents: CompositeContents::Outputs([id].into()),
             depends_on: depends_on.clone(),
             used: None,
             rejection: None,
@@ -96,17 +97,8 @@ impl ExpandedComposite {
         }
     }
 
-    /// Creates the expansion of an `OS::Heat::Stack` that points to an existing stack. The
-    /// expansion contains no resources. `reference` identifies the stack, and becomes the result of
-    /// `get_resource`.
-    pub(super) fn existing_stack(reference: &str, depends_on: &BTreeSet<String>) -> Self {
-        let id = (ID.to_owned(), Value::Text(reference.to_owned()));
-        Self::new(CompositeContents::Outputs([id].into()), depends_on)
-    }
-
     /// Returns the expression for the attribute `name` of the nested template or group at `path`.
     fn attribute(&self, path: &str, name: &str, exists: &dyn Fn(&str) -> bool) -> Value {
-        let path = group_of(path);
         if let Some(member) = name.strip_prefix(MEMBER_PREFIX) {
             let (member, attribute) = member
                 .split_once('.')
@@ -120,7 +112,7 @@ impl ExpandedComposite {
                 Some(name) => attribute_of(path, member, &MemberAttribute::plain(name)),
             };
         }
-        let (members, removed, group, pages) = match &self.contents {
+        let (members, removed, group) = match &self.contents {
             CompositeContents::Outputs(outputs) => {
                 let output = outputs.get(name);
                 let output = output.filter(|value| budget::spend_bytes(value.weight()).is_ok());
@@ -131,13 +123,9 @@ impl ExpandedComposite {
                 names,
                 removed,
                 group,
-                pages,
                 ..
-            } => (names, removed, group, pages),
+            } => (names, removed, group),
         };
-        if let Some(value) = from_pages(pages, name) {
-            return value;
-        }
         let list = |of: &dyn Fn(&String) -> Value| Value::List(members.iter().map(of).collect());
         let map = |of: &dyn Fn(&String) -> Value| {
             let entries = members.iter().map(|member| (member.clone(), of(member)));
@@ -245,7 +233,7 @@ pub(super) fn encode_attribute_path(name: &str, subpath: &[Value]) -> String {
     }
 }
 
-pub(super) fn decode_attribute_path(name: &str) -> (String, Vec<Value>) {
+fn decode_attribute_path(name: &str) -> (String, Vec<Value>) {
     let Some((name, subpath)) = name.split_once(PATH_SEPARATOR) else {
         return (name.to_owned(), Vec::new());
     };
@@ -331,7 +319,6 @@ type ReferencedAttributes<'x> = BTreeMap<&'x str, BTreeSet<Option<String>>>;
 pub(crate) fn join(
     resources: &mut [CompiledResource],
     composites: &BTreeMap<String, ExpandedComposite>,
-    pages: &Pages,
     outputs: &[CompiledOutput],
     blocks: &mut Blocks,
 ) -> Vec<(String, String)> {
@@ -346,17 +333,16 @@ pub(crate) fn join(
     };
     let exists = |name: &str| index_of(name).is_some() || blocks.is_skipped(name);
     let (referenced, requests) =
-        referenced_attributes(resources, composites, pages, outputs, blocks, &exists);
+        referenced_attributes(resources, composites, outputs, blocks, &exists);
     let mut missing = missing(&referenced, composites, &exists);
     let has_missing = !missing.is_empty();
     if has_missing && !outputs.is_empty() {
-        let (by_resources, _) =
-            referenced_attributes(resources, composites, pages, &[], blocks, &exists);
+        let (by_resources, _) = referenced_attributes(resources, composites, &[], blocks, &exists);
         missing = self::missing(&by_resources, composites, &exists);
     }
     let mut definitions = Vec::new();
     for (path, attributes) in &referenced {
-        let last = final_resources(path, resources, composites, pages, &order, blocks);
+        let last = final_resources(path, resources, composites, &order, blocks);
         let definition = definition(path, &composites[*path], attributes, last, &exists);
         let edges = references_bytes(&definition.references) + names_bytes(&definition.depends_on);
         if budget::retain(definition.body.len() + edges).is_err() {
@@ -402,7 +388,6 @@ fn missing(
 fn referenced_attributes<'x>(
     resources: &[CompiledResource],
     composites: &'x BTreeMap<String, ExpandedComposite>,
-    pages: &Pages,
     outputs: &[CompiledOutput],
     blocks: &Blocks,
     exists: &dyn Fn(&str) -> bool,
@@ -458,11 +443,44 @@ fn referenced_attributes<'x>(
         for it in sorted_references(&value) {
             request(path, &it.resource, it.attribute.as_ref(), &mut open);
         }
-        for name in composite.depends_on.iter().chain(pages.below(path)) {
-            request(path, name, None, &mut open);
-        }
+        composite
+            .depends_on
+            .iter()
+            .for_each(|name| request(path, name, None, &mut open));
     }
     (referenced, requests)
+}
+
+/// Returns the last resources to converge in the nested template or group at `path`: those with no
+/// dependents inside it. Once these have converged, so have all the others.
+fn final_resources(
+    path: &str,
+    resources: &[CompiledResource],
+    composites: &BTreeMap<String, ExpandedComposite>,
+    order: &[usize],
+    blocks: &Blocks,
+) -> Vec<String> {
+    let below = format!("{path}/");
+    let name = |at: usize| resources[at].name.as_str();
+    let first = order.partition_point(|at| name(*at) < below.as_str());
+    let within: Vec<usize> = order[first..]
+        .iter()
+        .copied()
+        .take_while(|at| name(*at).starts_with(&below))
+        .filter(|at| resources[*at].definition.is_some() && !composites.contains_key(name(*at)))
+        .collect();
+    let definitions = within
+        .iter()
+        .filter_map(|at| resources[*at].definition.as_ref());
+    let (skipped, needed) = blocks.final_and_needed(&below);
+    let needed: BTreeSet<&str> = definitions
+        .flat_map(dependency_names)
+        .chain(needed)
+        .collect();
+    let last = within.iter().map(|at| name(*at)).chain(skipped);
+    last.filter(|name| !needed.contains(name))
+        .map(str::to_owned)
+        .collect()
 }
 
 fn definition(

@@ -155,7 +155,6 @@ impl ResourceCompiler<'_, '_> {
             removed: found.removed,
             selectors: found.selectors,
             group,
-            pages: Vec::new(),
         })
     }
 

@@ -17,8 +17,6 @@ pub(super) const CHOICES: &str = "count removed member input batches settings re
 
 /// A key of a [`Model`] that adds enough resources to the root template for some to be omitted.
 pub(super) const PADDED: &str = "padded";
-/// A key of a [`Model`] that makes `group` about as large as a group must be to have pages.
-pub(super) const LARGE: &str = "large";
 
 const NONE: &str = "OS::Heat::None";
 const GROUP: &str = "OS::Heat::ResourceGroup";
@@ -73,17 +71,11 @@ impl Model {
                 null, { "max_batch_size": 2 }, { "max_batch_size": 3, "pause_time": 1 },
             ]),
         );
-        let counts = json!([7, 8, 6, 5, 9, 2, 0, { "get_attr": ["anchor", "value"] }]);
-        let mut count = self.pick("count", counts);
-        if let Some(number) = count.as_u64().filter(|_| self.0.contains_key(LARGE)) {
-            // 261 members end exactly at the end of a block.
-            count = (number + 254).into();
-        }
         let group = json!({
             "type": GROUP,
             "update_policy": { "rolling_update": batch, "batch_create": batch },
             "properties": {
-                "count": count,
+                "count": self.pick("count", json!([7, 8, 6, 5, 9, 2, 0, { "get_attr": ["anchor", "value"] }])),
                 "removal_policies": [{ "resource_list": removed }],
                 "resource_def": {
                     "type": self.pick("member", json!(["leaf.yaml", NONE, "outer.yaml", "My::Member"])),

@@ -8,7 +8,7 @@ use proptest::{collection::vec, prelude::*, sample::select};
 use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
 
-use super::model::{ANCHOR, CHOICES, FOLLOWER, LARGE, Model, PADDED};
+use super::model::{ANCHOR, CHOICES, FOLLOWER, Model, PADDED};
 use super::*;
 use crate::{
     Claim, PAGE, PreparedChange, ReceivedSubmission, SubmitError, SubmittedFile, blobs,
@@ -169,17 +169,10 @@ fn edit() -> impl Strategy<Value = (&'static str, usize, Action)> {
     )
 }
 
-/// Returns a stack whose group has pages: its members are plain resources, and only an output reads
-/// the group.
-fn paged() -> Model {
-    Model([(LARGE, 0), ("member", 1), ("output", 4)].into())
-}
-
 fn first_model() -> impl Strategy<Value = Model> {
     prop_oneof![
         4 => Just(Model::default()),
         2 => Just(Model([(PADDED, 0)].into())),
-        1 => Just(paged()),
     ]
 }
 
@@ -194,9 +187,7 @@ proptest! {
     ) {
         let mut stack = Stack { is_heat, ..Stack::for_model(&model) };
         stack.apply(|it| it.update(&model)).unwrap();
-        // A large group of nested templates is slow to compile in full.
-        let count = if model.0.contains_key(LARGE) { 8 } else { edits.len() };
-        for (choice, value, action) in edits.into_iter().take(count) {
+        for (choice, value, action) in edits {
             let mut next = model.clone();
             next.0.insert(choice, value);
             let patch = json!({ "resources": next.resources() }).to_string();
@@ -223,11 +214,6 @@ fn every_single_edit_agrees_with_a_full_compilation() {
 fn single_edits_among_omitted_resources_agree_with_a_full_compilation() {
     let choices = [(PADDED, 0), ("input", 2), ("leaf_input", 4), ("reader", 1)];
     check_single_edits(&Model(choices.into()), "count base anchor output moved");
-}
-
-#[test]
-fn single_edits_of_a_paged_group_agree_with_a_full_compilation() {
-    check_single_edits(&paged(), "count removed batches output leaf_input");
 }
 
 /// Tries each variant of `choices` on a stack that was created from `model`.
@@ -302,58 +288,6 @@ fn resize_compiles_and_compares_a_single_block() {
         assert_eq!(stack.apply(|it| it.scale(by)), Some(expected));
         assert!(stack.rows_read < block + 2 * PAGE, "{}", stack.rows_read);
     }
-}
-
-/// Returns a template with a scaling group of `size` members, whose ids are an output. If
-/// `has_user`, a resource other than the scaling policy depends on the group.
-fn listed(size: usize, has_user: bool) -> String {
-    let template = json!({
-        "heat_template_version": "2021-04-16",
-        "resources": {
-            "scaling": { "type": "OS::Heat::AutoScalingGroup", "properties": {
-                "min_size": 0, "max_size": 9999, "desired_capacity": size,
-                "resource": { "type": "other.yaml" },
-            } },
-            // A signal compiles the stored files, so the template must use every submitted file.
-            "files": { "type": "outer.yaml" },
-            "grow": { "type": "OS::Heat::ScalingPolicy", "properties": {
-                "auto_scaling_group_id": { "get_resource": "scaling" },
-                "adjustment_type": "change_in_capacity", "scaling_adjustment": 1,
-            } },
-            "user": { "type": "OS::Heat::None", "depends_on": has_user.then_some("scaling") },
-        },
-        "outputs": { "ids": { "value": { "get_attr": ["scaling", "refs"] } } },
-    });
-    template.to_string()
-}
-
-#[test]
-fn resizing_a_listed_group_redefines_a_single_page() {
-    let (mut stack, model) = (Stack::new(), Model::default());
-    let update = |it: &mut Stack, size| it.submit(v1::Verb::Up, listed(size, false), &model);
-    stack.apply(|it| update(it, 383)).unwrap();
-    // The first use of the cache reads the whole new stack.
-    assert_eq!(stack.apply(|it| update(it, 383)), Some((0, 0)));
-    let mut check = |change: &dyn Fn(&mut Stack) -> Prepared, set: &str, removed: &str| {
-        let difference = change(&mut stack).unwrap();
-        let names = Vec::from_iter(difference.set.iter().map(|it| &*it.name));
-        assert_eq!(names.join(" "), set);
-        assert_eq!(difference.remove.join(" "), removed);
-        let definitions = difference.set.iter().flat_map(|it| &it.definition);
-        let edges = definitions.map(|it| it.references.len() + it.depends_on.len());
-        assert!(edges.sum::<usize>() < 2 * 64 + 20);
-        assert!(stack.rows_read < 3 * 64 + PAGE, "{}", stack.rows_read);
-        stack.store.apply(difference);
-    };
-    let added = "scaling/383/only scaling/383 scaling//page5 scaling";
-    check(&|it| update(it, 384), added, "");
-    let added = "scaling/384/only scaling/384 scaling//page6 scaling";
-    check(&|it| it.scale(1), added, "");
-    let removed = "scaling/0 scaling/0/only";
-    check(&|it| it.scale(-1), "scaling//page0", removed);
-
-    let awaited = stack.submit(v1::Verb::Up, listed(384, true), &model);
-    assert_eq!(awaited.unwrap().remove.len(), 7, "all pages are removed");
 }
 
 #[test]
