@@ -235,7 +235,7 @@ fn cascading_replacements_preserve_invariants() {
 #[test]
 fn deferred_instances_preserve_invariants() {
     let make_config = |seed| Config::from_seed(seed).with_deferred_instances(seed);
-    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 20, make_config, random_leader);
+    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 8, make_config, random_leader);
     let required = [
         "a dependent's replacement is deferred",
         "a stored row lists a removed dependency",
@@ -288,6 +288,20 @@ fn skipped_instance_is_not_deleted_early() {
 #[test]
 fn create_does_not_wait_for_deletion_of_missing_name_holder() {
     assert_seeds_pass(&[2_088], with_long_queues);
+}
+
+#[test]
+fn rollback_inherits_no_permit_to_replace() {
+    assert_seeds_pass(&[2_337], with_long_queues);
+    let make_config = |seed| Config::from_seed(seed).with_deferred_instances(seed);
+    assert_seeds_pass(&[103], make_config);
+}
+
+#[test]
+fn permitted_replacement_includes_its_create() {
+    assert_seeds_pass(&[2_626], with_long_queues);
+    let make_config = |seed| Config::from_seed(seed).with_deferred_instances(seed);
+    assert_seeds_pass(&[1_098], make_config);
 }
 
 #[test]
