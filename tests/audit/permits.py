@@ -24,6 +24,10 @@ def for_submission(before: Desired, after: Desired, unfinished: Iterable[Permit]
             renewed.add(owner)
     permits = [Permit(Verb.DELETE, owner) for owner in sorted(renewed)]
     permits += [Permit(Verb.CREATE, owner, after[owner].settings) for owner in after if owner in renewed]
+    # If a replacement cannot be created, the deleted object is created again from its previous definition.
+    replaced = sorted(renewed & before.keys() & after.keys())
+    restorable = [owner for owner in replaced if before[owner].settings != after[owner].settings]
+    permits += [Permit(Verb.CREATE, owner, before[owner].settings) for owner in restorable]
     permits += [Permit(Verb.UPDATE, owner, after[owner].settings) for owner in after if owner in renewed | updated]
     return tuple(permits)
 

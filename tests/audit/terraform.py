@@ -54,6 +54,12 @@ class Terraform:
                 object_id = None if verb is Verb.CREATE or not before else before.get("id")
                 settings = None if verb is Verb.DELETE else Settings(after["name"], after["place"], after["value"])
                 yield Permit(verb, owner_of(entry["address"]), settings, object_id)
+        # The plan names a deposed object by its address: it is an object that the prior state lacks.
+        current = {(entry["change"]["before"] or {}).get("id") for entry in plan.get("resource_changes", [])}
+        owners = {owner_of(entry["address"]) for entry in plan.get("deposed_objects", [])}
+        for found in objects:
+            if found.owner in owners and found.id not in current:
+                yield Permit(Verb.DELETE, found.owner, object_id=found.id)
 
     def _block(self, resource: Resource, addresses: dict[str, str]) -> str:
         is_group = resource.count is not None
