@@ -43,6 +43,7 @@ pub fn encode_head(
         description: description(&head.text),
         files: head.files.iter().map(write_file).collect(),
         written: head.written.clone(),
+        modules: None,
     };
     blob(head.encode_to_vec())
 }
