@@ -53,6 +53,7 @@ impl ApplyContext<'_> {
         self.unpin_all_calls();
         self.adopt_leftover_objects();
         self.discard_reviews();
+        self.discard_scans();
         let index = self.index;
         let cluster = &mut self.state.cluster;
         cluster.last_resource = cluster.last_resource.max(index);

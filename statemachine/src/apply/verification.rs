@@ -31,4 +31,14 @@ impl ApplyContext<'_> {
         }
         Outcome::Accepted
     }
+
+    /// Forgets the successful scans of recovered state. Plans rely on these scans, but the old
+    /// cluster may have changed any object since. No scan is recorded below feature level 3.
+    pub(crate) fn discard_scans(&mut self) {
+        let stacks = self.state.stacks.iter();
+        let verified = stacks.filter(|(_, stack)| stack.row.verification.verified_ms > 0);
+        for id in Vec::from_iter(verified.map(|(id, _)| *id)) {
+            self.edit_stack(id).verification.verified_ms = 0;
+        }
+    }
 }

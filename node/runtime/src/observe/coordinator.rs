@@ -83,7 +83,8 @@ struct ActiveCheck {
     stack: StackId,
     mode: CheckMode,
     started_ms: u64,
-    /// Whether an object was left out because it is changing or has failed.
+    /// Whether an object was left out because it is changing or has failed, or has drift that this
+    /// check does not commit.
     is_partial: bool,
     cursor: Option<Text>,
     listed: bool,
@@ -481,9 +482,7 @@ impl DriftCoordinator {
             Found::Same(_) => note(&mut |report| report.read += 1),
             Found::PassedOver(_) => note(&mut |_| {}),
             Found::Failed(failed) => {
-                // Plans skip refreshing objects after a recent drift scan. That is unsafe now that
-                // an object could not be read, so forget the stack's last scan time.
-                self.freshness.remove(pending.stack);
+                self.freshness.fail(pending.stack);
                 anneal_telemetry::debug!(resource = %pending.resource, reason = failed.reason, "refresh failed");
                 note(&mut |report| {
                     report.failures.push(ReadFailure {
@@ -504,6 +503,8 @@ impl DriftCoordinator {
                 });
                 if commits {
                     self.queue_difference(&pending, item);
+                } else if let Some(check) = pending.check.and_then(|id| self.checks.get_mut(&id)) {
+                    check.is_partial = true;
                 }
             }
         }

@@ -173,15 +173,6 @@ impl Observer {
         self.request(stack, CheckMode::ReportOnly).await
     }
 
-    /// Returns how recent the leader's knowledge of the stack's objects is, as a Unix time in
-    /// milliseconds.
-    ///
-    /// This is the start of the last complete drift scan by this leader. For a new stack, it is the
-    /// time at which this leader saw the stack being created.
-    pub fn observed_ms(&self, stack: StackId) -> Option<u64> {
-        self.freshness.observed_ms(stack)
-    }
-
     async fn request(&self, stack: StackId, mode: CheckMode) -> Result<DriftReport, CheckError> {
         let (reply, receiver) = oneshot::channel();
         let request = CheckRequest { stack, mode, reply };
@@ -191,6 +182,15 @@ impl Observer {
         })?;
         receiver.await.map_err(|_| CheckError::LeadershipLost)
     }
+}
+
+/// Returns how recent the leader's knowledge of the stack's objects is, as a Unix time in
+/// milliseconds: the start of the last complete drift check, or else the stack's creation.
+///
+/// Must be called on the leader. `observer` is `None` until its drift detection has started.
+pub fn observed_ms(replica: &Replica, observer: Option<&Observer>, stack: StackId) -> Option<u64> {
+    let freshness = observer.map(|observer| observer.freshness.clone());
+    freshness.unwrap_or_default().observed_ms(replica, stack)
 }
 
 /// Sets up drift detection on the leader. Returns a handle for requesting checks, and a future that

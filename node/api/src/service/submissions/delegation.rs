@@ -10,6 +10,7 @@ use anneal_planner::{
     submitter::{SubmitOutcome, Submitter, preview},
 };
 use anneal_proto::v1::{self, stacks_client::StacksClient, submit_chunk::Chunk, text_part::Kind};
+use anneal_runtime::observe::observed_ms;
 use anneal_store::replica::Replica;
 use anneal_submission::{ReceivedSubmission, StackReader as _};
 use bytes::Bytes;
@@ -38,7 +39,7 @@ const CHUNK_BYTES: usize = 1 << 20;
 #[derive(Clone, Copy)]
 pub(super) struct Delegation {
     is_apply: bool,
-    observed_ms: Option<u64>,
+    pub(super) observed_ms: Option<u64>,
 }
 
 impl Delegation {
@@ -82,7 +83,7 @@ impl Api {
         delegation: Delegation,
         received: ReceivedSubmission,
     ) -> Result<Vec<v1::PreviewItem>, Status> {
-        let submitter = self.submitter_with_observation(delegation.observed_ms);
+        let submitter = self.submitter_with_observation(Some(delegation));
         let submitter = submitter.await?;
         let items = if delegation.is_apply {
             submitter.verify_delegated(Arc::new(received)).await
@@ -125,10 +126,10 @@ impl Api {
         let stack = self.replica.stack(&header.namespace, &header.name);
         let record = (stack.as_ref()).map(|stack| PublicationRecord::new(&self.replica, stack.id));
         let observer = self.observer.borrow().clone();
-        let observed = stack.zip(observer);
         let delegation = Delegation {
             is_apply,
-            observed_ms: observed.and_then(|(stack, observer)| observer.observed_ms(stack.id)),
+            observed_ms: stack
+                .and_then(|stack| observed_ms(&self.replica, observer.as_ref(), stack.id)),
         };
         for (member, address) in &host.members {
             let send = move |channel, request| request_plan(channel, request, delegation);

@@ -7,12 +7,13 @@ use anneal_planner::{
     submitter::Submitter,
 };
 use anneal_resource::credentials;
-use anneal_runtime::observe::Observer;
+use anneal_runtime::observe::{self, Observer};
 use anneal_statemachine::id::StackId;
 use anneal_store::replica::Replica;
 use futures_util::future::BoxFuture;
 use tonic::Status;
 
+use super::delegation::Delegation;
 use crate::service::Api;
 
 struct LeaderMonitor {
@@ -21,9 +22,8 @@ struct LeaderMonitor {
     /// The handle to the leader's drift detection. `None` until this member's dispatcher has
     /// started.
     observer: Option<Observer>,
-    /// The time of the stack's last drift check ([`DriftMonitor::observed_ms`]). Only the leader
-    /// knows this time, and sends it along when delegating a plan to this member.
-    delegated_ms: Option<u64>,
+    /// Set if this member plans for the leader, which alone knows the latest drift checks.
+    delegation: Option<Delegation>,
 }
 
 impl Api {
@@ -33,11 +33,10 @@ impl Api {
     }
 
     /// Like [`Self::planning_submitter`], but also usable for a plan that the leader delegated to
-    /// this member. `delegated_ms` is the time of the stack's last drift check, as sent by the
-    /// leader.
+    /// this member.
     pub(super) async fn submitter_with_observation(
         &self,
-        delegated_ms: Option<u64>,
+        delegation: Option<Delegation>,
     ) -> Result<Submitter, Status> {
         let member = self.replica.member_id();
         let registered =
@@ -51,7 +50,7 @@ impl Api {
             replica: self.replica.clone(),
             host,
             observer,
-            delegated_ms,
+            delegation,
         });
         Ok(self.submitter.clone().with_monitor(monitor))
     }
@@ -63,12 +62,12 @@ impl DriftMonitor for LeaderMonitor {
     }
 
     fn observed_ms(&self, stack: StackId) -> Option<u64> {
-        let own = || self.observer.as_ref()?.observed_ms(stack);
+        let own = || observe::observed_ms(&self.replica, self.observer.as_ref(), stack);
         let changed_ms = self.replica.read(|state| {
             let namespace = &state.stack(stack)?.row.namespace;
             Some(credentials::last_change(state, namespace)?.updated_ms)
         });
-        let observed_ms = self.delegated_ms.or_else(own);
+        let observed_ms = (self.delegation).map_or_else(own, |delegation| delegation.observed_ms);
         observed_ms.filter(|_| observed_ms > changed_ms)
     }
 

@@ -121,6 +121,9 @@ impl DriftCoordinator {
                 && !(check.is_partial && check.report.failures.is_empty())
             {
                 let failures = &check.report.failures;
+                if failures.is_empty() {
+                    self.freshness.record(check.stack, check.started_ms);
+                }
                 self.verifications
                     .end_check(check.stack, check.started_ms, failures);
                 self.propose_scan_results().await?;

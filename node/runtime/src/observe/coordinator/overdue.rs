@@ -44,7 +44,7 @@ impl DriftCoordinator {
                 continue;
             };
             let message = "the engine did not respond";
-            self.freshness.remove(pending.stack);
+            self.freshness.fail(pending.stack);
             self.end_scan_read(&pending, Some(message));
             if let Some(check) = pending.check.and_then(|id| self.checks.get_mut(&id)) {
                 check.pending_reads -= 1;

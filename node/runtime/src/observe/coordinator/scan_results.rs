@@ -42,12 +42,18 @@ impl DriftCoordinator {
     /// Returns the time until more results may be due.
     pub(super) async fn propose_scan_results(&mut self) -> Result<Duration, ProposeError> {
         let (now_ms, replica) = (self.now_ms(), &self.replica);
-        let due = self.verifications.take_due(now_ms, |stack| {
+        let mut due = self.verifications.take_due(now_ms, |stack| {
             replica.read(|state| {
                 state
                     .stack(stack)
                     .map_or(0, |view| view.row.verification.unreadable)
             })
+        });
+        // A scan counts only once its findings are in the log, where the next leader needs both.
+        due.retain(|scan| {
+            let mut checks = self.checks.values();
+            scan.unreadable > 0
+                || !checks.any(|check| check.stack == scan.stack && !check.vanished.is_empty())
         });
         let is_supported = replica.level().get() >= Feature::Verification.since();
         for scan in due
