@@ -21,7 +21,8 @@ pub fn decode_typed(text: &str, ty: &Type) -> Result<Value, Error> {
     assign_type(&decode(text)?, ty)
 }
 
-fn assign_type(value: &Value, ty: &Type) -> Result<Value, Error> {
+/// Like [`decode_typed`], for a value that [`decode`] has returned.
+pub fn assign_type(value: &Value, ty: &Type) -> Result<Value, Error> {
     let at = |step: Step, child, ty| assign_type(child, ty).map_err(|error| error.within(step));
     match (value.data(), ty) {
         (Data::Null, _) => Ok(Value::null(ty.clone())),
@@ -69,6 +70,9 @@ fn unwrap_dynamic(wrapper: &Value) -> Result<Value, Error> {
     let (Some(value), Some(ty)) = (wrapper.get("value"), wrapper.get("type")) else {
         return Err(Error::new("expected an object with \"value\" and \"type\""));
     };
+    if let Some(ty) = ty.as_str().and_then(types::named_type) {
+        return assign_type(value, &ty);
+    }
     let ty = serde_json::from_str(&encode(ty)?).map_err(|error| Error::new(error.to_string()))?;
     assign_type(value, &decode_type(&ty)?)
 }

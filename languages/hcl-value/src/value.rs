@@ -148,7 +148,11 @@ impl Value {
     /// Creates an object. Names are normalized to NFC. If a name occurs more than once, the last
     /// value wins.
     pub fn object<K: Into<Name>>(attributes: impl IntoIterator<Item = (K, Self)>) -> Self {
-        let attributes = normalize_keys(attributes);
+        Self::from_entries(normalize_keys(attributes))
+    }
+
+    /// Creates an object from attributes whose names are already normalized.
+    pub(crate) fn from_entries(attributes: Entries) -> Self {
         let types = attributes.iter();
         let ty = Type::object(types.map(|(name, value)| (name.clone(), value.ty().clone())));
         Self::new(ty, Data::Object(attributes))
@@ -166,7 +170,7 @@ impl Value {
             Type::Object(types) if types.optional.is_empty() && types.iter().eq(actual) => {
                 Self::new(ty.clone(), Data::Object(attributes))
             }
-            _ => Self::object(attributes),
+            _ => Self::from_entries(attributes),
         }
     }
 

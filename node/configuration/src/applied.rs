@@ -3,6 +3,7 @@
 //! last apply.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use anneal_definition::body::TERRAFORM_PROPERTY;
 use anneal_definition::provider::{PLUGIN_KEY, ProviderConfig};
@@ -11,10 +12,11 @@ use anneal_hcl_config::address::{InstanceAddress, ProviderAddress};
 use anneal_hcl_plan::{AppliedConfigs, ConfiguredInstance, ProviderInstance};
 use anneal_hcl_value::schema::{Block, Nesting};
 use anneal_hcl_value::{Data, Number, Value, json};
+use anneal_planner::configuration::StoredInstance;
 use anneal_provider_core::Values;
 use serde_json::Value as Json;
 
-use crate::stored::{Stored, applied_provider};
+use crate::stored::{Stored, applied_provider, applied_provider_address};
 
 /// The arguments and provider settings that were last applied to each instance. Excludes instances
 /// with pending work or recorded drift.
@@ -22,10 +24,14 @@ pub(crate) struct Applied(BTreeMap<InstanceAddress, AppliedConfig>);
 
 struct AppliedConfig {
     properties: Values,
-    provider: ProviderInstance,
+    provider: Arc<AppliedProvider>,
+}
+
+struct AppliedProvider {
+    instance: ProviderInstance,
     /// The provider configuration that was last applied. The credentials listed in `late` are set
     /// to null, so that comparisons ignore them.
-    provider_config: Values,
+    config: Values,
     /// The paths of the credentials that are evaluated again for each provider call. Comparisons
     /// ignore them, because a new token does not change any object.
     late: Vec<LatePath>,
@@ -40,29 +46,50 @@ impl Applied {
     pub(crate) fn new(stored: &Stored<'_>, programs: &BTreeMap<ProviderAddress, Json>) -> Self {
         let settled = stored.managed();
         let settled = settled.filter(|(_, it)| it.is_settled && it.drift.is_none());
+        // Consecutive instances usually have the same provider and settings.
+        let (mut last_key, mut last_provider) = (None, None);
         let configs = settled.filter_map(|(address, instance)| {
-            let provider = applied_provider(instance)?;
-            let program = programs.get(&provider.config.provider)?;
             let config = ProviderConfig::of(&instance.body).ok()??;
-            let secrets = config.secrets(&stored.stack.parameters)?;
-            let mut config = config.with_secrets(secrets);
-            let late = config[LATE_KEY].as_str().and_then(LateProvider::parse);
-            let late = Vec::from_iter(late.iter().flat_map(LateProvider::paths).cloned());
-            for path in &late {
-                config.pointer_mut(&pointer(path)).map(Json::take);
+            let key = (applied_provider_address(instance)?, config);
+            if last_key.as_ref() != Some(&key) {
+                let provider = AppliedProvider::new(instance, &key.1, stored, programs);
+                (last_key, last_provider) = (Some(key), provider.map(Arc::new));
             }
-            let Json::Object(provider_config) = config else {
-                return None;
-            };
             let config = AppliedConfig {
+                provider: last_provider.clone()?,
                 properties: instance.properties.clone()?,
-                provider,
-                provider_config,
-                late,
             };
-            (config.provider_config.get(PLUGIN_KEY) == Some(program)).then_some((address, config))
+            Some((address, config))
         });
         Self(configs.collect())
+    }
+}
+
+impl AppliedProvider {
+    /// Returns `None` if `config` names another plugin than `programs`.
+    fn new(
+        instance: &StoredInstance,
+        config: &ProviderConfig,
+        stored: &Stored<'_>,
+        programs: &BTreeMap<ProviderAddress, Json>,
+    ) -> Option<Self> {
+        let instance = applied_provider(instance)?;
+        let program = programs.get(&instance.config.provider)?;
+        let secrets = config.secrets(&stored.stack.parameters)?;
+        let mut config = config.clone().with_secrets(secrets);
+        let late = config[LATE_KEY].as_str().and_then(LateProvider::parse);
+        let late = Vec::from_iter(late.iter().flat_map(LateProvider::paths).cloned());
+        for path in &late {
+            config.pointer_mut(&pointer(path)).map(Json::take);
+        }
+        let Json::Object(config) = config else {
+            return None;
+        };
+        (config.get(PLUGIN_KEY) == Some(program)).then_some(Self {
+            instance,
+            config,
+            late,
+        })
     }
 }
 
@@ -74,9 +101,10 @@ impl AppliedConfigs for Applied {
         provider_config: &Value,
     ) -> bool {
         self.0.get(address).is_some_and(|applied| {
+            let applied = &applied.provider;
             let config =
                 (applied.late.iter()).fold(provider_config.clone(), |it, path| without(&it, path));
-            applied.provider == *provider && members_equal(&config, &applied.provider_config, None)
+            applied.instance == *provider && members_equal(&config, &applied.config, None)
         })
     }
 

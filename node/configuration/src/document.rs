@@ -50,10 +50,7 @@ fn deposed_states(stack: &StoredStack, context: Context<'_>) -> BTreeMap<String,
         .iter()
         .filter(|instance| instance.is_deposed);
     let states = deposed.filter_map(|instance| {
-        let stored = Stored {
-            stack: &without_outputs,
-            current: [(&*instance.name, instance)].into(),
-        };
+        let stored = Stored::with_current(&without_outputs, [instance]);
         let mut state = stored.state().ok()?;
         assign_types(&mut state, &stored, context.providers);
         Some((deposed_key(instance.id), state.resources.pop_first()?.1))

@@ -1,7 +1,7 @@
 //! Presents a stored stack as the prior state of a plan.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use anneal_definition::body::TERRAFORM_PROPERTY;
 use anneal_definition::provider::{
@@ -10,7 +10,9 @@ use anneal_definition::provider::{
 use anneal_definition::{KnownValue, Lookup, ParameterValues};
 use anneal_hcl_compile::late::{LATE_KEY, LateProvider};
 use anneal_hcl_compile::{InstanceRecord, is_auxiliary, output_value};
-use anneal_hcl_config::address::{InstanceAddress, ProviderConfigAddress, ResourceMode};
+use anneal_hcl_config::address::{
+    ConfigResource, InstanceAddress, ProviderConfigAddress, ResourceMode,
+};
 use anneal_hcl_host::providers::StoredPluginBuilds;
 use anneal_hcl_plan::{
     Action, Context, Plan, ProviderInstance, Providers, ResourceIdentity, State, StateObject,
@@ -31,14 +33,28 @@ pub(crate) struct Stored<'a> {
     /// The newest instance of each resource, by resource name. Ignores deposed instances, which
     /// have been replaced and await deletion.
     pub(crate) current: BTreeMap<&'a str, &'a StoredInstance>,
+    /// The [`managed_address`] of each name in `current`, which must therefore not change.
+    addresses: OnceLock<Vec<Option<InstanceAddress>>>,
 }
 
 impl<'a> Stored<'a> {
     pub(crate) fn new(stack: &'a StoredStack) -> Self {
         let mut instances: Vec<_> = stack.instances.iter().filter(|it| !it.is_deposed).collect();
         instances.sort_by_key(|instance| instance.id);
-        let current = instances.into_iter().map(|it| (&*it.name, it)).collect();
-        Self { stack, current }
+        Self::with_current(stack, instances)
+    }
+
+    /// Treats `instances` as the current instances. The last instance of a name wins.
+    pub(crate) fn with_current(
+        stack: &'a StoredStack,
+        instances: impl IntoIterator<Item = &'a StoredInstance>,
+    ) -> Self {
+        let named = (instances.into_iter()).map(|instance| (&*instance.name, instance));
+        Self {
+            stack,
+            current: named.collect(),
+            addresses: OnceLock::new(),
+        }
     }
 
     pub(crate) fn instance(&self, address: &InstanceAddress) -> Option<&'a StoredInstance> {
@@ -47,8 +63,15 @@ impl<'a> Stored<'a> {
 
     /// Returns the current instances of managed resources.
     pub(crate) fn managed(&self) -> impl Iterator<Item = (InstanceAddress, &'a StoredInstance)> {
-        let instances = self.current.values();
-        instances.filter_map(|instance| Some((managed_address(&instance.name)?, *instance)))
+        let parse = || {
+            self.current
+                .keys()
+                .map(|name| managed_address(name))
+                .collect()
+        };
+        let addresses = self.addresses.get_or_init(parse);
+        let instances = addresses.iter().zip(self.current.values());
+        instances.filter_map(|(address, instance)| Some((address.clone()?, *instance)))
     }
 
     /// Returns a warning for each object whose last delete attempt has an unknown outcome. Anneal
@@ -81,8 +104,12 @@ impl<'a> Stored<'a> {
     /// Like [`Self::state`], but the outputs read their resources from `attributes`.
     pub(crate) fn state_with(&self, attributes: &dyn Lookup) -> Result<State, Diagnostic> {
         let mut state = State::default();
+        // The instances of a block usually have the same record.
+        let mut records = BTreeMap::new();
         for (address, instance) in self.managed().filter(|it| !it.1.private.is_empty()) {
-            let object = state_object(instance).map_err(|reason| {
+            let record = (records.entry(&*instance.fragment))
+                .or_insert_with(|| ParsedRecord::parse(&instance.fragment).unwrap_or_default());
+            let object = state_object(instance, record).map_err(|reason| {
                 Diagnostic::error(format!("cannot read the stored state: {reason}"))
                     .for_address(&address)
             })?;
@@ -236,17 +263,22 @@ pub(crate) fn managed_address(name: &str) -> Option<InstanceAddress> {
 
 /// Returns the provider that created or last updated the object.
 pub(crate) fn applied_provider(instance: &StoredInstance) -> Option<ProviderInstance> {
+    let address = applied_provider_address(instance)?;
+    let (config, key) = ProviderConfigAddress::parse_instance(&address).ok()?;
+    Some(ProviderInstance { config, key })
+}
+
+/// Like [`applied_provider`], without parsing the address.
+pub(crate) fn applied_provider_address(instance: &StoredInstance) -> Option<String> {
     // A failed create has no applied properties, so use the definition that it attempted.
     let settings = match &instance.properties {
-        Some(properties) => properties.get(TERRAFORM_PROPERTY)?.clone(),
+        Some(properties) => properties.get(TERRAFORM_PROPERTY)?,
         // A body escapes the leading `$` of a key by doubling it.
-        None => anneal_definition::body::properties(&instance.body)?
-            .get(format!("${TERRAFORM_PROPERTY}"))?
-            .clone(),
+        None => {
+            &anneal_definition::body::properties(&instance.body)?[format!("${TERRAFORM_PROPERTY}")]
+        }
     };
-    let address = settings.get("provider")?.as_str()?;
-    let (config, key) = ProviderConfigAddress::parse_instance(address).ok()?;
-    Some(ProviderInstance { config, key })
+    Some(settings.get("provider")?.as_str()?.to_owned())
 }
 
 /// Returns whether the next plan replaces the instance's object, whatever its configuration says.
@@ -255,20 +287,37 @@ pub(crate) fn is_tainted(instance: &StoredInstance) -> bool {
     instance.is_tainted || (portable.is_some_and(|state| state.half_made) && !instance.is_untainted)
 }
 
-fn state_object(instance: &StoredInstance) -> Result<StateObject, String> {
+/// The parts of an [`InstanceRecord`] that the objects with that record share.
+#[derive(Default)]
+struct ParsedRecord {
+    provider: Option<Arc<ProviderInstance>>,
+    create_before_destroy: bool,
+    dependencies: Arc<BTreeSet<ConfigResource>>,
+}
+
+impl ParsedRecord {
+    fn parse(text: &str) -> Option<Self> {
+        let record = InstanceRecord::parse(text)?;
+        Some(Self {
+            provider: record.provider_instance().map(Arc::new),
+            create_before_destroy: record.create_before_destroy,
+            dependencies: Arc::new(record.dependency_blocks()),
+        })
+    }
+}
+
+fn state_object(instance: &StoredInstance, record: &ParsedRecord) -> Result<StateObject, String> {
     let portable = PortableState::from_private(&instance.private);
     let portable = portable.ok_or("the object's saved Terraform state cannot be decoded")?;
-    let record = InstanceRecord::parse(&instance.fragment);
-    let declared = record.as_ref().and_then(InstanceRecord::provider_instance);
-    let provider = declared.or_else(|| applied_provider(instance));
+    let provider = (record.provider.clone()).or_else(|| applied_provider(instance).map(Arc::new));
     let provider = provider.ok_or("the state does not record which provider manages the object")?;
     Ok(StateObject {
         tainted: instance.is_tainted || (portable.half_made && !instance.is_untainted),
-        create_before_destroy: record.as_ref().is_some_and(|it| it.create_before_destroy),
+        create_before_destroy: record.create_before_destroy,
         skip_destroy: instance.is_retained,
         prevent_destroy: instance.prevents_destroy,
-        dependencies: Arc::new(record.map(|it| it.dependency_blocks()).unwrap_or_default()),
-        ..decode_object(&portable, Arc::new(provider))?
+        dependencies: Arc::clone(&record.dependencies),
+        ..decode_object(&portable, provider)?
     })
 }
 
@@ -299,7 +348,7 @@ pub(crate) fn decode_object(
 /// the sensitive marks recorded in `stored`. An object written with another schema version is not
 /// converted, because its provider must upgrade the object first.
 pub(crate) fn assign_types(state: &mut State, stored: &Stored<'_>, providers: &dyn Providers) {
-    let mut types = BTreeMap::new();
+    let (mut types, mut records) = (BTreeMap::new(), BTreeMap::new());
     for (address, object) in &mut state.resources {
         let (provider, resource) = (&object.provider.config.provider, &address.resource);
         let key = (provider.clone(), resource.mode, resource.type_name.clone());
@@ -309,22 +358,19 @@ pub(crate) fn assign_types(state: &mut State, stored: &Stored<'_>, providers: &d
             Some((schema.version, schema.block.implied_type()))
         });
         if let Some((_, ty)) = known.as_ref().filter(|it| it.0 == object.schema_version)
-            && let Ok(typed) =
-                json::encode(&object.value).and_then(|it| json::decode_typed(&it, ty))
+            && let Ok(typed) = json::assign_type(&object.value, ty)
         {
             object.value = typed;
         }
         if let Some(instance) = stored.instance(address) {
-            object.value = mark(&object.value, instance);
+            let record = (records.entry(&*instance.fragment))
+                .or_insert_with(|| InstanceRecord::parse(&instance.fragment));
+            object.value = match record {
+                Some(record) => record.mark(&object.value),
+                None => mark_attributes(&object.value, instance.secret_attributes.iter()),
+            };
         }
     }
-}
-
-fn mark(value: &Value, instance: &StoredInstance) -> Value {
-    if let Some(record) = InstanceRecord::parse(&instance.fragment) {
-        return record.mark(value);
-    }
-    mark_attributes(value, instance.secret_attributes.iter())
 }
 
 fn mark_attributes<'a>(value: &Value, names: impl Iterator<Item = &'a String>) -> Value {

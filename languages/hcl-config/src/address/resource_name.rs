@@ -18,18 +18,21 @@ use percent_encoding::percent_decode_str;
 
 use super::{InstanceAddress, InstanceKey, ModuleStep, ResourceAddress, ResourceMode};
 
+/// The initial capacity of a name, which spares most names from growing several times.
+const TYPICAL_NAME_BYTES: usize = 64;
+
 impl InstanceAddress {
     /// Converts this Terraform address to the name under which the resource is stored in an Anneal
     /// stack.
     pub fn to_resource_name(&self) -> String {
-        let mut name = String::new();
+        let mut name = String::with_capacity(TYPICAL_NAME_BYTES);
         for step in self.module.steps() {
             name.push_str("module.");
             name.push_str(&step.name);
             push_key(&mut name, &step.key);
             name.push('/');
         }
-        name.push_str(&self.resource.to_string());
+        let _ = write!(name, "{}", self.resource);
         push_key(&mut name, &self.key);
         name
     }
@@ -59,7 +62,7 @@ impl InstanceAddress {
 
 fn push_key(name: &mut String, key: &InstanceKey) {
     let InstanceKey::String(key) = key else {
-        name.push_str(&key.to_string());
+        let _ = write!(name, "{key}");
         return;
     };
     name.push_str("[\"");

@@ -1,6 +1,8 @@
 //! Parses JSON text into values. Unlike `serde_json`, the parser keeps all digits of numbers and
 //! accepts unpaired surrogates.
 
+use std::borrow::Cow;
+
 use anneal_budget as budget;
 
 use crate::error::Error;
@@ -28,7 +30,7 @@ struct Parser<'a> {
     rest: &'a str,
 }
 
-impl Parser<'_> {
+impl<'a> Parser<'a> {
     fn expected(&self, expected: &str) -> Error {
         let read = &self.text[..self.text.len() - self.rest.len()];
         let line = read.split('\n').count();
@@ -108,7 +110,7 @@ impl Parser<'_> {
                 );
             }
         }
-        Ok(Value::object(entries))
+        Ok(Value::from_entries(entries))
     }
 
     fn digits(&mut self) -> bool {
@@ -136,15 +138,19 @@ impl Parser<'_> {
     }
 
     /// Parses the rest of a string after its opening quote.
-    fn string(&mut self) -> Result<String, Error> {
+    fn string(&mut self) -> Result<Cow<'a, str>, Error> {
         let mut out = String::new();
         loop {
             let end = self.rest.find(|c| matches!(c, '"' | '\\' | ..='\x1f'));
             let (plain, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
-            out.push_str(plain);
             self.rest = rest;
-            if self.eat("\"") {
-                return Ok(out);
+            let is_closed = self.eat("\"");
+            if is_closed && out.is_empty() {
+                return Ok(Cow::Borrowed(plain));
+            }
+            out.push_str(plain);
+            if is_closed {
+                return Ok(Cow::Owned(out));
             }
             if !self.rest.starts_with('\\') {
                 return Err(self.expected("expected a closing quote"));

@@ -14,6 +14,17 @@ pub fn decode_type(json: &Json) -> Result<Type, Error> {
     decode_at(json, 0)
 }
 
+/// Parses a type that is encoded as a single word.
+pub(super) fn named_type(name: &str) -> Option<Type> {
+    match name {
+        "dynamic" => Some(Type::Dynamic),
+        "bool" => Some(Type::Bool),
+        "number" => Some(Type::Number),
+        "string" => Some(Type::String),
+        _ => None,
+    }
+}
+
 fn decode_at(json: &Json, depth: usize) -> Result<Type, Error> {
     if depth > MAX_DEPTH {
         return Err(too_deep());
@@ -23,11 +34,10 @@ fn decode_at(json: &Json, depth: usize) -> Result<Type, Error> {
         Some((kind, arguments)) if !arguments.is_empty() => (kind, arguments),
         _ => (json, &[][..]),
     };
+    if let Some(ty) = json.as_str().and_then(named_type) {
+        return Ok(ty);
+    }
     Ok(match (kind.as_str().unwrap_or_default(), arguments) {
-        ("dynamic", []) => Type::Dynamic,
-        ("bool", []) => Type::Bool,
-        ("number", []) => Type::Number,
-        ("string", []) => Type::String,
         ("list", [element]) => Type::list(inner(element)?),
         ("set", [element]) => Type::set(inner(element)?),
         ("map", [element]) => Type::map(inner(element)?),
