@@ -262,6 +262,11 @@ fn subcommand_name(arguments: &[OsString]) -> Option<String> {
 
 /// Returns the position and the name of the top-level subcommand.
 fn subcommand(arguments: &[OsString]) -> Option<(usize, String)> {
+    // Building the command tree takes milliseconds.
+    let first = arguments.get(1)?.to_str();
+    if let Some(name) = first.filter(|name| TERRAFORM_COMMANDS.contains(name)) {
+        return Some((1, name.to_owned()));
+    }
     let root = Cli::command();
     // Every top-level flag takes a value, which may look like a subcommand, as in `anneal
     // --namespace plan up`. Recognize these flags, so that the loop can skip their values.

@@ -14,7 +14,7 @@ use tonic_health::ServingStatus;
 use super::{
     Config, Context, MemberError, accept::accept, admission::AdmissionService,
     auth_layer::AuthLayer, browser::BrowserAuth, connections::Connections, health, port::PortLayer,
-    recheck, sign_on::SignOn, web,
+    recheck, reflection, sign_on::SignOn, web,
 };
 
 /// Interval between HTTP/2 pings on a silent connection. Without pings, a vanished client would
@@ -74,23 +74,9 @@ impl Listener {
         reporter
             .set_service_status("", ServingStatus::NotServing)
             .await;
-        let reflection = || {
-            tonic_reflection::server::Builder::configure()
-                .register_encoded_file_descriptor_set(anneal_proto::DESCRIPTORS)
-                .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-        };
-        let failed = |error| {
-            MemberError::Part(format!(
-                "failed to start the gRPC reflection service: {error}"
-            ))
-        };
-        // Many tools still use the `v1alpha` name of the reflection service.
-        let reflection_v1alpha = reflection().build_v1alpha().map_err(failed)?;
-        let reflection = reflection().build_v1().map_err(failed)?;
+        reflection::add_services(&mut routes);
         routes
             .add_service(health_service)
-            .add_service(reflection)
-            .add_service(reflection_v1alpha)
             .add_service(PeerService::server(
                 replica.addressee().clone(),
                 replica.clone(),

@@ -29,6 +29,7 @@ mod port;
 mod publisher;
 mod rebootstrap;
 mod recheck;
+mod reflection;
 mod registration;
 mod renew;
 mod revisions;

@@ -131,8 +131,8 @@ pub fn from_private<T: DeserializeOwned>(private: &[u8]) -> Option<T> {
 
 /// Returns the hex-encoded SHA-256 digest of `bytes`.
 pub fn digest(bytes: &[u8]) -> String {
-    Sha256::digest(bytes)
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    let hash = Sha256::digest(bytes);
+    let (halves, _) = hash.as_chunks();
+    let half = |at: usize| u128::from_be_bytes(halves[at]);
+    format!("{:032x}{:032x}", half(0), half(1))
 }

@@ -20,7 +20,7 @@ use anneal_client::{
     Client, Cursor, Ended, Error, Follow, From, Goal, Pages, Read, StackName, Step, Watch,
     WatchItem, v1,
 };
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout};
 
 use crate::cli::{OutputFormat, WaitMode};
 use crate::client_error::failure;
@@ -358,7 +358,7 @@ async fn wait_for_goal(
     let mut follow = client.follow(change.stack, goal, start_index);
     let (mut was_paused, mut lock_notice) = (false, publication::LockNotice::default());
     let mut printer = ProvisionerOutput::new(client, change.stack);
-    let mut polls = interval(POLL_INTERVAL);
+    let mut polls = interval_at(Instant::now() + POLL_INTERVAL, POLL_INTERVAL);
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let end = 'waiting: loop {
         let step = {

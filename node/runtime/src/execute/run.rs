@@ -129,7 +129,8 @@ fn start_chunk(shared: &Arc<Executor>, actions: Vec<AssignedAction>) {
     let mut progress = ChunkProgress::default();
     let remaining = shared.run_inline(actions.into(), &mut progress);
     if !remaining.is_empty() {
-        tokio::spawn(Arc::clone(shared).run_chunk(remaining, progress));
+        // The future takes about 15 KiB, and `spawn` would copy an unboxed one several times.
+        tokio::spawn(Box::pin(Arc::clone(shared).run_chunk(remaining, progress)));
     }
 }
 
