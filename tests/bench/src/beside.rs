@@ -1,6 +1,8 @@
 //! Compares Anneal with Terraform or OpenTofu, if installed, on identical graphs of
 //! `terraform_data` resources.
 
+pub mod modules;
+
 use std::{
     fmt::Write as _,
     fs,
@@ -11,7 +13,7 @@ use std::{
 };
 
 use clap::Args;
-use tempfile::TempDir;
+use tempfile::{NamedTempFile, TempDir};
 
 use super::{
     markdown::{figure, head, row},
@@ -147,7 +149,10 @@ fn measure_peer(program: &str, shape: Shape, size: usize, timeout: Duration) -> 
             fs::write(&path, configuration(shape, size, change)).map_err(|error| error.to_string())
         };
         put(Change::Nothing)?;
-        let run = |args: &[&str]| run_timed(program, dir.path(), args, timeout);
+        let run = |args: &[&str]| {
+            let elapsed = run_timed(peer_command(program.as_ref(), dir.path(), args), timeout);
+            elapsed.map(|elapsed| elapsed.as_secs_f64())
+        };
         run(&["init", "-input=false"])?;
         let apply = ["apply", "-auto-approve", "-input=false"];
         seconds.push(run(&apply)?);
@@ -163,23 +168,32 @@ fn measure_peer(program: &str, shape: Shape, size: usize, timeout: Duration) -> 
     (seconds, reason)
 }
 
-/// Runs `program` to completion and returns the elapsed seconds. Kills the process after `timeout`.
-fn run_timed(program: &str, dir: &Path, args: &[&str], timeout: Duration) -> Result<f64, String> {
-    let description = format!("{program} {}", args[0]);
+fn peer_command(program: &Path, dir: &Path, args: &[&str]) -> Command {
+    let mut command = Command::new(program);
+    command.args(args).arg("-no-color").current_dir(dir);
+    command
+}
+
+/// Runs `command` to completion and returns its duration. Kills the process after `timeout`.
+fn run_timed(mut command: Command, timeout: Duration) -> Result<Duration, String> {
+    let verb = command.get_args().next().unwrap_or_default();
+    let description = format!("{} {}", command.get_program().display(), verb.display());
+    let failed = |error| format!("{description}: {error}");
+    let errors = NamedTempFile::new().map_err(failed)?;
     let start = Instant::now();
-    let mut child = Command::new(program)
-        .args(args)
-        .arg("-no-color")
-        .current_dir(dir)
+    let mut child = command
         .stdin(Stdio::null())
         .stdout(Stdio::null())
-        .stderr(Stdio::null())
+        .stderr(errors.reopen().map_err(failed)?)
         .spawn()
-        .map_err(|error| format!("{description}: {error}"))?;
+        .map_err(failed)?;
     loop {
         match child.try_wait() {
-            Ok(Some(status)) if status.success() => return Ok(start.elapsed().as_secs_f64()),
-            Ok(Some(status)) => return Err(format!("{description}: {status}")),
+            Ok(Some(status)) if status.success() => return Ok(start.elapsed()),
+            Ok(Some(status)) => {
+                let errors = fs::read_to_string(errors.path()).map_err(failed)?;
+                return Err(format!("{description}: {status}: {}", errors.trim()));
+            }
             Ok(None) if start.elapsed() <= timeout && !super::testbed::is_interrupted() => {
                 thread::park_timeout(POLL_INTERVAL);
             }

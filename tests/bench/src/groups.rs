@@ -1,4 +1,4 @@
-//! Measures whether the time to add a member to a group depends on the size of the group.
+//! Measures whether the cost of adding a member to a group depends on the size of the group.
 
 use std::time::{Duration, Instant};
 
@@ -7,12 +7,9 @@ use serde_json::{Value, json};
 
 use super::{
     markdown::{figure, head, row},
-    stats::median,
     testbed::{ClusterFlags, Testbed, at_least_one},
+    usage::Cost,
 };
-
-/// Number of members in the small baseline group.
-const SMALL_GROUP_SIZE: usize = 100;
 
 const MEMBER: &str = "heat_template_version: 2021-04-16
 parameters:
@@ -27,6 +24,9 @@ pub struct Flags {
     /// Number of nested templates in the large group
     #[arg(long, default_value_t = 100_000, value_parser = at_least_one())]
     resources: usize,
+    /// Number of nested templates in the small group
+    #[arg(long, default_value_t = 20, value_parser = at_least_one())]
+    baseline: usize,
     /// Number of members to add to each group with each method (update, patch or signal)
     #[arg(long, default_value_t = 9, value_parser = at_least_one())]
     times: usize,
@@ -95,24 +95,24 @@ impl Kind {
     }
 }
 
-/// Prints the median time to add a member to each group, and the ratio between the groups.
+/// Prints the median cost of adding a member to each group, and the ratios between the groups.
 ///
 /// # Errors
 ///
 /// Returns an error if a measurement fails or times out.
 pub fn run(flags: &Flags) -> Result<(), String> {
-    let [small, large] = [SMALL_GROUP_SIZE, flags.resources].map(|it| format!("{it} members, ms"));
-    println!(
-        "{}",
-        head(&["group", "change", &small, &large, "ratio", "slowest, ms"])
-    );
+    let costs = Cost::columns(flags.baseline, flags.resources);
+    let mut columns = vec!["group", "change"];
+    columns.extend(costs.iter().map(String::as_str).chain(["slowest, ms"]));
+    println!("{}", head(&columns));
     flags
         .kinds
         .iter()
         .try_for_each(|kind| measure(*kind, flags))?;
     println!(
-        "\nEach change adds a nested template to the group. Times run from CLI startup until the \
-         stack has converged, and are the medians of {} samples.",
+        "\nEach change adds a nested template to the group. CPU time is that of the members and the \
+         CLI together, including the polls after a signal. Wall time runs from CLI startup until \
+         the stack has converged. Both are the medians of {} samples.",
         flags.times
     );
     Ok(())
@@ -121,33 +121,32 @@ pub fn run(flags: &Flags) -> Result<(), String> {
 fn measure(kind: Kind, flags: &Flags) -> Result<(), String> {
     let testbed = Testbed::start(&flags.members)?;
     testbed.write_file("member.yaml", MEMBER)?;
-    let mut stacks = [("small", SMALL_GROUP_SIZE), ("large", flags.resources)];
+    let mut stacks = [("small", flags.baseline), ("large", flags.resources)];
     for (name, size) in stacks {
         testbed.write_file("bench.json", &kind.template(size))?;
         testbed.timed_with_wait(&["stack", "create", name, "-f", "bench.json"])?;
     }
     for &method in kind.methods() {
-        let mut millis = [Vec::new(), Vec::new()];
+        let mut samples = [Vec::new(), Vec::new()];
         // Alternate between the stacks so that background load affects both equally.
         for _ in 0..flags.times {
-            for ((name, size), millis) in stacks.iter_mut().zip(&mut millis) {
+            for ((name, size), costs) in stacks.iter_mut().zip(&mut samples) {
                 *size += 1;
-                millis.push(grow(&testbed, kind, method, name, *size)?.as_secs_f64() * 1e3);
+                let grow = || grow(&testbed, kind, method, name, *size);
+                costs.push(Cost::measure(&testbed.cluster.members, grow)?);
                 // Verify that the group has grown: `resource show` fails if the new member does not
                 // exist.
                 let added = format!("group/{}/server", *size - 1);
                 testbed.timed(&["resource", "show", name, &added])?;
             }
         }
-        let (small, large) = (median(&millis[0]), median(&millis[1]));
-        let cells = [
+        let mut cells = vec![
             format!("{kind:?}").to_lowercase(),
             format!("{method:?}").to_lowercase(),
-            figure(small, 1),
-            figure(large, 1),
-            figure(large.zip(small).map(|(large, small)| large / small), 2),
-            figure(millis[1].iter().copied().reduce(f64::max), 1),
         ];
+        cells.extend(Cost::compare(&samples));
+        let slowest = samples[1].iter().map(|cost| cost.wall_ms).reduce(f64::max);
+        cells.push(figure(slowest, 1));
         println!("{}", row(&cells));
     }
     Ok(())

@@ -62,6 +62,8 @@ enum Command {
     Drift(calls::drift::Flags),
     /// Compare with Terraform or OpenTofu on identical graphs
     Beside(beside::Flags),
+    /// Compare CPU time with OpenTofu's on modules with outputs, with a member and with local state
+    BesideModules(beside::modules::Flags),
     /// Compare with direct API calls on an OpenStack cloud
     Openstack(openstack::Flags),
 }
@@ -86,6 +88,7 @@ fn run(cli: Cli) -> Result<(), String> {
         Command::Calls(flags) => calls::run(&flags),
         Command::Drift(flags) => calls::drift::run(&flags),
         Command::Beside(flags) => beside::run(&flags),
+        Command::BesideModules(flags) => beside::modules::run(&flags),
         Command::Openstack(flags) => openstack::run(&flags),
     }
 }

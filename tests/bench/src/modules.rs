@@ -1,14 +1,17 @@
-//! Measures whether the time to change one module's input depends on the configuration's size.
+//! Measures whether the cost of changing one module's input depends on the configuration's size.
 
-use std::fs;
+use std::{fs, path::Path};
 
 use clap::Args;
 
 use super::{
-    markdown::{figure, head, row},
-    stats::median,
-    testbed::{ClusterFlags, Testbed, at_least_one},
+    markdown::{head, row},
+    testbed::{ClusterFlags, Testbed, at_least_one, catch_panic},
+    usage::Cost,
 };
+
+/// Maximum number of restarts for each configuration. Every restart loads the large stack.
+const MAX_RESTARTS: usize = 3;
 
 /// The outputs that `--outputs` adds to the root module and to the child module.
 const OUTPUTS: (&str, &str) = (
@@ -22,7 +25,10 @@ pub struct Flags {
     /// Number of instances in the large configuration, rounded up to whole modules
     #[arg(long, default_value_t = 100_000, value_parser = at_least_one())]
     resources: usize,
-    /// Number of instances in each module, and in the small configuration
+    /// Number of instances in the small configuration, rounded up to whole modules
+    #[arg(long, default_value_t = 20, value_parser = at_least_one())]
+    baseline: usize,
+    /// Number of instances in each module
     #[arg(long, default_value_t = 100, value_parser = at_least_one())]
     module_size: usize,
     /// Give each module an `id` output, and list all ids in a root output
@@ -36,7 +42,7 @@ pub struct Flags {
     time_limit: u64,
 }
 
-/// Prints the median time of `anneal apply` on a single member for each size, and their ratio.
+/// Prints the median cost of `anneal apply` on a single member for each size, and the ratios.
 ///
 /// # Errors
 ///
@@ -44,58 +50,79 @@ pub struct Flags {
 pub fn run(flags: &Flags) -> Result<(), String> {
     let host = tempfile::tempdir().map_err(|error| error.to_string())?;
     let variables = vec![("ANNEAL_HOST_DIR".into(), host.path().display().to_string())];
-    let testbed = Testbed::with_variables(variables, &ClusterFlags::new(1, flags.time_limit))?;
-    let module_size = flags.module_size;
-    let stacks = [
-        ("small", 1),
-        ("large", flags.resources.div_ceil(module_size)),
-    ];
-    let (root_output, child_output) = if flags.outputs { OUTPUTS } else { ("", "") };
-    let apply = |(name, modules): (&str, usize), changes: usize| {
-        let source = root_module(modules, changes) + root_output;
-        testbed.write_file(&format!("{name}/main.tf"), &source)?;
-        let elapsed = testbed.timed_with_wait(&["apply", name, "--yes"])?;
-        Ok::<_, String>(elapsed.as_secs_f64() * 1e3)
-    };
-    let mut first = Vec::new();
-    for stack @ (name, _) in stacks {
-        let directory = testbed.dir().join(name).join("part");
-        fs::create_dir_all(directory).map_err(|error| error.to_string())?;
-        let source = child_module(module_size) + child_output;
-        testbed.write_file(&format!("{name}/part/main.tf"), &source)?;
-        apply(stack, 0)?;
-        first.push(apply(stack, 1)?);
-    }
-    // Alternate between the stacks so that background load affects both equally.
-    let mut millis = [Vec::new(), Vec::new()];
-    for changes in 2..flags.times + 2 {
-        for (samples, stack) in millis.iter_mut().zip(stacks) {
-            samples.push(apply(stack, changes)?);
+    let mut testbed = Testbed::with_variables(variables, &ClusterFlags::new(1, flags.time_limit))?;
+    let configurations = [flags.baseline, flags.resources].map(|resources| Configuration {
+        modules: resources.div_ceil(flags.module_size),
+        module_size: flags.module_size,
+        has_outputs: flags.outputs,
+    });
+    let [small, large] = configurations.map(|shape| shape.modules * shape.module_size);
+    let columns = Cost::columns(small, large);
+    let columns = ["change"]
+        .into_iter()
+        .chain(columns.iter().map(String::as_str));
+    println!("{}", head(&Vec::from_iter(columns)));
+    let mut changes = 0;
+    for (label, times, restarts) in [
+        ("create", 1, false),
+        ("first after the create", 1, false),
+        ("later", flags.times, false),
+        ("first after a restart", flags.times.min(MAX_RESTARTS), true),
+    ] {
+        let mut samples = [Vec::new(), Vec::new()];
+        for _ in 0..times {
+            // Alternate between the stacks so that background load affects both equally.
+            for (at, name) in ["small", "large"].into_iter().enumerate() {
+                if restarts {
+                    restart(&mut testbed)?;
+                }
+                configurations[at].write(&testbed.dir().join(name), changes)?;
+                let apply = || testbed.timed_with_wait(&["apply", name, "--yes"]);
+                samples[at].push(Cost::measure(&testbed.cluster.members, apply)?);
+            }
+            changes += 1;
         }
-    }
-    let columns = [
-        "instances",
-        "first change, ms",
-        "later changes, median ms",
-        "ratio",
-    ];
-    println!("{}", head(&columns));
-    for (at, (_, modules)) in stacks.iter().enumerate() {
-        let this = median(&millis[at]);
-        let ratio = this
-            .zip(median(&millis[0]))
-            .map(|(this, small)| this / small);
-        let (size, first) = (
-            (modules * module_size).to_string(),
-            figure(Some(first[at]), 1),
+        println!(
+            "{}",
+            row(&[vec![label.to_owned()], Cost::compare(&samples)].concat())
         );
-        println!("{}", row(&[size, first, figure(this, 1), figure(ratio, 2)]));
     }
     println!(
-        "\nEach change updates the {module_size} `terraform_data` instances of one module. Times \
-         run from CLI startup until convergence. The first change includes a full plan."
+        "\nEach change updates the {} `terraform_data` instances of one module. CPU time is that \
+         of the member and the CLI together, and excludes the restart itself. Wall time runs from \
+         CLI startup until convergence.",
+        flags.module_size
     );
     Ok(())
+}
+
+fn restart(testbed: &mut Testbed) -> Result<(), String> {
+    let cluster = &mut testbed.cluster;
+    catch_panic(|| {
+        cluster.members[0].restart();
+        cluster.wait_for_voters(1);
+    })
+}
+
+/// A root module that calls a module of `terraform_data` instances several times.
+#[derive(Clone, Copy)]
+pub(super) struct Configuration {
+    pub modules: usize,
+    pub module_size: usize,
+    pub has_outputs: bool,
+}
+
+impl Configuration {
+    /// Writes the files to `directory`, as they are after `changes` edits.
+    pub(super) fn write(self, directory: &Path, changes: usize) -> Result<(), String> {
+        let (root_output, child_output) = if self.has_outputs { OUTPUTS } else { ("", "") };
+        let root = root_module(self.modules, changes) + root_output;
+        let child = child_module(self.module_size) + child_output;
+        fs::create_dir_all(directory.join("part"))
+            .and_then(|()| fs::write(directory.join("part/main.tf"), child))
+            .and_then(|()| fs::write(directory.join("main.tf"), root))
+            .map_err(|error| format!("{}: {error}", directory.display()))
+    }
 }
 
 /// Returns the root module's source after `changes` edits. Each edit increments the `release` input
