@@ -1,6 +1,6 @@
 //! Records the results of data sources during a preview, and replays the results during the apply.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -32,6 +32,9 @@ pub(crate) struct Recorder<'a> {
     pub(crate) copies: Option<(&'a str, &'a str)>,
     pub(crate) reviewed: &'a Results,
     pub(crate) results: RefCell<Results>,
+    /// Whether the plan has read something that every apply reads again: a remote state, an
+    /// ephemeral resource, an object to import, or an object that seems to be missing.
+    pub(crate) needs_second_read: Cell<bool>,
 }
 
 impl Recorder<'_> {
@@ -95,6 +98,9 @@ impl Providers for Recorder<'_> {
     fn read(&self, requests: &[ReadRequest]) -> Vec<Response<Value>> {
         let lookups = requests.iter().map(|request| {
             let key = key(request);
+            if key.is_none() || request.provider.config.provider.is_builtin() {
+                self.needs_second_read.set(true);
+            }
             let reviewed = self.reviewed(key.as_ref());
             let is_forwarded = self.needs_plugin(request, reviewed.is_some());
             (request, key, reviewed, is_forwarded)
@@ -168,7 +174,14 @@ impl Providers for Recorder<'_> {
     }
 
     fn refresh(&self, requests: &[RefreshRequest]) -> Vec<Response<ProviderObject>> {
-        self.plugins.refresh(requests)
+        let responses = self.plugins.refresh(requests);
+        let mut objects = responses
+            .iter()
+            .filter_map(|response| response.value.as_ref());
+        if objects.any(|object| object.value.is_null()) {
+            self.needs_second_read.set(true);
+        }
+        responses
     }
 
     fn plan(&self, requests: &[PlanRequest]) -> Vec<Response<PlannedObject>> {
@@ -176,6 +189,8 @@ impl Providers for Recorder<'_> {
     }
 
     fn import(&self, requests: &[ImportRequest]) -> Vec<Response<ProviderObject>> {
+        self.needs_second_read
+            .update(|before| before || !requests.is_empty());
         self.plugins.import(requests)
     }
 

@@ -170,6 +170,8 @@ pub(crate) fn plan(
         document: document(&steps, stored.stack).into(),
         record,
         edit: Some(planned),
+        reusable: None,
+        verified_ms: None,
     })
 }
 

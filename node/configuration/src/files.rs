@@ -3,7 +3,8 @@
 mod upload;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 
 use anneal_hcl_functions::{FileError, FileKind, Host};
 use anneal_hcl_host::files::LocalHost;
@@ -17,6 +18,18 @@ pub(crate) struct TrackingHost {
     /// `None` if the stack uses the user's own directory.
     upload: Option<UploadView>,
     digests: RefCell<BTreeMap<String, Vec<u8>>>,
+    answers: RefCell<Answers>,
+}
+
+/// Every question that was asked about a path, with the digest of its answer or error.
+pub(crate) type Answers = BTreeSet<(Question, String, [u8; 32])>;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Question {
+    Content,
+    Kind,
+    IsDirectory,
+    Entries,
 }
 
 impl TrackingHost {
@@ -25,6 +38,7 @@ impl TrackingHost {
             inner,
             upload,
             digests: RefCell::default(),
+            answers: RefCell::default(),
         }
     }
 
@@ -32,6 +46,29 @@ impl TrackingHost {
     /// digest, if a function has looked for a file, because that result needs the directory too.
     pub(crate) fn digests(&self) -> BTreeMap<String, Vec<u8>> {
         self.digests.borrow().clone()
+    }
+
+    pub(crate) fn take_answers(&self) -> Answers {
+        self.answers.take()
+    }
+
+    /// Asks all questions in `earlier` again, and returns whether they have the same answers.
+    pub(crate) fn repeats(self, earlier: &Answers) -> bool {
+        for (question, path, _) in earlier {
+            match question {
+                Question::Content => drop(self.read_file(path)),
+                Question::Kind => drop(self.file_kind(path)),
+                Question::IsDirectory => drop(self.is_directory(path)),
+                Question::Entries => drop(self.list_directory(path)),
+            }
+        }
+        self.take_answers() == *earlier
+    }
+
+    fn answer<T: Debug>(&self, question: Question, path: &str, answer: T) -> T {
+        let digest = blake3::hash(format!("{answer:?}").as_bytes());
+        (self.answers.borrow_mut()).insert((question, path.to_owned(), digest.into()));
+        answer
     }
 
     fn record_search(&self) {
@@ -42,39 +79,47 @@ impl TrackingHost {
 impl Host for TrackingHost {
     fn read_file(&self, path: &str) -> Result<Option<Vec<u8>>, FileError> {
         let contents = match &self.upload {
-            Some(upload) => upload.read_file(&self.inner, path)?,
-            None => self.inner.read_file(path)?,
+            Some(upload) => upload.read_file(&self.inner, path),
+            None => self.inner.read_file(path),
         };
-        if let Some(contents) = &contents {
-            let digest = blake3::hash(contents).as_bytes().to_vec();
+        let digest = contents
+            .as_ref()
+            .map(|found| found.as_deref().map(blake3::hash));
+        if let Some(digest) =
+            (self.answer(Question::Content, path, digest)).map_err(FileError::clone)?
+        {
+            let digest = digest.as_bytes().to_vec();
             self.digests.borrow_mut().insert(path.to_owned(), digest);
         } else {
             self.record_search();
         }
-        Ok(contents)
+        contents
     }
 
     fn file_kind(&self, path: &str) -> Result<Option<FileKind>, FileError> {
         self.record_search();
-        match &self.upload {
+        let answer = match &self.upload {
             Some(upload) => upload.file_kind(&self.inner, path),
             None => self.inner.file_kind(path),
-        }
+        };
+        self.answer(Question::Kind, path, answer)
     }
 
     fn is_directory(&self, path: &str) -> Result<bool, FileError> {
         self.record_search();
-        match &self.upload {
+        let answer = match &self.upload {
             Some(upload) => upload.is_directory(&self.inner, path),
             None => self.inner.is_directory(path),
-        }
+        };
+        self.answer(Question::IsDirectory, path, answer)
     }
 
     fn list_directory(&self, path: &str) -> Result<Vec<String>, FileError> {
-        match &self.upload {
+        let answer = match &self.upload {
             Some(upload) => upload.list_directory(&self.inner, path),
             None => self.inner.list_directory(path),
-        }
+        };
+        self.answer(Question::Entries, path, answer)
     }
 
     fn working_directory(&self) -> Result<String, String> {

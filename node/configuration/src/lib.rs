@@ -2,7 +2,8 @@
 //!
 //! [`Configurations`] loads a configuration from its working directory, plans it against the stored
 //! stack, and compiles the result to definitions. A preview returns a record of the reviewed
-//! changes. An apply plans again with that record, and fails if the two plans disagree.
+//! changes. Unless the apply can reuse the preview's result, the apply plans again with that record,
+//! and fails if the two plans disagree.
 //!
 //! This crate changes no managed object, and knows nothing about the log or gRPC.
 
@@ -33,6 +34,7 @@ mod stored;
 mod thread;
 mod unfinished_imports;
 
+use std::any::Any;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -40,6 +42,7 @@ use anneal_hcl_host::providers::PluginPool;
 use anneal_planner::configuration::{
     Attempt, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest,
 };
+use anneal_proto::v1;
 use anneal_submission::SubmitError;
 use anneal_terraform::FileAccess;
 
@@ -123,6 +126,23 @@ impl Configurations {
             Some(Edit::Import(address, id)) => Some((address, id)),
             None => None,
         };
+        self.in_directory(request, configuration, |run| {
+            run::Run {
+                is_display_only,
+                import,
+                ..run
+            }
+            .execute()
+        })?
+    }
+
+    /// Prepares and locks the working directory, and calls `job` with an ordinary run there.
+    fn in_directory<T>(
+        &self,
+        request: &ConfigurationRequest<'_>,
+        configuration: &v1::Configuration,
+        job: impl FnOnce(run::Run<'_>) -> T,
+    ) -> Result<T, SubmitError> {
         let host_directory = &self.settings.host_directory;
         request
             .sandbox
@@ -150,10 +170,10 @@ impl Configurations {
             host_directory,
             pool: &self.pool,
             late: self.late.as_deref(),
-            is_display_only,
-            import,
+            is_display_only: false,
+            import: None,
         };
-        run.execute()
+        Ok(job(run))
     }
 }
 
@@ -165,6 +185,21 @@ impl ConfigurationPlanner for Configurations {
         on_large_stack(request.limits, request.policy.is_set(), || {
             self.run(request, false)
         })?
+    }
+
+    fn confirm(
+        &self,
+        request: &ConfigurationRequest<'_>,
+        inputs: &(dyn Any + Send + Sync),
+    ) -> bool {
+        let (Some(configuration), Some(inputs)) =
+            (&request.header.configuration, inputs.downcast_ref())
+        else {
+            return false;
+        };
+        // A second plan meets the same error, and reports it.
+        let confirm = || self.in_directory(request, configuration, |run| run.confirm(inputs));
+        matches!(on_large_stack(request.limits, false, confirm), Ok(Ok(true)))
     }
 
     fn pinned_host(&self, head: &str) -> Option<String> {

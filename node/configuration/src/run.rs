@@ -6,8 +6,9 @@ mod import;
 mod incremental;
 mod late;
 mod refresh;
+mod reuse;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
@@ -147,6 +148,7 @@ impl Run<'_> {
             copies: self.directory.copies(),
             reviewed: earlier.map_or(progress, |it| &it.run.data_sources),
             results: RefCell::default(),
+            needs_second_read: Cell::default(),
         };
         let context = self.context(&loaded.config, &recorder, &host);
         let session = Session {
@@ -216,7 +218,7 @@ impl Run<'_> {
         }
 
         let (mut document, mut resources) = (Vec::new(), Vec::new());
-        let mut extra_documents = Vec::new();
+        let (mut extra_documents, mut reusable) = (Vec::new(), None);
         if let Some(reviewed) = reviewed {
             // No other plan may use these processes, and the engine is about to start its own.
             plugins.stop_on_drop();
@@ -227,6 +229,10 @@ impl Run<'_> {
                 inputs.keep(&settings.apply, &header.namespace, &header.name, ephemeral);
             }
         } else {
+            // An apply checks the backend's lock, and hands over the ephemeral values.
+            if !recorder.needs_second_read.get() && publishing.after.is_none() && late.is_none() {
+                reusable = self.offer_reuse(&session, &host, &record, changes.as_mut());
+            }
             let (inputs, mut notes) = (&options.variables, self.notes(&plan));
             notes.extend(sources_note.clone());
             notes.extend(publishing.note());
@@ -262,6 +268,7 @@ impl Run<'_> {
         finished.summary.has_changes |= sources_note.is_some() || publishing.note().is_some();
         finished.unchanged_modules = unchanged;
         finished.resources = resources;
+        finished.reusable = reusable;
         finished.extra_documents = extra_documents;
         Ok(Attempt::Complete(finished))
     }
@@ -435,6 +442,9 @@ impl Run<'_> {
             .then(|| self.request.host.to_owned());
         summary.has_changes |= !summary.deferred.is_empty() || new_host.is_some();
         ConfigurationPlan {
+            reusable: None,
+            verified_ms: (refreshed && self.confirms_all_objects(plan, &changes))
+                .then(|| record.run.time.max(0).cast_unsigned().saturating_mul(1000)),
             compiled: changes.compiled,
             retained: changes.retained,
             instances: changes.instances,

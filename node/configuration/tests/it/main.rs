@@ -4,5 +4,6 @@
 mod directories;
 mod plans;
 mod project;
+mod reuse;
 mod review;
 mod secrets;

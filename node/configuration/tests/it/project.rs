@@ -102,11 +102,20 @@ impl Project {
         })
     }
 
-    fn submit(
+    /// Returns whether an apply may commit the result of `preview` without planning again.
+    pub(crate) fn confirms(&self, preview: &ConfigurationPlan) -> bool {
+        preview.reusable.as_deref().is_some_and(|inputs| {
+            self.submit(Some(preview), |planner, request| {
+                planner.confirm(request, inputs)
+            })
+        })
+    }
+
+    fn submit<T>(
         &self,
         reviewed: Option<&ConfigurationPlan>,
-        call: impl FnOnce(&Configurations, &ConfigurationRequest<'_>) -> Outcome,
-    ) -> Outcome {
+        call: impl FnOnce(&Configurations, &ConfigurationRequest<'_>) -> T,
+    ) -> T {
         let planner = Configurations::new(Settings {
             host_directory: self.host_directory.path().to_owned(),
             allows_local_directory: self.allows_local_directory,

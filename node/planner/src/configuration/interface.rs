@@ -29,6 +29,12 @@ pub trait ConfigurationPlanner: Send + Sync {
         request: &ConfigurationRequest<'_>,
     ) -> Result<Attempt<ConfigurationPlan>, SubmitError>;
 
+    /// Returns whether planning `request` again would read the same files as the preview that
+    /// returned `inputs` as [`ConfigurationPlan::reusable`]. If so, also does what an apply does
+    /// besides planning. `request.stack` has only its id and head. This call blocks.
+    fn confirm(&self, request: &ConfigurationRequest<'_>, inputs: &(dyn Any + Send + Sync))
+    -> bool;
+
     /// Returns the host that holds the stack's working directory, or `None` if the stack needs no
     /// such directory. `head` is the stack's stored source, without its resources.
     fn pinned_host(&self, head: &str) -> Option<String>;
@@ -267,6 +273,12 @@ pub struct ConfigurationPlan {
     pub record: Vec<u8>,
     /// Set if the plan only edits the state. Without `compiled`, the stack then keeps its source.
     pub edit: Option<PlannedEdit>,
+    /// Set by a preview whose apply would read nothing but the stack, the request and files. The
+    /// value is for [`ConfigurationPlanner::confirm`].
+    pub reusable: Option<Box<dyn Any + Send + Sync>>,
+    /// Set if the plan read every object and found no drift. No read is older than this time, in
+    /// milliseconds since the Unix epoch.
+    pub verified_ms: Option<u64>,
 }
 
 /// What an edit of the state does, besides the imports and removals in the plan's `instances`.

@@ -8,6 +8,7 @@
 //!
 //! `host` chooses where to plan: a stack with a working directory is planned on the host of that
 //! directory. `incremental` and `cache` let plans of large stacks skip unchanged modules.
+//! `reuse` lets an apply commit the change that its preview prepared.
 
 mod actions;
 mod blocks;
@@ -25,6 +26,7 @@ mod prepare;
 pub mod publication;
 mod refresh;
 mod retained;
+mod reuse;
 mod running;
 mod stacks;
 mod stored;
@@ -38,5 +40,6 @@ pub use interface::{
     RecordedDrift, RefreshedInstance, Retry, StoredInstance, StoredStack, UnchangedModule,
     split_name,
 };
-pub(crate) use prepare::{ConfigurationSources, PreparedConfiguration};
+pub(crate) use prepare::{ConfigurationChange, ConfigurationSources};
+pub(crate) use reuse::KeptPreviews;
 pub use stacks::StoredStacks;

@@ -5,6 +5,7 @@ use std::time::SystemTime;
 use anneal_proto::v1;
 use anneal_statemachine::{
     command::{Consent, Difference, DriftPolicy, OnFailure, PlannedActions, StackOptions},
+    id::{Revision, StackId},
     level::Feature,
     outcome::Rejection,
 };
@@ -72,6 +73,35 @@ pub(crate) struct PreparedConfiguration {
     pub(crate) base: Option<CurrentStack>,
     pub(crate) difference: Difference,
     pub(crate) deletes_stack: bool,
+}
+
+/// The stack change to commit for a Terraform plan that the user has reviewed.
+pub(crate) struct ConfigurationChange {
+    /// The stack that was planned, or `None` for a new stack.
+    pub(crate) base: Option<(StackId, Revision)>,
+    pub(crate) difference: Difference,
+    pub(crate) deletes_stack: bool,
+    /// Whether the plan deletes, replaces or forgets an object.
+    pub(crate) is_destructive: bool,
+    /// Set if the plan counts as the drift check that the stack lacked. See
+    /// [`ConfigurationPlan::verified_ms`].
+    pub(crate) verified_ms: Option<u64>,
+}
+
+impl PreparedConfiguration {
+    pub(super) fn into_parts(self) -> (ConfigurationPlan, ConfigurationChange) {
+        use InstanceAction::{Create, Unchanged, Update};
+        let mut instances = self.plan.instances.iter();
+        let change = ConfigurationChange {
+            base: self.base.map(|base| (base.id, base.revision)),
+            difference: self.difference,
+            deletes_stack: self.deletes_stack,
+            is_destructive: instances
+                .any(|planned| !matches!(planned.action, Create | Unchanged | Update)),
+            verified_ms: self.plan.verified_ms,
+        };
+        (self.plan, change)
+    }
 }
 
 impl ConfigurationSources<'_> {
@@ -189,6 +219,9 @@ impl ConfigurationSources<'_> {
                     replica.read(|state| publication::warning(state, current.id, &destination));
                 plan.summary.warnings.extend(warning);
             }
+        }
+        if job.observed_ms.is_some() || options.observe_interval_ms == 0 {
+            plan.verified_ms = None;
         }
         let deletes_stack = deletes_stack(header, &plan);
         plan.summary.has_changes |= base

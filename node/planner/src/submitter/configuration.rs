@@ -5,8 +5,9 @@ use std::sync::Arc;
 use anneal_plan::Plan;
 use anneal_proto::v1::{self, plan_document::Kind};
 use anneal_statemachine::{
-    command::{Change, Consent, Difference, Directive, PlanItem},
+    command::{Change, CommandKind, Consent, Difference, Directive, PlanItem, ScanResult},
     id::{RequestId, Revision, StackId},
+    level::Feature,
     outcome::Rejection,
 };
 use anneal_submission::{ReceivedSubmission, SubmitError};
@@ -15,19 +16,8 @@ use super::{
     ChangeContext, STATE_BYTES_PER_RESOURCE, SubmitOutcome, Submitter, propose::ChangeKind,
 };
 use crate::configuration::{
-    ConfigurationSources, IncrementalPlans, InstanceAction, ModuleCache, PlannedInstance,
-    PreparedConfiguration, Purpose,
+    ConfigurationChange, ConfigurationSources, IncrementalPlans, ModuleCache,
 };
-
-/// The stack change to commit for a Terraform plan that the user has reviewed.
-pub(super) struct ConfigurationChange {
-    /// The stack that was planned, or `None` for a new stack.
-    pub(super) base: Option<(StackId, Revision)>,
-    pub(super) difference: Difference,
-    pub(super) deletes_stack: bool,
-    /// Whether the plan deletes, replaces or forgets an object.
-    pub(super) is_destructive: bool,
-}
 
 impl Submitter {
     /// Sets whether the plans of configurations omit unchanged modules.
@@ -43,7 +33,11 @@ impl Submitter {
         &self,
         received: &Arc<ReceivedSubmission>,
     ) -> Result<Vec<v1::PreviewItem>, SubmitError> {
-        let plan = self.prepare_configuration(received, false).await?.plan;
+        let kept = Arc::clone(&self.previews);
+        let plan = self.plan_configuration(received, move |sources, received| {
+            sources.preview(received, &kept)
+        });
+        let plan = plan.await?;
         let kind = match &received.header.configuration {
             Some(settings) if settings.terraform_json => Kind::TerraformJson,
             _ => Kind::Text,
@@ -58,7 +52,7 @@ impl Submitter {
         Ok(plan.into_items())
     }
 
-    /// Plans a configuration again, and commits the change if the reviewed plan still holds.
+    /// Commits the change of a configuration if the reviewed plan still holds.
     pub(super) async fn apply_configuration(
         &self,
         context: &ChangeContext,
@@ -68,8 +62,8 @@ impl Submitter {
         self.commit_configuration(context, received, change).await
     }
 
-    /// Plans a submitted Terraform configuration again, and checks the result against the plan that
-    /// the user reviewed. If the plans agree, returns the change to commit.
+    /// Checks that the plan that the user reviewed still holds, which may take a second plan.
+    /// Returns the change to commit.
     pub(super) async fn verify_configuration(
         &self,
         received: &Arc<ReceivedSubmission>,
@@ -79,17 +73,11 @@ impl Submitter {
                  plan first, then submit the returned plan and its id";
             return Err(SubmitError::Argument(message.to_owned()));
         }
-        let prepared = self.prepare_configuration(received, true).await?;
-        let keeps_object = |planned: &PlannedInstance| {
-            use InstanceAction::{Create, Unchanged, Update};
-            matches!(planned.action, Create | Unchanged | Update)
-        };
-        Ok(ConfigurationChange {
-            is_destructive: !prepared.plan.instances.iter().all(keeps_object),
-            base: prepared.base.map(|it| (it.id, it.revision)),
-            difference: prepared.difference,
-            deletes_stack: prepared.deletes_stack,
+        let kept = Arc::clone(&self.previews);
+        self.plan_configuration(received, move |sources, received| {
+            sources.apply(received, &kept)
         })
+        .await
     }
 
     pub(super) async fn commit_configuration(
@@ -115,8 +103,37 @@ impl Submitter {
             (Some(base), true) => self.destroy(context, base, difference).await,
             (Some((_, revision)), false) => {
                 let kind = ChangeKind::Update(revision);
-                self.propose(context, kind, difference).await
+                let outcome = self.propose(context, kind, difference).await?;
+                if let Some(started_ms) = change.verified_ms {
+                    self.record_check(outcome.stack, started_ms).await;
+                }
+                Ok(outcome)
             }
+        }
+    }
+
+    /// Records the reads of an applied plan as a drift check, unless drift checks are failing: an
+    /// engine may lack the credentials that the plan had.
+    async fn record_check(&self, stack: StackId, started_ms: u64) {
+        let is_news = self.replica.read(|state| {
+            let recorded = state.stack(stack).map(|view| view.row.verification);
+            state.feature_level() >= Feature::Verification.since()
+                && recorded
+                    .is_some_and(|last| last.unreadable == 0 && last.verified_ms < started_ms)
+        });
+        let scans = vec![ScanResult {
+            stack,
+            started_ms,
+            unreadable: 0,
+            reason: "".into(),
+        }];
+        // The change is committed, so a failure only makes the next plan read all objects again.
+        if is_news
+            && let Err(error) = self
+                .commit_accepted(CommandKind::RecordScans { scans })
+                .await
+        {
+            anneal_telemetry::warn!("the reads of a plan were not recorded: {error}");
         }
     }
 
@@ -153,11 +170,14 @@ impl Submitter {
         self.commit_change(&context, Change::Delete { base }).await
     }
 
-    async fn prepare_configuration(
+    /// Runs `plan` on a blocking thread.
+    async fn plan_configuration<T: Send + 'static>(
         &self,
         received: &Arc<ReceivedSubmission>,
-        applies: bool,
-    ) -> Result<PreparedConfiguration, SubmitError> {
+        plan: impl FnOnce(&ConfigurationSources<'_>, &ReceivedSubmission) -> Result<T, SubmitError>
+        + Send
+        + 'static,
+    ) -> Result<T, SubmitError> {
         let (Some(planner), Some(monitor)) = (self.configurations.clone(), self.monitor.clone())
         else {
             let message = "this member does not support Terraform configurations";
@@ -176,15 +196,7 @@ impl Submitter {
                 monitor: &*monitor,
                 cache: &cache,
             };
-            let record = &submission.document.data;
-            let purpose = if applies {
-                Purpose::Apply { record }
-            } else {
-                Purpose::Preview
-            };
-            let prepared = sources.prepare(&submission, purpose)?;
-            compiler.admit(&submission.header, &prepared.difference)?;
-            Ok(prepared)
+            plan(&sources, &submission)
         })
         .await
     }

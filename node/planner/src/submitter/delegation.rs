@@ -17,8 +17,8 @@ use anneal_store::codec::{decode_command, encode_command};
 use anneal_submission::{ReceivedSubmission, StackReader as _, SubmitError, stored_head};
 use bytes::{Buf as _, Bytes};
 
-use super::{ChangeContext, SubmitOutcome, Submitter, configuration::ConfigurationChange};
-use crate::configuration::PlanningHost;
+use super::{ChangeContext, SubmitOutcome, Submitter};
+use crate::configuration::{ConfigurationChange, PlanningHost};
 
 impl Submitter {
     /// Returns the host to which planning must be delegated, because the working directory of the
@@ -114,7 +114,8 @@ impl Submitter {
 }
 
 /// Encodes a verified change for the leader. The layout is one byte each for `deletes_stack` and
-/// `is_destructive`, the big-endian stack id (0 for a new stack), and the encoded command.
+/// `is_destructive`, the big-endian stack id (0 for a new stack), and the encoded command. Members
+/// of all releases share this layout, which has no room for `verified_ms`.
 fn encode(context: &ChangeContext, change: ConfigurationChange) -> Vec<u8> {
     let difference = change.difference;
     let (id, command) = match change.base {
@@ -146,5 +147,6 @@ fn decode(mut bytes: Bytes) -> Option<ConfigurationChange> {
         difference,
         deletes_stack,
         is_destructive,
+        verified_ms: None,
     })
 }

@@ -39,7 +39,7 @@ use tokio::time::timeout;
 pub use self::previews::{find_leftovers, preview};
 use self::{inquiry::INQUIRY_BASE, lanes::Lanes, propose::ChangeKind};
 use crate::{
-    configuration::{ConfigurationPlanner, ModuleCache, publication},
+    configuration::{ConfigurationPlanner, KeptPreviews, ModuleCache, publication},
     preview::DriftMonitor,
 };
 
@@ -110,6 +110,7 @@ pub struct Submitter {
     monitor: Option<Arc<dyn DriftMonitor>>,
     configurations: Option<Arc<dyn ConfigurationPlanner>>,
     module_cache: Arc<ModuleCache>,
+    previews: Arc<KeptPreviews>,
     /// If set, Terraform changes that delete or stop managing an object fail with this message.
     pub destruction_refusal: Option<String>,
 }
@@ -127,6 +128,7 @@ impl Submitter {
             monitor: None,
             configurations: None,
             module_cache: Arc::default(),
+            previews: Arc::default(),
             destruction_refusal: None,
         }
     }

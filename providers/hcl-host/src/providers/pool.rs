@@ -82,6 +82,18 @@ impl PluginPool {
         };
         Plugins::with_processes(processes, requirements, stored, options)
     }
+
+    /// Stops the unused processes that were started for [`PluginOptions::plan`]. Blocks.
+    pub fn stop_plan(&self, plan: &[u8]) {
+        let Some(processes) = lock(&self.processes).clone() else {
+            return;
+        };
+        let sessions: Vec<_> = lock(&processes.idle)
+            .extract_if(.., |(session, _)| session.origin.plan == plan)
+            .map(|(session, _)| session)
+            .collect();
+        processes.runtime().block_on(stop(sessions));
+    }
 }
 
 /// How a plugin process was started: its executable, working directory, environment, sandbox and

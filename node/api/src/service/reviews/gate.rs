@@ -243,9 +243,8 @@ impl Api {
             return Err(review_required(refusal));
         }
         if header.configuration.is_some() {
-            // A Terraform configuration is planned again at apply time. Pass `refusal` along, so
-            // that the new plan is checked for destructive changes. The previewed plan cannot be
-            // trusted, because the client supplies it.
+            // Pass `refusal` along, so that the member's own plan of a Terraform configuration is
+            // checked for destructive changes. The plan that the client returns cannot be trusted.
             return self.submit_as_leader(received, Some(refusal)).await;
         }
         for _ in 0..MAX_ATTEMPTS {

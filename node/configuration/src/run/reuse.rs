@@ -1,0 +1,107 @@
+//! Decides whether later requests may rely on what a plan has read: its apply, which then does not
+//! plan again, and later plans, which then do not read unchanged objects.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+
+use anneal_hcl_config::address::ProviderAddress;
+use anneal_hcl_host::providers::read_lock_file;
+use anneal_hcl_host::sources::Reader;
+use anneal_hcl_plan::Plan;
+use anneal_hcl_syntax::Source;
+
+use super::changes::Changes;
+use super::{Run, Session};
+use crate::files::{Answers, TrackingHost};
+use crate::record::Record;
+
+/// What a preview has read from the disk.
+pub(crate) struct PreviewInputs {
+    /// Identifies the preview's plugin processes.
+    seed: [u8; 32],
+    time: i64,
+    /// The digests of the source files in each module directory.
+    modules: BTreeMap<String, BTreeMap<String, blake3::Hash>>,
+    lock_file: Option<String>,
+    answers: Answers,
+}
+
+impl Run<'_> {
+    /// Completes `changes` as an apply would, and returns the inputs for [`Self::confirm`]. Returns
+    /// `None` if the apply must plan again.
+    pub(super) fn offer_reuse(
+        &self,
+        session: &Session<'_>,
+        host: &TrackingHost,
+        record: &Record,
+        changes: Option<&mut Changes>,
+    ) -> Option<Box<dyn Any + Send + Sync>> {
+        let changes = changes?;
+        // After a pause, the apply must notice the objects that have changed in the meantime.
+        let has_current_reads = self.configuration.is_auto_approved
+            || session.programs.keys().all(ProviderAddress::is_builtin);
+        // The apply stages the files that its own data sources have generated.
+        let stages_files = changes.is_pinned || self.directory.pin.is_some();
+        let imports = self.import.is_some() || self.request.terraform_state.is_some();
+        if !has_current_reads || stages_files || imports {
+            return None;
+        }
+        if let Some(compiled) = &mut changes.compiled {
+            self.directory.store_layout(&mut compiled.head.text);
+        }
+        let mut modules = BTreeMap::new();
+        for node in session.context.config.modules() {
+            let sources = node.module.sources.iter();
+            (modules.entry(node.directory.to_string()))
+                .or_insert_with(|| sources.map(digest).collect());
+        }
+        Some(Box::new(PreviewInputs {
+            seed: record.seed(),
+            time: record.run.time,
+            modules,
+            lock_file: session.lock_file.clone(),
+            answers: host.take_answers(),
+        }))
+    }
+
+    /// Returns whether the disk still has the preview's `inputs`. If so, finishes the apply's work
+    /// on this host.
+    pub(crate) fn confirm(&self, inputs: &PreviewInputs) -> bool {
+        let root = &self.directory.plan_root;
+        let mut reader = Reader::new(root).with_access(self.files.clone());
+        let is_confirmed = inputs.modules.iter().all(|(directory, digests)| {
+            (reader.module(directory))
+                .is_ok_and(|sources| BTreeMap::from_iter(sources.iter().map(digest)) == *digests)
+        }) && read_lock_file(&self.files, root).ok() == inputs.lock_file
+            && self.host(inputs.time).repeats(&inputs.answers)
+            && (!self.configuration.destroys_stack() || self.directory.mark_destroyed().is_ok());
+        if is_confirmed {
+            // The engine is about to start its own processes.
+            self.pool.stop_plan(&inputs.seed);
+        }
+        is_confirmed
+    }
+
+    /// Returns whether `plan`, which refreshes, is as good as a drift check without findings. With
+    /// local state, plans do not rely on drift checks.
+    pub(super) fn confirms_all_objects(&self, plan: &Plan, changes: &Changes) -> bool {
+        let settings = self.configuration;
+        self.request.stack.is_some_and(|stack| stack.is_converged)
+            && settings.local_directory.is_empty()
+            && !(settings.is_partial() || settings.destroy || self.import.is_some())
+            && plan.drift.is_empty()
+            && plan.deferred.is_empty()
+            && changes.retained.is_empty()
+            && changes
+                .instances
+                .iter()
+                .all(|planned| planned.drift.is_none())
+    }
+}
+
+fn digest(source: &Source) -> (String, blake3::Hash) {
+    (
+        source.name().to_owned(),
+        blake3::hash(source.text().as_bytes()),
+    )
+}
