@@ -347,8 +347,9 @@ bench/calls bench/drift: bench/%: build
 	@$(BUILD) --release --locked -p anneal-test-provider
 	@$(CARGO) run --release --locked -p anneal-bench -- $* $(if $(PROVIDER),--provider $(PROVIDER))
 
-bench/beside: build ## Compare a running member with tofu: create, change and destroy 200 AWS objects on moto
-	@python3 -B tests/hcl/beside.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS)
+bench/beside: build ## Compare a member and local state with tofu: create, change and destroy AWS objects on moto (ENVIRONMENTS=4 of 50 objects each)
+	@python3 -B tests/hcl/beside.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS) \
+		--environments $(or $(ENVIRONMENTS),4)
 
 bench/plugins: build ## Measure the plugin memory and drift checks of 500 small AWS stacks on moto
 	@python3 -B tests/hcl/stacks.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS)

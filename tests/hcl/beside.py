@@ -1,4 +1,4 @@
-"""Measures the life cycle of 200 AWS objects with OpenTofu and with a running Anneal member.
+"""Measures the life cycle of AWS objects with OpenTofu, a running Anneal member and local state.
 
 Each tool creates the configuration in beside/ on a new moto, plans and applies several one-line
 changes, and destroys the objects. After each command, the objects are checked through moto's API.
@@ -28,21 +28,22 @@ from inventory import Inventory
 from services import Services, serve
 
 CONFIGURATION = Path(__file__).parent / "beside"
-OBJECTS = {
-    "VPCs": 4,
-    "subnets": 24,
-    "route tables": 8,
-    "route table associations": 24,
-    "security groups": 20,
-    "ingress rules": 40,
-    "parameters": 80,
+OBJECTS_PER_ENVIRONMENT = {
+    "VPCs": 1,
+    "subnets": 6,
+    "route tables": 2,
+    "route table associations": 6,
+    "security groups": 5,
+    "ingress rules": 10,
+    "parameters": 20,
 }
-OBJECT_COUNT = sum(OBJECTS.values())
-ONE_CHANGE = "0 to add, 1 to change, 0 to destroy"
+ENVIRONMENT_SIZE = sum(OBJECTS_PER_ENVIRONMENT.values())
+ONE_CHANGE = "Plan: 0 to add, 1 to change, 0 to destroy"
 EDITED_PARAMETER = "/beside/production-api/release"
 MEMBER_START_SECONDS = 60
 
 CREATE, PLAN, APPLY, DESTROY = "create", "plan a change", "apply a change", "destroy"
+UNCHANGED = "apply no change"
 TARGET_RATIOS = {CREATE: 1, PLAN: 10, APPLY: 10, DESTROY: 1}
 NO_REFRESH = "-refresh=false"
 
@@ -52,6 +53,7 @@ class Cost:
     seconds: float
     cpu_seconds: float
     api_calls: float
+    memory: descendants.Memory
 
 
 @dataclass
@@ -63,6 +65,7 @@ class Tool:
     env: dict[str, str]
     services: Services
     release: int = 0
+    environments: int = 0
     # The samples by step and additional flag.
     costs: defaultdict[tuple[str, str], list[Cost]] = field(
         default_factory=lambda: defaultdict(list)
@@ -76,20 +79,23 @@ class Tool:
         return output
 
     def measure(self, step: str, flag: str, summary: str, *arguments: str) -> None:
-        """Records the cost of a command, whose plan must have `summary`."""
+        """Records the cost of a command, whose output must contain `summary`."""
         moto = self.services.moto
         excluded = [moto.process.pid] if moto.process else []
         cpu_before, calls_before = descendants.cpu_seconds(excluded), moto.request_count
-        started = time.monotonic()
-        output = self.run(*arguments, flag)
+        with descendants.peak_memory(excluded) as memory:
+            started = time.monotonic()
+            output = self.run(*arguments, flag)
+            seconds = time.monotonic() - started
         cost = Cost(
-            time.monotonic() - started,
+            seconds,
             descendants.cpu_seconds(excluded) - cpu_before,
             moto.request_count - calls_before,
+            memory,
         )
         label = f"{Path(self.program).name}: {step} {flag}".strip()
-        if f"Plan: {summary}" not in output:
-            raise SystemExit(f"{label}: expected a plan with {summary}, but got:\n{output}")
+        if summary not in output:
+            raise SystemExit(f"{label}: expected `{summary}`, but got:\n{output}")
         print(f"{label}: {cost.seconds:.2f} s", file=sys.stderr, flush=True)
         self.costs[step, flag].append(cost)
 
@@ -99,11 +105,13 @@ class Tool:
             statistics.median(it.seconds for it in samples),
             statistics.median(it.cpu_seconds for it in samples),
             statistics.median(it.api_calls for it in samples),
+            samples[-1].memory,
         )
 
     def expect_objects(self, exist: bool) -> None:
         inventory = Inventory(self.services.moto)
-        expected = OBJECTS if exist else dict.fromkeys(OBJECTS, 0)
+        factor = self.environments if exist else 0
+        expected = {kind: count * factor for kind, count in OBJECTS_PER_ENVIRONMENT.items()}
         if (counts := inventory.counts()) != expected:
             raise SystemExit(f"moto has {json.dumps(counts)}, but expected {json.dumps(expected)}")
         if exist and (value := inventory.parameter(EDITED_PARAMETER)) != f"release-{self.release}":
@@ -125,16 +133,21 @@ class Tool:
         self.expect_objects(True)
         self.apply_edit(APPLY, flag)
 
-    def create(self) -> None:
+    def apply_unchanged(self) -> None:
+        self.measure(UNCHANGED, "", "No changes", "apply", "-auto-approve")
+
+    def create(self, environments: int) -> None:
+        self.environments = environments
+        (self.directory / "terraform.tfvars").write_text(f"environments = {environments}\n")
         self.run("init")
         # Also starts moto, which loads each service with its first request.
         self.expect_objects(False)
-        summary = f"{OBJECT_COUNT} to add, 0 to change, 0 to destroy"
+        summary = f"Plan: {environments * ENVIRONMENT_SIZE} to add, 0 to change, 0 to destroy"
         self.measure(CREATE, "", summary, "apply", "-auto-approve")
         self.expect_objects(True)
 
     def destroy(self) -> None:
-        summary = f"0 to add, 0 to change, {OBJECT_COUNT} to destroy"
+        summary = f"Plan: 0 to add, 0 to change, {self.environments * ENVIRONMENT_SIZE} to destroy"
         self.measure(DESTROY, "", summary, "destroy", "-auto-approve")
         self.expect_objects(False)
 
@@ -179,10 +192,10 @@ def start_member(anneal: Tool, *flags: str) -> None:
 def report(tofu: Tool, anneal: Tool, runs: int) -> bool:
     """Prints a Markdown table. Returns whether all targets are met."""
     print(
-        f"\n{OBJECT_COUNT} objects, default flags, median of {runs} changes. OpenTofu "
-        "refreshes every object in every plan,\nwhereas a member relies on its background drift "
-        f"checks. The rows with {NO_REFRESH}\npass that flag to OpenTofu only. CPU time includes "
-        "the member and all plugins, but not moto.\n\n"
+        f"\n{tofu.environments * ENVIRONMENT_SIZE} objects, default flags, median of {runs} "
+        "changes. OpenTofu refreshes every object in every plan,\nwhereas a member relies on its "
+        f"background drift checks. The rows with {NO_REFRESH}\npass that flag to OpenTofu only. "
+        "CPU time includes the member and all plugins, but not moto.\n\n"
         "| Step | OpenTofu | Anneal | Ratio | Target | CPU time | API calls |\n"
         "|---|---|---|---|---|---|---|"
     )
@@ -210,28 +223,71 @@ def report(tofu: Tool, anneal: Tool, runs: int) -> bool:
     return all(met)
 
 
+def report_local(tofu: Tool, anneal: Tool) -> bool:
+    """Prints a Markdown table. Returns whether Anneal needs no more calls and private memory."""
+    print(
+        f"\n{tofu.environments * ENVIRONMENT_SIZE} objects with local state, OpenTofu / Anneal. "
+        "Memory is the peak sum over all processes.\n\n"
+        "| Step | API calls | CPU time | Resident memory | Private memory |\n|---|---|---|---|---|"
+    )
+    rows = [
+        (CREATE, CREATE, 0),
+        ("apply the first change", APPLY, 0),
+        ("apply the last change", APPLY, -1),
+        (UNCHANGED, UNCHANGED, 0),
+        (DESTROY, DESTROY, 0),
+    ]
+    met = []
+    for label, step, position in rows:
+        theirs, ours = (tool.costs[step, ""][position] for tool in (tofu, anneal))
+        cells = [
+            label,
+            f"{theirs.api_calls:.0f} / {ours.api_calls:.0f}",
+            f"{theirs.cpu_seconds:.2f} / {ours.cpu_seconds:.2f} s",
+            f"{theirs.memory.resident_mib:.0f} / {ours.memory.resident_mib:.0f} MiB",
+            f"{theirs.memory.private_mib:.0f} / {ours.memory.private_mib:.0f} MiB",
+        ]
+        print(f"| {' | '.join(cells)} |")
+        met.append(ours.api_calls <= theirs.api_calls)
+        met.append(ours.memory.private_mib <= theirs.memory.private_mib)
+    print(f"\n{sum(met)} of {len(met)} targets met")
+    return all(met)
+
+
+def life_cycle(tool: Tool, args: argparse.Namespace, *flags: str) -> None:
+    """Makes each change once by default, and once with each of `flags`."""
+    tool.create(args.environments)
+    for _ in range(args.runs):
+        for flag in ("", *flags):
+            tool.change(flag)
+    tool.apply_unchanged()
+    tool.destroy()
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     workspace.add_common_arguments(parser)
     parser.add_argument("--runs", type=int, default=3, help="the number of one-line changes")
+    parser.add_argument(
+        "--environments", type=int, default=4, help=f"the size, in {ENVIRONMENT_SIZE} objects each"
+    )
+    parser.add_argument("--local-only", action="store_true", help="measure no running member")
     args = parser.parse_args()
     if shutil.which(args.tofu) is None:
         parser.error(f"{args.tofu} is not installed")
-    if args.runs < 1:
-        parser.error("--runs must be at least 1")
-    with prepared(str(args.anneal), args) as anneal:
-        start_member(anneal)
-        anneal.create()
-        for _ in range(args.runs):
-            anneal.change()
-        anneal.destroy()
+    if min(args.runs, args.environments) < 1:
+        parser.error("--runs and --environments must be at least 1")
+    with prepared(str(args.anneal), args) as local:
+        life_cycle(local, args)
     with prepared(args.tofu, args) as tofu:
-        tofu.create()
-        for _ in range(args.runs):
-            tofu.change()
-            tofu.change(NO_REFRESH)
-        tofu.destroy()
-    return 0 if report(tofu, anneal, args.runs) else 1
+        life_cycle(tofu, args, *([] if args.local_only else [NO_REFRESH]))
+    is_met = report_local(tofu, local)
+    if not args.local_only:
+        with prepared(str(args.anneal), args) as served:
+            start_member(served)
+            life_cycle(served, args)
+        is_met &= report(tofu, served, args.runs)
+    return 0 if is_met else 1
 
 
 if __name__ == "__main__":

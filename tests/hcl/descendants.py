@@ -4,11 +4,13 @@ import contextlib
 import ctypes
 import os
 import signal
+import threading
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 PR_SET_CHILD_SUBREAPER = 36
+SAMPLE_SECONDS = 0.1
 
 
 @dataclass
@@ -41,6 +43,46 @@ def cpu_seconds(excluded: Collection[int]) -> float:
     ticks = sum(process.cpu_ticks for process in running(excluded))
     finished = os.times()
     return ticks / os.sysconf("SC_CLK_TCK") + finished.children_user + finished.children_system
+
+
+@dataclass
+class Memory:
+    resident_mib: float = 0
+    # Excludes executables, which the processes of a provider share.
+    private_mib: float = 0
+
+
+def memory(excluded: Collection[int]) -> Memory:
+    """Returns the sum over the running descendants."""
+    total = Memory()
+    for process in running(excluded):
+        with contextlib.suppress(OSError):
+            for line in Path(f"/proc/{process.pid}/status").read_text().splitlines():
+                if line.startswith("VmRSS:"):
+                    total.resident_mib += int(line.split()[1]) / 1024
+                elif line.startswith("RssAnon:"):
+                    total.private_mib += int(line.split()[1]) / 1024
+    return total
+
+
+@contextlib.contextmanager
+def peak_memory(excluded: Collection[int]) -> Iterator[Memory]:
+    """Samples the memory of the descendants until the block ends."""
+    peak, done = Memory(), threading.Event()
+
+    def sample() -> None:
+        while not done.wait(SAMPLE_SECONDS):
+            now = memory(excluded)
+            peak.resident_mib = max(peak.resident_mib, now.resident_mib)
+            peak.private_mib = max(peak.private_mib, now.private_mib)
+
+    sampler = threading.Thread(target=sample)
+    sampler.start()
+    try:
+        yield peak
+    finally:
+        done.set()
+        sampler.join()
 
 
 def kill(process: Process) -> None:
