@@ -28,15 +28,21 @@ pub(crate) fn graph(plan: &Plan, stored: &Stored<'_>, instances: &[PlannedInstan
     };
     let names = stored.stack.instances.iter().map(|it| &it.name);
     let names = names.chain(instances.iter().map(|it| &it.name));
-    let by_name = names.filter_map(|name| {
-        let block = managed_address(name)?.config_resource();
-        Some((name.clone(), position(&block)))
-    });
-    let by_name: BTreeMap<_, _> = by_name.collect();
-    let mut edges = BTreeSet::new();
+    let mut by_name = BTreeMap::new();
+    for name in names {
+        if !by_name.contains_key(name)
+            && let Some(address) = managed_address(name)
+        {
+            by_name.insert(name.clone(), position(&address.config_resource()));
+        }
+    }
+    // The instances of a block usually have the same record, which is parsed once.
+    let (mut edges, mut seen) = (BTreeSet::new(), BTreeSet::new());
     for instance in &stored.stack.instances {
-        let record = anneal_hcl_compile::InstanceRecord::parse(&instance.fragment);
-        if let Some((own, record)) = by_name.get(&instance.name).zip(record) {
+        if let Some(own) = by_name.get(&instance.name)
+            && seen.insert((*own, &instance.fragment))
+            && let Some(record) = anneal_hcl_compile::InstanceRecord::parse(&instance.fragment)
+        {
             let dependencies = record.dependency_blocks();
             edges.extend(dependencies.iter().map(|block| (*own, position(block))));
         }
