@@ -360,6 +360,9 @@ bench/teams: build ## Measure one team's small applies while another team works 
 bench/beside-graphs: build ## Compare templates with Terraform or OpenTofu, if installed, on the same dependency graphs
 	@$(CARGO) run --release --locked -p anneal-bench -- beside
 
+bench/beside-modules: build ## Compare CPU time with that of TOFU=tofu on 1,000 resources in 100 modules, with a member and with local state
+	@$(CARGO) run --release --locked -p anneal-bench -- beside-modules --tofu "$(or $(TOFU),tofu)"
+
 bench/hcl: build ## Compare validate and plan with tofu on the configurations in DIRS and on 10,000 instances
 	@python3 -B tests/hcl/bench.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS) $(DIRS)
 
