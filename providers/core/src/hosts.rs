@@ -26,6 +26,10 @@ pub fn is_hosted(type_name: &str) -> bool {
 /// clusters, and `revision` is the stack's current revision.
 pub const PLUGIN_SCOPE_KEY: &str = "$scope";
 
+/// A reserved key in the provider configuration of a read. Present if the read is a periodic drift
+/// check of a plugin's object without recorded drift, which may rely on an earlier check's plan.
+pub const BACKGROUND_READ_KEY: &str = "$background";
+
 /// Separates a plugin's object id from the instance id in a physical id. The instance id is
 /// appended because plugins may give several objects the same id.
 const ID_SEPARATOR: &str = "@anneal:";

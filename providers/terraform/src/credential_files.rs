@@ -102,7 +102,7 @@ fn file_version(path: PathBuf) -> Option<String> {
     Some(format!("{} {version:?}", path.display()))
 }
 
-fn collect_strings(value: &Json, texts: &mut Vec<OsString>) {
+pub(crate) fn collect_strings(value: &Json, texts: &mut Vec<OsString>) {
     match value {
         Json::String(text) => texts.push(text.into()),
         Json::Array(items) => items.iter().for_each(|item| collect_strings(item, texts)),

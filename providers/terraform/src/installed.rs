@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use anneal_provider_core::{Failure, FailureClass, Values};
 
 use crate::diagnostics::{call_failure, format_problems};
+use crate::empty_plans::EmptyPlans;
 use crate::host::{Executable, Host};
 use crate::install::{ProviderSources, SelectedProvider, executable};
 use crate::reserved;
@@ -56,6 +57,7 @@ pub(crate) struct InstalledPlugin {
     pub(crate) validated: CheckedDigests,
     /// Digests of the stored states that an upgrade by this provider leaves unchanged.
     pub(crate) current_states: CheckedDigests,
+    pub(crate) empty_plans: EmptyPlans,
 }
 
 /// Returns the type name by which templates refer to a data source, such as `data.aws_ami` for
@@ -115,6 +117,7 @@ impl InstalledPlugin {
             decoded: Mutex::default(),
             validated: CheckedDigests::default(),
             current_states: CheckedDigests::default(),
+            empty_plans: EmptyPlans::default(),
         })
     }
 

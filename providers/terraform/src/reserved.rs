@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use anneal_provider_core::{PLUGIN_SCOPE_KEY, Values};
+use anneal_provider_core::{BACKGROUND_READ_KEY, PLUGIN_SCOPE_KEY, Values};
 use serde_json::Value as Json;
 
 use crate::digest::digest;
@@ -87,6 +87,7 @@ pub(crate) fn provider_arguments(config: &Json) -> Values {
         DESTROY_PROVISIONERS,
         LATE,
         PLUGIN_SCOPE_KEY,
+        BACKGROUND_READ_KEY,
     ] {
         arguments.remove(key);
     }

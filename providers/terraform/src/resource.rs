@@ -23,8 +23,8 @@ use crate::typed::configuration;
 use crate::value::{Malformed, Type, Value, ValueExt as _, null};
 use crate::wire::{
     ApplyResourceChangeRequest, ApplyResourceChangeResponse, ClientCapabilities, DynamicValue,
-    PlanResourceChangeRequest, RawState, ReadResourceRequest, ResourceIdentityData,
-    UpgradeResourceStateRequest, ValidateConfigRequest,
+    PlanResourceChangeRequest, RawState, ResourceIdentityData, UpgradeResourceStateRequest,
+    ValidateConfigRequest,
 };
 
 mod accept;
@@ -35,6 +35,7 @@ mod guard;
 mod identity;
 mod listed;
 mod lost;
+mod read;
 mod report;
 mod result;
 mod retry;
@@ -217,49 +218,6 @@ impl Resource<'_> {
         Ok(upgraded)
     }
 
-    /// Asks the provider for the current state of the object `known`. `state` is sent as the last
-    /// known state. Returns `None` if the object no longer exists.
-    async fn read(
-        &self,
-        known: &ExistingObject,
-        state: &Value,
-    ) -> Result<Option<ExistingObject>, Failure> {
-        let request = ReadResourceRequest {
-            type_name: self.type_name.to_owned(),
-            current_state: self.wire(state)?,
-            private: known.private.clone(),
-            client_capabilities: Some(CLIENT_CAPABILITIES),
-            provider_meta: self.provider_meta.clone(),
-            // A failed update may have changed the object's resource identity (its identifying
-            // attributes). The stored identity may then be outdated, so do not send it.
-            current_identity: known
-                .identity
-                .clone()
-                .filter(|_| known.unconfirmed.is_none()),
-        };
-        let response = self.session.client.read(&request).await;
-        let response = response.map_err(|error| self.call_failure(&error))?;
-        if let Some(provider_error) = error_summary(&response.diagnostics) {
-            return Err(provider_failure(self.provider(), &provider_error));
-        }
-        if response.deferred.is_some() {
-            return Err(provider_failure(
-                self.provider(),
-                "the provider deferred the refresh",
-            ));
-        }
-        let state = self.read_wire(response.new_state.as_ref())?;
-        Ok((!state.is_null()).then(|| ExistingObject {
-            state,
-            unconfirmed: None,
-            guard: known.guard.clone(),
-            private: response.private,
-            identity: response.new_identity.or_else(|| known.identity.clone()),
-            is_tainted: known.is_tainted,
-            key: known.key.clone(),
-        }))
-    }
-
     /// Asks the provider to validate a fully known configuration.
     async fn validate(&self, config: &Value) -> Result<(), Failure> {
         let request = ValidateConfigRequest {
@@ -400,10 +358,9 @@ impl Resource<'_> {
         if known.is_tainted {
             self.check_replaceable(&known, &config)?;
         }
-        let Some(mut object) = self.refresh_owned(&known).await? else {
+        let Some((mut object, planned)) = self.plan_update(&known, config).await? else {
             return Ok(Applied::Gone);
         };
-        let planned = self.plan(Some(&object), config).await?;
         match self.preview(Some(&object), &planned) {
             PlannedAction::Replace { because } => {
                 self.check_replaceable(&object, &planned.config)?;
@@ -419,6 +376,7 @@ impl Resource<'_> {
                 Ok(Applied::Done(self.to_object(&object)?))
             }
             PlannedAction::Create | PlannedAction::Update { .. } => {
+                self.discard_planned_read(&known)?;
                 let response = self.apply(key, &planned).await?;
                 self.apply_result(key, Some(&object), &planned, &response)
                     .map(Applied::Done)
@@ -449,9 +407,11 @@ impl Resource<'_> {
         object: &ExistingObject,
     ) -> Result<Applied, Failure> {
         // Read the object before deleting it in two cases: a failed update has left its state
-        // uncertain, or its AWS account must be verified. Ignore a read error, because the delete
-        // may still succeed.
-        let refreshed = if object.unconfirmed.is_some() || object.account().is_some() {
+        // uncertain, or this command's plan has not verified its AWS account. Ignore a read error,
+        // because the delete may still succeed.
+        let is_unverified = object.account().is_some() && self.planned_read(object).is_none();
+        self.discard_planned_read(object)?;
+        let refreshed = if object.unconfirmed.is_some() || is_unverified {
             self.refresh(object).await.ok().flatten()
         } else {
             None

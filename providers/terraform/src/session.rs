@@ -24,10 +24,11 @@ use crate::host::{ConnectError, Host, PluginTimeouts};
 use crate::install::{Error, ProviderSources, SelectedProvider};
 use crate::installed::{InstalledPlugin, NOT_CONFIGURED};
 use crate::isolation::{PluginSandbox, schema_key};
+use crate::planned_reads::ReadSource;
 use crate::pool::{PluginLease, PoolEntry};
 use crate::reserved::{self, PROGRAM};
 use crate::typed::configuration;
-use crate::value::ValueExt as _;
+use crate::value::{Value, ValueExt as _};
 use crate::wire::{ConfigureRequest, IdentitySchema};
 use crate::working_directory::WorkingDirectory;
 
@@ -78,6 +79,8 @@ pub(crate) struct Connection {
     /// The [name](reserved::Scope::name) of the stack's provider configuration, in a `.tf` stack.
     scope: Option<String>,
     sandbox: Option<PluginSandbox>,
+    /// Set if the reads of this process's plans may serve the session's actions.
+    pub(crate) read_source: Option<ReadSource>,
 }
 
 impl Connection {
@@ -287,6 +290,12 @@ impl Sessions {
                                 Failure::nothing_done(FailureClass::Transient, message)
                             })?;
                 }
+                let arguments = provider_configuration(&program, &settings)?;
+                let read_source = (directory.as_ref())
+                    .filter(|_| self.is_private && sandbox.is_none())
+                    .and_then(|directory| {
+                        ReadSource::new(&chosen.sha256, &arguments, &directory.path)
+                    });
                 let host = self.host(place)?.in_directory(directory);
                 let mut host = host.in_scope(scope.clone());
                 if reserved::is_renewed(config) {
@@ -297,7 +306,7 @@ impl Sessions {
                 }
                 let (client, entry, lease) = connect(host, &program, &digest).await?;
                 new_lease = Some(lease);
-                configure(&program, &client, &settings).await?;
+                configure(&program, &client, &arguments).await?;
                 let session = Arc::new(Connection {
                     entry,
                     identities: identity_schemas(&program, &client).await?,
@@ -307,6 +316,7 @@ impl Sessions {
                     is_used: AtomicBool::new(true),
                     scope: scope.map(|scope| scope.name),
                     sandbox,
+                    read_source,
                 });
                 if session.scope.is_some() || session.sandbox.is_some() {
                     // The new plugin session may have newer credentials than some cached sessions.
@@ -433,18 +443,24 @@ async fn identity_schemas(
     }
 }
 
+fn cannot_configure(program: &InstalledPlugin, reason: &str) -> Failure {
+    let name = &program.name;
+    Failure::refused(format!("cannot configure provider {name}: {reason}"))
+}
+
+fn provider_configuration(program: &InstalledPlugin, settings: &Values) -> Result<Value, Failure> {
+    configuration(&program.config_schema()?.block, settings, &[])
+        .map_err(|found| cannot_configure(program, &format_problems(&found)))
+}
+
 async fn configure(
     program: &InstalledPlugin,
     client: &Client,
-    settings: &Values,
+    config: &Value,
 ) -> Result<(), Failure> {
     let name = &program.name;
-    let refused =
-        |reason: String| Failure::refused(format!("cannot configure provider {name}: {reason}"));
-    let schema = program.config_schema()?;
-    let config = configuration(&schema.block, settings, &[])
-        .map_err(|found| refused(format_problems(&found)))?;
-    let config = config.to_wire(&schema.block.implied_type());
+    let refused = |reason: String| cannot_configure(program, &reason);
+    let config = config.to_wire(&program.config_schema()?.block.implied_type());
     let config = config.map_err(|error| refused(error.to_string()))?;
     let prepared = client.prepare_config(config).await;
     let prepared = prepared.map_err(|error| call_failure(name, &error))?;

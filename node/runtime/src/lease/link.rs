@@ -452,6 +452,7 @@ mod tests {
                     resource: 2,
                     instance: 3,
                 }],
+                is_background: false,
             }),
             from_leader::Message::Stop(proto::StopRequest {
                 reason: "over".into(),

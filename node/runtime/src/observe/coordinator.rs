@@ -409,7 +409,7 @@ impl DriftCoordinator {
         }
         for (engine, targets) in requests {
             self.last_request += 1;
-            let request = read_request(self.last_request, &targets);
+            let request = read_request(self.last_request, &targets, check);
             if !self
                 .hub
                 .send(engine, from_leader::Message::Observe(request))
@@ -421,7 +421,7 @@ impl DriftCoordinator {
             for target in targets {
                 let slow = plugin_of(&target.type_name).map(|_| overdue::SlowRequest {
                     engine,
-                    request: read_request(self.last_request, std::slice::from_ref(&target)),
+                    request: read_request(self.last_request, std::slice::from_ref(&target), check),
                     sent: Instant::now(),
                 });
                 let pending = PendingRead {
@@ -537,7 +537,11 @@ impl DriftCoordinator {
     }
 }
 
-fn read_request(sequence: u64, targets: &[ReadTarget]) -> proto::ObservationRequest {
+fn read_request(
+    sequence: u64,
+    targets: &[ReadTarget],
+    check: Option<u64>,
+) -> proto::ObservationRequest {
     let instances = targets.iter().map(|target| proto::ObservedInstance {
         stack: target.stack.0,
         resource: target.resource.0,
@@ -546,6 +550,7 @@ fn read_request(sequence: u64, targets: &[ReadTarget]) -> proto::ObservationRequ
     proto::ObservationRequest {
         sequence,
         instances: instances.collect(),
+        is_background: check.is_none(),
     }
 }
 

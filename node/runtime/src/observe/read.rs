@@ -11,8 +11,8 @@ use std::time::Duration;
 use anneal_definition::{Evaluated, provider::DATA_SOURCE_PREFIX};
 use anneal_proto::engine::v1 as proto;
 use anneal_provider_core::{
-    BootTime, CallContext, IgnoredPaths, Observed, Prior, PropertyDifference, ReadRequest,
-    TIMED_OUT, Values as Properties,
+    BACKGROUND_READ_KEY, BootTime, CallContext, IgnoredPaths, Observed, Prior, PropertyDifference,
+    ReadRequest, TIMED_OUT, Values as Properties, is_hosted,
 };
 use anneal_resource::{
     compliance::{ComplianceCache, PendingCall},
@@ -76,6 +76,8 @@ pub(super) struct SettledInstance {
     physical_id: Option<Text>,
     /// Whether drift has already been recorded for this instance.
     pub(super) drifted: bool,
+    /// Whether a periodic scan requested the read.
+    is_background: bool,
     /// Whether to report changed attributes. A `.tf` plan skips objects without a report.
     watches_attributes: bool,
     host_bound: bool,
@@ -106,16 +108,17 @@ pub(super) async fn run(
         for requested in request.instances {
             let instance = InstanceId(requested.instance);
             let (reader, sequence) = (Arc::clone(&reader), request.sequence);
+            let is_background = request.is_background;
             match reader.limits.limit_for(&reader.replica, instance) {
                 // A plugin's read can take minutes, so it waits for its turn in its own task.
                 ReadLimit::Plugin(stack) => tokio::spawn(async move {
-                    let read = reader.serve_read(sequence, instance);
+                    let read = reader.serve_read(sequence, instance, is_background);
                     reader.limits.run_plugin_read(stack, instance, read).await;
                 }),
                 ReadLimit::Other(semaphore) => {
                     let permit = semaphore.acquire_owned().await;
                     tokio::spawn(async move {
-                        reader.serve_read(sequence, instance).await;
+                        reader.serve_read(sequence, instance, is_background).await;
                         drop(permit);
                     })
                 }
@@ -125,11 +128,12 @@ pub(super) async fn run(
 }
 
 impl DriftReader {
-    async fn serve_read(&self, sequence: u64, instance: InstanceId) {
+    async fn serve_read(&self, sequence: u64, instance: InstanceId, is_background: bool) {
         // If the lease does not arrive in time, the read below fails and reports the reason.
         let _ = tokio::time::timeout(LEASE_WAIT_TIMEOUT, self.wait_for_lease()).await;
         let (seen, outcome) = match self.settled(instance) {
-            Ok(settled) => {
+            Ok(mut settled) => {
+                settled.is_background = is_background;
                 let seen = settled.last_change;
                 (
                     seen,
@@ -224,6 +228,7 @@ impl DriftReader {
                 resource: resource.name.clone(),
                 physical_id: row.physical_id.clone(),
                 drifted: row.drift.is_some(),
+                is_background: false,
                 watches_attributes: is_hcl(&definition.body)
                     && !definition.type_name.starts_with(DATA_SOURCE_PREFIX)
                     && !row.consent.has_new_attributes
@@ -271,7 +276,15 @@ impl DriftReader {
             },
             aim: None,
         };
-        let ctx = self.context(settled, configured.config);
+        let mut ctx = self.context(settled, configured.config);
+        // Another engine may have found the recorded drift, which only a complete read may clear.
+        if settled.is_background
+            && !settled.drifted
+            && is_hosted(type_name)
+            && let Value::Object(config) = Arc::make_mut(&mut ctx.config)
+        {
+            config.insert(BACKGROUND_READ_KEY.to_owned(), true.into());
+        }
         let read = async {
             if external_id.is_none() {
                 let observed = read_drift(&**provider, &ctx, request, &settled.ignored).await?;

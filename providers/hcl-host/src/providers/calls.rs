@@ -157,6 +157,8 @@ impl Call {
         let reads = reuses_reads.then_some(&self.session.reads);
         let kept = reads.and_then(|reads| lock(reads).get(&request.address, &message));
         let reads = reads.filter(|_| kept.is_none());
+        let source = self.session.read_source.get().and_then(Option::as_ref);
+        let source = source.filter(|_| kept.is_none());
         let response = match kept {
             Some(response) => response,
             None => (self.session.response(self.client().read(&message).await)).await?,
@@ -164,6 +166,9 @@ impl Call {
         reporter.check(&response.diagnostics)?;
         reject_deferral(response.deferred, reporter)?;
         let value = state(response.new_state.as_ref(), &typed, reporter)?;
+        if let Some(source) = source {
+            source.keep(&message, (!value.is_null()).then_some(&response));
+        }
         // A false "not found" would duplicate or leak the object, so the apply must confirm it.
         if let Some(reads) = reads.filter(|_| !value.is_null()) {
             lock(reads).keep(&request.address, &message, &response);

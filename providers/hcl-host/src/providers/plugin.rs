@@ -8,7 +8,7 @@ use anneal_hcl_value::schema::{FunctionSchema, Schema};
 use anneal_hcl_value::{Type, Value};
 use anneal_terraform::install::{ProviderPackage, Requirement, SelectedProvider, resolve};
 use anneal_terraform::wire::Empty;
-use anneal_terraform::{ChildPlugin, PluginLease, SchemaCache, SchemaKind, schema_key};
+use anneal_terraform::{ChildPlugin, PluginLease, ReadSource, SchemaCache, SchemaKind, schema_key};
 use tokio::sync::OnceCell;
 
 use super::install::{PluginOptions, Sources, explain};
@@ -99,6 +99,11 @@ impl Plugin {
             None => self.acquire(Some(config)).await?,
         };
         session.config.get_or_init(|| config.clone());
+        let package = self.package().await?;
+        session.read_source.get_or_init(|| {
+            let source = ReadSource::new(&package.sha256, config, &self.options.directory);
+            source.filter(|_| session.origin.sandbox.is_none())
+        });
         initialize(&*self.schemas().await?, &session).await?;
         Ok(session)
     }

@@ -9,7 +9,7 @@ use anneal_terraform::wire::{
     CloseEphemeralResourceRequest, Diagnostic, IdentitySchema, RenewEphemeralResourceRequest,
     RenewalTime, Severity,
 };
-use anneal_terraform::{CallError, ChildPlugin};
+use anneal_terraform::{CallError, ChildPlugin, ReadSource};
 use tokio::sync::OnceCell;
 
 use super::lock;
@@ -37,6 +37,8 @@ pub(super) struct Session {
     /// The provider configuration assigned to this plugin process. Once set, the process cannot
     /// serve a different configuration.
     pub(super) config: OnceLock<Value>,
+    /// Set together with `config`. Passes the reads to the actions of a local command.
+    pub(super) read_source: OnceLock<Option<ReadSource>>,
     pub(super) has_sent_schemas: OnceCell<()>,
     /// Schemas for Terraform's resource identities, keyed by resource type. Fetched from the plugin
     /// when an identity is first encoded or decoded.
@@ -60,6 +62,7 @@ impl Session {
             origin,
             started: Instant::now(),
             config: OnceLock::new(),
+            read_source: OnceLock::new(),
             has_sent_schemas: OnceCell::new(),
             identities: OnceCell::new(),
             configuration: OnceCell::new(),

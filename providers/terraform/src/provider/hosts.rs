@@ -46,7 +46,9 @@ impl TerraformProviders {
 
     /// Like [`Self::with_warning_handler`], but for a single command. Its plugins read the current
     /// credentials, serve no other process, and end once this process and their calls have ended.
+    /// Its actions use the recent reads of the plans in this process.
     pub fn for_command(companion: &Companion, warn: fn(&str)) -> Self {
+        crate::planned_reads::enable();
         Self::with_sessions(Sessions::new(companion.clone(), true, warn))
     }
 

@@ -1,15 +1,20 @@
 //! Reports an object's state and drift to the engine.
 
+use std::path::Path;
+
 use anneal_mask::MASK;
 use anneal_provider_core::{
-    Failure, Found, ObjectState, Observed, PropertyDifference, Values, hosted_id,
+    BACKGROUND_READ_KEY, Failure, Found, ObjectState, Observed, PropertyDifference, Values,
+    hosted_id,
 };
 use prost::Message as _;
 use serde_json::Value as Json;
 
 use super::{ExistingObject, Resource, realm_path, secret_attributes};
+use crate::digest::digest;
+use crate::empty_plans::names_file;
 use crate::plan::{differences, storable};
-use crate::reserved::report_types;
+use crate::reserved::{self, report_types};
 use crate::schema::ID;
 use crate::stored::StoredObject;
 use crate::value::{Value, ValueExt as _};
@@ -75,30 +80,10 @@ impl Resource<'_> {
                 found: secret(),
             });
         }
-        // Plan even if the read returned the stored state. Some providers report drift only in a
-        // plan, such as a certificate that is due for renewal.
-        //
         // Skip planning for a tainted object. Planning from its state may fail, which would prevent
         // the read from reporting that the object exists.
         if let Some(properties) = properties.filter(|_| !object.is_tainted) {
-            let config = self.config(properties, &[])?;
-            let planned = self.plan(Some(&object), config).await?;
-            let block = &self.schema.block;
-            for (path, found_value, desired) in differences(block, &planned.prior, &planned.state) {
-                let is_secret = crate::schema::is_secret(block, &path);
-                let shown = |value: Value| {
-                    if is_secret {
-                        Json::from(MASK)
-                    } else {
-                        value.to_json()
-                    }
-                };
-                found.push(PropertyDifference {
-                    path,
-                    desired: shown(desired),
-                    found: shown(found_value),
-                });
-            }
+            found.extend(self.drift(&object, properties).await?);
             if found.is_empty() {
                 (object.unconfirmed, object.guard) = (None, None);
             }
@@ -109,5 +94,56 @@ impl Resource<'_> {
             as_aimed: found.is_empty() && !object.is_tainted,
             differences: found,
         })))
+    }
+
+    /// Returns the changes that the provider plans in order to restore `properties`. Plans even if
+    /// the read returned the stored state, unless [`crate::empty_plans`] allows otherwise.
+    async fn drift(
+        &self,
+        object: &ExistingObject,
+        properties: &Values,
+    ) -> Result<Vec<PropertyDifference>, Failure> {
+        let mut config = self
+            .ctx
+            .map(|ctx| Json::clone(&ctx.config))
+            .unwrap_or_default();
+        let flag = config
+            .as_object_mut()
+            .and_then(|config| config.remove(BACKGROUND_READ_KEY));
+        let inputs = digest([
+            config.to_string().as_bytes(),
+            Json::from(properties.clone()).to_string().as_bytes(),
+            &self.read_request(object, &object.state)?.encode_to_vec(),
+        ]);
+        let may_skip = flag.is_some() && object.unconfirmed.is_none();
+        let empty_plans = &self.session.program.empty_plans;
+        if empty_plans.skip(self.instance, &inputs, may_skip) {
+            return Ok(Vec::new());
+        }
+        let planned = self
+            .plan(Some(object), self.config(properties, &[])?)
+            .await?;
+        let block = &self.schema.block;
+        let found = differences(block, &planned.prior, &planned.state);
+        let directory = reserved::directory(&config).unwrap_or(Path::new("/"));
+        if found.is_empty() && !names_file(properties, directory) {
+            empty_plans.record(self.instance, inputs);
+        }
+        let report = |(path, found, desired)| {
+            let is_secret = crate::schema::is_secret(block, &path);
+            let shown = |value: Value| {
+                if is_secret {
+                    Json::from(MASK)
+                } else {
+                    value.to_json()
+                }
+            };
+            PropertyDifference {
+                path,
+                desired: shown(desired),
+                found: shown(found),
+            }
+        };
+        Ok(found.into_iter().map(report).collect())
     }
 }
