@@ -74,6 +74,8 @@ pub(crate) enum Purpose {
     /// resumes. For example, an interrupted deletion might otherwise remove a stack or resource
     /// that the new change still needs.
     ChangeThenExecute,
+    /// Like [`Self::ChangeThenExecute`], but also checks for drift in the background.
+    Serve,
 }
 
 impl Purpose {
@@ -275,10 +277,10 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
         ..ReplicaConfig::default()
     };
     config.assigns_after = Some(Arc::default());
-    config.stack_gate = Some(StackGate::default());
+    config.stack_gate = Some(StackGate::default().with_scans(purpose == Purpose::Serve));
     match purpose {
         Purpose::RequestOnly => config.capacity = 0,
-        Purpose::ReadObjects | Purpose::ChangeThenExecute => {
+        Purpose::ReadObjects | Purpose::ChangeThenExecute | Purpose::Serve => {
             // Enable the newest features immediately. A cluster normally delays raising its feature
             // level, because older releases cannot join afterwards. An embedded cluster has no
             // older members.

@@ -50,7 +50,7 @@ struct SignInJson {
 impl Ui {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         // If another process is running the embedded member, connect to that member instead.
-        let session = match ctx.open(Purpose::ChangeThenExecute).await {
+        let session = match ctx.open(Purpose::Serve).await {
             Ok(session) => session,
             Err(_) => ctx.open(Purpose::RequestOnly).await?,
         };

@@ -11,27 +11,42 @@ use tokio::sync::watch;
 /// The set of stacks whose actions may be assigned. The set starts empty, and is not persisted.
 /// Clones share the same set.
 #[derive(Clone, Debug)]
-pub struct StackGate(watch::Sender<BTreeSet<StackId>>);
+pub struct StackGate {
+    stacks: watch::Sender<BTreeSet<StackId>>,
+    pub(super) allows_scans: bool,
+}
 
 impl Default for StackGate {
     fn default() -> Self {
-        Self(watch::Sender::new(BTreeSet::new()))
+        Self {
+            stacks: watch::Sender::new(BTreeSet::new()),
+            allows_scans: true,
+        }
     }
 }
 
 impl StackGate {
+    /// Sets whether the member checks its stacks for drift in the background.
+    #[must_use]
+    pub fn with_scans(self, allows_scans: bool) -> Self {
+        Self {
+            allows_scans,
+            ..self
+        }
+    }
+
     /// Lets the dispatcher assign the actions of `stack` until the member stops.
     pub fn open(&self, stack: StackId) {
-        self.0.send_if_modified(|stacks| stacks.insert(stack));
+        self.stacks.send_if_modified(|stacks| stacks.insert(stack));
     }
 
     /// Returns whether the actions of `stack` may start.
     pub fn is_open(&self, stack: StackId) -> bool {
-        self.0.borrow().contains(&stack)
+        self.stacks.borrow().contains(&stack)
     }
 
     /// Returns a receiver that is notified whenever the gate opens for another stack.
     pub(super) fn subscribe(&self) -> watch::Receiver<BTreeSet<StackId>> {
-        self.0.subscribe()
+        self.stacks.subscribe()
     }
 }

@@ -181,14 +181,12 @@ impl Dispatch {
             assigner.run(gate).await
         }));
         let (r, l, h) = (replica.clone(), leadership.clone(), hub.clone());
-        let (observer, observing) = observe::start(
-            r,
-            l,
-            h,
-            &self.registry,
-            self.observation,
-            inflow.read_responses,
-        );
+        let mut observation = self.observation;
+        if (self.stack_gate.as_ref()).is_some_and(|gate| !gate.allows_scans) {
+            observation.reads_per_second = 0;
+        }
+        let (observer, observing) =
+            observe::start(r, l, h, &self.registry, observation, inflow.read_responses);
         tasks.spawn(run_logged("observe", observing));
         self.observer.send_replace(Some(observer));
         self.hub.send_replace(Some(hub));

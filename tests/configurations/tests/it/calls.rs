@@ -3,8 +3,20 @@
 use std::path::Path;
 
 use anneal_test_configurations::{Project, ROOT};
+use anneal_test_support::{TEST_TIMEOUT, eventually};
 
-use crate::lifecycle::{release, start_hanging_apply, thing};
+use crate::lifecycle::{release, spawn_apply, start_hanging_apply, thing};
+
+fn count_reads(project: &Project) -> usize {
+    project.read("../calls").matches("ReadResource").count()
+}
+
+#[track_caller]
+fn wait_until(condition: &str, holds: impl Fn() -> bool) {
+    eventually(condition, TEST_TIMEOUT, || {
+        holds().then_some(()).ok_or_else(String::new)
+    });
+}
 
 #[test]
 fn only_an_auto_approved_apply_reuses_the_reads_of_its_plan() {
@@ -18,9 +30,11 @@ fn only_an_auto_approved_apply_reuses_the_reads_of_its_plan() {
     };
     assert_eq!(reads(&["apply", "--yes"]), 3);
 
-    // The engine reads an object before it updates the object.
+    // Storing new attributes and updating an object both use the plan's read.
+    project.write("../mode", "account=111");
     project.edit("value = 1", "value = 2");
-    assert_eq!(reads(&["apply", "--yes"]), 3 + 1);
+    assert_eq!(reads(&["apply", "--yes"]), 3);
+    assert_eq!(project.cloud.object("a")["value"], 2);
 
     // A missing object is read twice before it is recreated.
     project.cloud.remove("b");
@@ -29,7 +43,49 @@ fn only_an_auto_approved_apply_reuses_the_reads_of_its_plan() {
 
     // Without `--yes`, any time may pass between the plan and the apply.
     assert_eq!(reads(&["apply"]), 3 + 3);
-    assert_eq!(reads(&["destroy", "--yes"]), 3);
+
+    // The plan's read also reveals that the credentials belong to another account.
+    project.write("../mode", "account=222");
+    project.write("main.tf", "");
+    project.take_calls();
+    let mut apply = spawn_apply(&project);
+    wait_until("a deletion is retried", || count_reads(&project) > 3 + 3);
+    apply.kill().unwrap();
+    apply.wait().unwrap();
+    assert_eq!(project.cloud.names(), ["a", "b", "c"]);
+}
+
+#[test]
+fn local_destroy_reads_again_only_after_the_credentials_have_changed() {
+    let project = Project::new("");
+    let (hang, credentials) = (project.path("../hang"), project.path("../credentials"));
+    let provider = format!("endpoint = \"@ENDPOINT@\"\ntoken = {credentials:?}");
+    project.write(
+        "provider.tf",
+        &format!("provider \"rehearsal\" {{\n{provider}\n}}\n"),
+    );
+    let last =
+        format!("refs = [rehearsal_thing.b.id]\nfault = \"hang@delete\"\nwhile_file = {hang:?}");
+    let source = thing("a", "") + &thing("b", "refs = [rehearsal_thing.a.id]") + &thing("c", &last);
+    project.write("../mode", "account=111");
+    for (is_renewed, reads) in [(false, 3), (true, 3 + 2)] {
+        // Only a read returns the account, so the second apply stores the account.
+        project.write("main.tf", &source);
+        project.apply();
+        project.ok(&["apply", "--yes", "--observe-interval", "100ms"]);
+        project.take_calls();
+        project.write("../hang", "");
+        project.write("main.tf", "");
+        let mut apply = spawn_apply(&project);
+        wait_until("c is deleted", || project.cloud.names() == ["a", "b"]);
+        if is_renewed {
+            project.write("../credentials", "new");
+        }
+        release(&project);
+        assert!(apply.wait().unwrap().success());
+        // A background drift check would add reads.
+        assert_eq!(project.take_calls()["ReadResource"], reads);
+    }
 }
 
 #[test]
@@ -57,7 +113,7 @@ fn plugin_of_the_plan_exits_before_the_actions_start() {
 }
 
 #[test]
-fn repeated_drift_check_only_reads_and_plans() {
+fn requested_drift_check_always_plans_and_a_background_check_rarely() {
     let project = Project::new(&thing("a", "")).with_provider().served();
     project.install_provider("1.0.0", "REHEARSAL_LEGACY=1");
     project.ok(&["apply", "--yes", "--observe-interval", "0"]);
@@ -72,4 +128,19 @@ fn repeated_drift_check_only_reads_and_plans() {
     // The read returns the same state as before, and only the plan reveals this drift.
     project.write("../mode", "rename_in_plan");
     assert_eq!(project.anneal().run(&check).code, 6);
+
+    project.write("../mode", "");
+    project.ok(&["apply", "--yes", "--observe-interval", "50ms"]);
+    project.take_calls();
+    wait_until("24 checks have run", || count_reads(&project) >= 24);
+    let calls = project.take_calls();
+    let (reads, plans) = (calls["ReadResource"], calls["PlanResourceChange"]);
+    assert!(plans <= reads / 12 + 1, "{calls:?}");
+    project.write("../mode", "rename_in_plan");
+    wait_until("the drift is reported", || {
+        project
+            .ok(&["stack", "events", ROOT])
+            .out
+            .contains("drifted")
+    });
 }
