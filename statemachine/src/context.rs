@@ -5,7 +5,6 @@
 
 mod edges;
 mod edit;
-mod examine;
 mod finish;
 mod forget;
 
@@ -49,7 +48,8 @@ pub(crate) struct ApplyContext<'s> {
     /// that a dependency has reached or left its desired state. Later log entries deliver any
     /// remaining notifications.
     pub(crate) notifications_left: usize,
-    /// How many more instances this log entry may examine because of another instance's deletion.
+    /// How many more instances and resources this log entry may examine because of a deletion or a
+    /// step of a plan.
     pub(crate) examinations_left: usize,
     /// How many more dependents this log entry may rewrite because their dependency is deleted.
     detaches_left: usize,

@@ -185,8 +185,9 @@ pub enum Feature {
     /// Long dependency lists are stored in their own rows. Deleting or removing an instance with
     /// many dependents rewrites only a limited number of their rows.
     EdgeRows,
-    /// A log entry examines a limited number of the instances that a deletion affects, and
-    /// leaves the others in `StackRow::deferred_instances`.
+    /// A log entry examines a limited number of the instances and resources that a deletion or a
+    /// step of a plan affects, and leaves the others in `StackRow::deferred_instances` and
+    /// `StackRow::deferred_resources`.
     DeferredInstances,
 }
 

@@ -32,6 +32,7 @@ impl ApplyContext<'_> {
             return 0;
         }
         while let Some(pending) = self.state.stack(id).row.queue.first().cloned() {
+            let was_staging = self.state.awaits_plan_items(id);
             let done = match pending {
                 PendingStep::ResetFailures => self.reset_failures_batch(id, &mut budget),
                 PendingStep::ApplyStage {
@@ -62,6 +63,9 @@ impl ApplyContext<'_> {
                 return 0;
             }
             self.edit_stack(id).queue.remove(0);
+            if was_staging && !self.state.awaits_plan_items(id) {
+                self.release_steps(id);
+            }
         }
         self.continue_expiring_revisions(id, &mut budget);
         self.update_queue_membership(id);

@@ -69,8 +69,10 @@ impl ApplyContext<'_> {
             && (instance.unwanted || !instance.row.is_current())
         {
             let owner = instance.row.resource;
-            if exists || may_delete_before_create(self.state, required) {
+            if exists {
                 self.enqueue(owner);
+            } else if may_delete_before_create(self.state, required) {
+                self.examine(required, true);
             } else {
                 let is_free = !self.state.required_by.has_dependents(required);
                 let may_delete = is_free && instance.row.is_present();

@@ -7,7 +7,6 @@ use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, Text};
 use crate::level::Feature;
 use crate::row::{InstanceRow, ObservedState, Role};
-use crate::state::displacement::may_delete_before_create;
 use crate::state::instance::{Instance, LifecycleState};
 
 impl ApplyContext<'_> {
@@ -187,15 +186,16 @@ impl ApplyContext<'_> {
         }
         let crossed = instance.busy_requirers == u32::from(began);
         let (owner, current) = (instance.row.resource, instance.row.is_current());
+        let awaits_deletion = !current || (instance.unwanted && instance.row.is_present());
         if !crossed {
             return;
         }
         // The count delays only creates, updates and early deletions. `wake_neighbours` covers the
         // last of these.
         let resource = self.state.resource(owner);
-        let is_removed =
-            resource.definition().is_none() && self.state.has(Feature::DeferredInstances);
-        if !(is_removed || (current && resource.settled)) {
+        let is_obsolete = (awaits_deletion || resource.definition().is_none())
+            && self.state.has(Feature::DeferredInstances);
+        if !(is_obsolete || (current && resource.settled)) {
             self.enqueue(owner);
         }
     }
@@ -203,15 +203,7 @@ impl ApplyContext<'_> {
     /// Re-evaluates the dependencies and dependents that may be waiting for this instance's
     /// lifecycle state to change.
     pub(super) fn wake_neighbours(&mut self, id: InstanceId) {
-        let requires = self.state.instance(id).row.requires.clone();
-        for &required in &requires {
-            if self.state.instances.contains_key(&required)
-                && may_delete_before_create(self.state, required)
-            {
-                let owner = self.state.instance(required).row.resource;
-                self.enqueue(owner);
-            }
-        }
+        self.wake_early_deletions(id);
         self.wake_unknown_requirers(id);
     }
 

@@ -20,20 +20,26 @@ pub(super) fn changed_inputs(
     since: u64,
 ) -> impl Iterator<Item = ResourceId> {
     let resource = state.resource(id);
-    // Collect the resources whose values the old or the new definition uses, which excludes plain
+    // An input is a resource whose values the old or the new definition uses, which excludes plain
     // `depends_on` entries. During a replacement, the old definition may be on a deposed instance.
-    let inputs = LazyCell::new(move || {
+    let definitions = LazyCell::new(move || {
         let replaced = resource.deposed().filter(|_| resource.current.is_none());
         let instances = resource.current.into_iter().chain(replaced);
         let applied = instances.map(|id| state.instance(id).row.definition);
-        state.referenced_names(applied.chain(resource.definition()))
+        let digests = applied.chain(resource.definition());
+        let entries = digests.map(|digest| state.catalogue.definition(digest));
+        Vec::from_iter(entries.filter(|entry| !entry.references.is_empty()))
     });
-    resource.row.requires.iter().filter_map(move |required| {
-        let instance = state.instance(state.resource(*required).current?);
+    let requires = &resource.row.requires;
+    let has_no_inputs = requires.len() > state.max_inline_edges() && definitions.is_empty();
+    let candidates = if has_no_inputs { &[][..] } else { requires };
+    candidates.iter().filter_map(move |required| {
+        let dependency = state.resource(*required);
+        let instance = state.instance(dependency.current?);
         let cause = instance.row.consent.outputs_changed?;
         (cause.origin() == origin
             && cause.index() > since
-            && inputs.contains(&state.resource(*required).row.name))
+            && (definitions.iter()).any(|entry| entry.refers_to(&dependency.row.name)))
         .then_some(*required)
     })
 }
@@ -49,6 +55,9 @@ fn inherits_after(state: &State, id: ResourceId) -> u64 {
 /// index.
 pub(crate) fn effective_grant(state: &State, id: ResourceId, index: u64) -> Option<Grant> {
     let own = live_grant(state, id);
+    if state.resource(id).row.requires.is_empty() {
+        return own;
+    }
     let current = state.resource(id).current.map(|id| &state.instance(id).row);
     // A create that is batched behind its dependencies sees their values change after its
     // assignment. That change must not permit a second create.

@@ -8,14 +8,13 @@
 use crate::context::ApplyContext;
 use crate::hook;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
+use crate::level::Feature;
 use crate::permit::is_protected;
 use crate::row::{Action, InstanceRow};
 use crate::rules::delete::{deletes_before_create, is_retained};
 use crate::rules::order::is_deleted_first;
 use crate::rules::settle::has_desired_fingerprint;
 use crate::state::State;
-use crate::state::displacement::may_delete_before_create;
-use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 /// If this instance must be deleted because one of its dependencies is being replaced, returns that
@@ -31,24 +30,56 @@ pub(crate) fn cascade_source(state: &State, id: InstanceId) -> Option<ResourceId
     if is_kept_by_plan || state.deferral(id).is_some() {
         return None;
     }
-    let owner_of = |required: InstanceId| state.instance(required).row.resource;
-    let required = row.requires.iter().copied();
-    let mut required = required.filter(|required| early_deletes.contains(required));
+    let cause = cascade_cause(state, id)?;
+    let may_delete = is_obsolete(state, id)
+        || !(is_exempt_from_cascade(state, row.resource) || is_up_to_date(state, id));
+    (may_delete && !is_never_deleted(state, id)).then(|| state.instance(cause).row.resource)
+}
+
+/// Returns the first dependency whose early deletion affects the instance.
+fn cascade_cause(state: &State, id: InstanceId) -> Option<InstanceId> {
+    early_dependencies(state, id).find(|required| is_affected_by(state, id, *required))
+}
+
+/// Returns the instance's dependencies that are in its stack's `early_deletes`, in ascending order.
+/// Either set can hold the whole stack, so the search skips ahead in both.
+fn early_dependencies(state: &State, id: InstanceId) -> impl Iterator<Item = InstanceId> {
+    let requires = &state.instance(id).row.requires;
+    let early_deletes = &state.stack(state.stack_of(id)).early_deletes;
+    let mut from = InstanceId(0);
+    std::iter::from_fn(move || {
+        loop {
+            let required = *requires.range(from..=InstanceId(u64::MAX)).next()?;
+            from = *early_deletes.range(required..).next()?;
+            if from == required {
+                from = InstanceId(required.0 + 1);
+                return Some(required);
+            }
+        }
+    })
+}
+
+/// Returns whether the instance is deleted anyway, or uses a value of its dependency `required`.
+fn is_affected_by(state: &State, id: InstanceId, required: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    let name = &state
+        .resource(state.instance(required).row.resource)
+        .row
+        .name;
+    let desired = state.resource(row.resource).definition();
+    let mut definitions = desired.into_iter().chain([row.definition]);
+    is_obsolete(state, id)
+        || definitions.any(|digest| state.catalogue.definition(digest).refers_to(name))
+}
+
+/// Returns whether the instance's object is deleted whether or not a cascade reaches the instance.
+fn is_obsolete(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
     // A delete attempt may leave the object unusable. Do not assume so while the first attempt is
     // still assigned, because the engine may not have called the provider yet.
     let is_first = row.in_flight().is_some_and(|flight| flight.first_delete);
     let is_broken = row.tainted || (row.delete_begun && !is_first);
-    let is_obsolete = !row.is_current() || owner.definition().is_none() || is_broken;
-    let first = if is_obsolete {
-        required.next()
-    } else {
-        let definitions = owner.definition().into_iter().chain([row.definition]);
-        let names = LazyCell::new(|| state.referenced_names(definitions));
-        required.find(|required| names.contains(&state.resource(owner_of(*required)).row.name))
-    }?;
-    let may_delete =
-        is_obsolete || !(is_exempt_from_cascade(state, row.resource) || is_up_to_date(state, id));
-    (may_delete && !is_never_deleted(state, id)).then(|| owner_of(first))
+    !row.is_current() || state.resource(row.resource).definition().is_none() || is_broken
 }
 
 /// Returns whether the object exists, and no action other than its deletion is running.
@@ -201,14 +232,9 @@ impl ApplyContext<'_> {
         let instance = self.state.instance_mut(id);
         if instance.cascade_delete != cascades {
             instance.cascade_delete = cascades;
-            let (owner, requires) = (instance.row.resource, instance.row.requires.clone());
+            let owner = instance.row.resource;
             self.enqueue(owner);
-            for &required in &requires {
-                if may_delete_before_create(self.state, required) {
-                    let dependency = self.state.instance(required).row.resource;
-                    self.enqueue(dependency);
-                }
-            }
+            self.wake_early_deletions(id);
         }
         // Listing an instance in `early_deletes` causes dependents to be deleted before it. That is
         // pointless for a retained or externally managed object, which is never deleted.
@@ -221,16 +247,40 @@ impl ApplyContext<'_> {
         } else {
             list.remove(&id)
         };
-        if has_changed {
+        if has_changed && deletes_before_create {
+            self.wake_caused_deletions(id);
+        } else if has_changed {
             self.wake_cascade_dependents(id);
         }
     }
 
+    /// Like `wake_cascade_dependents`, but skips a dependent whose cascade has another cause.
+    /// Evaluating a dependent takes time in proportion to its dependencies, so it must not be
+    /// repeated for each of them.
+    pub(crate) fn wake_caused_deletions(&mut self, id: InstanceId) {
+        self.wake_replaceable_dependents(id, |state, dependent| {
+            !state.has(Feature::DeferredInstances)
+                || state.instance(dependent).row.requires.len() == 1
+                || (is_affected_by(state, dependent, id)
+                    && cascade_cause(state, dependent) == Some(id))
+        });
+    }
+
     /// Re-evaluates the dependents that might have to be deleted along with this instance.
     pub(crate) fn wake_cascade_dependents(&mut self, id: InstanceId) {
-        let requirers = self.state.requirers_of(id);
-        let affected = requirers.filter(|requirer| requires_replacement(self.state, *requirer));
-        let affected: Vec<InstanceId> = affected.collect();
+        self.wake_replaceable_dependents(id, |_, _| true);
+    }
+
+    fn wake_replaceable_dependents(
+        &mut self,
+        id: InstanceId,
+        filter: impl Fn(&State, InstanceId) -> bool,
+    ) {
+        let state = &*self.state;
+        let is_affected = |dependent: &InstanceId| {
+            requires_replacement(state, *dependent) && filter(state, *dependent)
+        };
+        let affected: Vec<InstanceId> = state.requirers_of(id).filter(is_affected).collect();
         let stack = self.state.stack(self.state.stack_of(id));
         // Only an early deletion can draw another dependent into a cascade.
         let is_deleted_early = stack.early_deletes.contains(&id);
@@ -259,8 +309,5 @@ pub(crate) fn may_cascade_delete(state: &State, id: ResourceId) -> bool {
     let resource = state.resource(id);
     let early_deletes = &state.stack(resource.row.stack).early_deletes;
     let current = resource.current.filter(|_| !early_deletes.is_empty());
-    current.is_some_and(|current| {
-        let mut requires = state.instance(current).row.requires.iter();
-        requires.any(|required| early_deletes.contains(required))
-    })
+    current.is_some_and(|current| early_dependencies(state, current).next().is_some())
 }

@@ -329,7 +329,7 @@ fn inherit_cascade_grant(context: &mut ApplyContext<'_>, id: InstanceId) {
     let content = |grant: Grant| (grant.source(), grant.actions());
     if live_grant(state, owner).map(content) != Some(content(after)) {
         set_grant(context, owner, Some(after));
-        context.wake_cascade_dependents(id);
+        context.wake_caused_deletions(id);
     }
 }
 

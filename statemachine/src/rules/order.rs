@@ -18,7 +18,7 @@ use crate::command::{PlannedStep, StepActions};
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::level::Feature;
-use crate::outcome::WaitReason;
+use crate::outcome::{StackBlocker, WaitReason};
 use crate::row::{AppliedPlan, ReportedDrift};
 use crate::rules::cascade::{is_irreplaceable, is_never_deleted};
 use crate::state::displacement::may_delete_before_create;
@@ -57,12 +57,42 @@ pub(crate) fn is_deleted_first(state: &State, id: InstanceId) -> bool {
 
 /// Returns the name of a resource that `step` is waiting for, or `None` if the step can start.
 fn blocker(state: &State, stack: &Stack, step: usize) -> Option<Text> {
-    let resource = match stack.order.blocker(step)? {
-        Work::Apply(id) => id,
-        Work::Delete(id) | Work::Probe(id) => state.instance(id).row.resource,
-    };
+    let resource = owner_of(state, stack.order.blocker(step)?);
     Some(state.resource(resource).row.name.clone())
 }
+
+fn owner_of(state: &State, work: Work) -> ResourceId {
+    match work {
+        Work::Apply(id) => id,
+        Work::Delete(id) | Work::Probe(id) => state.instance(id).row.resource,
+    }
+}
+
+/// Returns the actions of a step whose resource or instance exists.
+fn step_work(state: &State, id: StackId, step: usize) -> Vec<Work> {
+    let stack = state.stack(id);
+    match &stack.row.planned_steps()[step].actions {
+        StepActions::DeleteFirst(ids) | StepActions::DeleteLast(ids) => {
+            let ids = ids.iter().filter(|id| state.instances.contains_key(id));
+            ids.copied().map(Work::Delete).collect()
+        }
+        StepActions::Apply(names) => {
+            let mut cursor = stack.names.cursor();
+            let ids = names.iter().filter_map(|name| cursor.get(name));
+            ids.copied().map(Work::Apply).collect()
+        }
+    }
+}
+
+/// Returns whether `step` waits because its plan is still being applied, so that the actions of the
+/// earlier steps may be incomplete. Scheduling the step's actions now would only mean withdrawing
+/// them all in one log entry.
+fn awaits_earlier_items(state: &State, stack: StackId, step: usize) -> bool {
+    let steps = state.stack(stack).row.planned_steps();
+    !steps[step].after.is_empty() && state.awaits_plan_items(stack)
+}
+
+const CHANGE_PENDING: WaitReason = WaitReason::Stack(StackBlocker::ChangePending);
 
 /// Returns the reason why the plan's order delays the deletion of an instance, if any.
 pub(crate) fn delete_order_wait(state: &State, id: InstanceId) -> Option<WaitReason> {
@@ -70,8 +100,11 @@ pub(crate) fn delete_order_wait(state: &State, id: InstanceId) -> Option<WaitRea
     if !is_first && may_delete_before_create(state, id) {
         return None;
     }
-    let stack = stack_of(state, state.instance(id).row.resource);
-    blocker(state, stack, step).map(|first| WaitReason::StillRequired { first })
+    let stack = state.stack_of(id);
+    match blocker(state, state.stack(stack), step) {
+        Some(first) => Some(WaitReason::StillRequired { first }),
+        None => awaits_earlier_items(state, stack, step).then_some(CHANGE_PENDING),
+    }
 }
 
 /// Returns a wait reason if the resource's create or update must wait for an earlier step of the
@@ -85,7 +118,12 @@ pub(crate) fn apply_order_wait(state: &State, id: ResourceId) -> Option<WaitReas
     if resource.current.is_some_and(is_unknown) {
         return None;
     }
-    blocker(state, stack, step).map(|first| WaitReason::Requires { first, count: 1 })
+    if let Some(first) = blocker(state, stack, step) {
+        return Some(WaitReason::Requires { first, count: 1 });
+    }
+    let is_pending = stack.row.deferred_resources.contains(&id)
+        || awaits_earlier_items(state, resource.row.stack, step);
+    is_pending.then_some(CHANGE_PENDING)
 }
 
 /// Removes ordering constraints that would deadlock.
@@ -121,13 +159,12 @@ impl ApplyContext<'_> {
         skipped.retain(|instance| self.state.belongs_to(*instance, id));
         skipped.sort();
         skipped.dedup();
-        let order = admissible_steps(self.state, id, order);
-        self.wake_steps(id, 0..self.state.stack(id).row.planned_steps().len());
-        let count = order.len();
-        self.state.stack_mut(id).order = OrderIndex::new(&order);
+        let (order, index) = admissible_steps(self.state, id, order);
+        self.wake_plan(id);
+        self.state.stack_mut(id).order = index;
         let plan = Arc::new(AppliedPlan { order, skipped });
         let before = self.edit_stack(id).consent.plan.replace(Arc::clone(&plan));
-        self.wake_steps(id, 0..count);
+        self.wake_plan(id);
         let before = before.iter().flat_map(|before| &before.skipped);
         for instance in before.filter(|it| plan.skipped.binary_search(it).is_err()) {
             let Some(instance) = self.state.instances.get(instance) else {
@@ -166,28 +203,57 @@ impl ApplyContext<'_> {
         }
     }
 
-    fn wake_steps(&mut self, id: StackId, steps: impl IntoIterator<Item = usize>) {
-        let (state, mut owners) = (&*self.state, Vec::new());
-        let stack = state.stack(id);
-        for step in steps {
-            match &stack.row.planned_steps()[step].actions {
-                StepActions::DeleteFirst(ids) | StepActions::DeleteLast(ids) => {
-                    let instances = ids.iter().filter_map(|id| state.instances.get(id));
-                    owners.extend(instances.map(|instance| instance.row.resource));
-                }
-                StepActions::Apply(names) => {
-                    owners.extend(names.iter().filter_map(|name| stack.names.get(name)));
+    /// Re-evaluates the resources in the steps of the stack's plan.
+    ///
+    /// A plan with more actions than one entry may examine is staged. Its resources are evaluated
+    /// when their definitions and items arrive, so those without pending work are skipped here.
+    fn wake_plan(&mut self, id: StackId) {
+        let state = &*self.state;
+        let steps = 0..state.stack(id).row.planned_steps().len();
+        let work = steps.flat_map(|step| step_work(state, id, step));
+        let mut owners: Vec<ResourceId> = work.map(|work| owner_of(state, work)).collect();
+        let limit = state.cluster.settings.tells_per_entry as usize;
+        if owners.len() > limit && state.has(Feature::DeferredInstances) {
+            owners.retain(|owner| {
+                let resource = state.resource(*owner);
+                !resource.settled || resource.has_deposed()
+            });
+        }
+        self.enqueue_all(owners);
+    }
+
+    /// Examines the actions of a step that has started or stopped waiting.
+    fn wake_step(&mut self, id: StackId, step: usize) {
+        let may_start = self.state.stack(id).order.blocker(step).is_none();
+        for work in step_work(self.state, id, step) {
+            match work {
+                Work::Apply(resource) => self.examine_apply(resource, may_start),
+                Work::Delete(instance) | Work::Probe(instance) => {
+                    self.examine_deletion(instance, may_start);
                 }
             }
         }
-        self.enqueue_all(owners);
+    }
+
+    /// Examines the steps that waited only for the remaining items of a staged plan.
+    pub(crate) fn release_steps(&mut self, id: StackId) {
+        for step in 0..self.state.stack(id).row.planned_steps().len() {
+            let stack = self.state.stack(id);
+            let is_ordered = !stack.row.planned_steps()[step].after.is_empty();
+            if is_ordered && stack.order.blocker(step).is_none() {
+                self.wake_step(id, step);
+            }
+        }
     }
 
     fn set_pending(&mut self, owner: ResourceId, step: usize, work: Work, is_pending: bool) {
         let stack = self.state.resource(owner).row.stack;
         let order = &mut self.state.stack_mut(stack).order;
-        let changed = order.set_pending(step, work, is_pending);
-        self.wake_steps(stack, changed);
+        for follower in order.set_pending(step, work, is_pending) {
+            if !awaits_earlier_items(self.state, stack, follower) {
+                self.wake_step(stack, follower);
+            }
+        }
     }
 
     /// Records whether the resource's planned create or update is still pending, and so blocks
@@ -245,10 +311,14 @@ impl ApplyContext<'_> {
 }
 
 /// Returns a copy of `order` without duplicates, unknown instances, or `after` constraints that
-/// could cause a deadlock.
-fn admissible_steps(state: &State, stack: StackId, order: &[PlannedStep]) -> Vec<PlannedStep> {
+/// could cause a deadlock. Also returns the index of that copy.
+fn admissible_steps(
+    state: &State,
+    stack: StackId,
+    order: &[PlannedStep],
+) -> (Vec<PlannedStep>, OrderIndex) {
     let mut steps = order.to_vec();
-    let (mut instances, mut resources) = (BTreeSet::new(), BTreeSet::new());
+    let (mut instances, mut name_count) = (BTreeSet::new(), 0);
     for (at, step) in steps.iter_mut().enumerate() {
         let is_last = matches!(step.actions, StepActions::DeleteLast(_));
         step.after.retain(|earlier| {
@@ -259,10 +329,21 @@ fn admissible_steps(state: &State, stack: StackId, order: &[PlannedStep]) -> Vec
             StepActions::DeleteFirst(ids) | StepActions::DeleteLast(ids) => {
                 ids.retain(|id| state.belongs_to(*id, stack) && instances.insert(*id));
             }
-            StepActions::Apply(names) => names.retain(|name| resources.insert(name.clone())),
+            StepActions::Apply(names) => name_count += names.len(),
         }
     }
     drop_late_dependents(state, &mut steps, true);
     drop_late_dependents(state, &mut steps, false);
-    steps
+    let mut index = OrderIndex::new(&steps);
+    // Comparing names is slow, so search for duplicates only if the index shows that there are any.
+    if index.resources.len() < name_count {
+        let mut resources = BTreeSet::new();
+        for step in &mut steps {
+            if let StepActions::Apply(names) = &mut step.actions {
+                names.retain(|name| resources.insert(name.clone()));
+            }
+        }
+        index = OrderIndex::new(&steps);
+    }
+    (steps, index)
 }

@@ -13,7 +13,6 @@ use crate::rules::delete::{delete_readiness, deletes_before_create};
 use crate::rules::placement::{instance_host, required_host};
 use crate::rules::probe::probe_readiness;
 use crate::state::Slot;
-use crate::state::displacement::may_delete_before_create;
 use crate::state::resource::WorkKind;
 use crate::state::schedule::ScheduleKey;
 use crate::state::work::Work;
@@ -72,22 +71,14 @@ impl ApplyContext<'_> {
         if before == slot {
             return;
         }
-        let (owner, requires) = (instance.row.resource, instance.row.requires.clone());
+        let owner = instance.row.resource;
         let stack = self.state.resource(owner).row.stack;
         self.move_slot(stack, before, slot, |kind| match kind {
             WorkKind::Probe => Work::Probe(id),
             _ => Work::Delete(id),
         });
-        if before.is_awaited() == slot.is_awaited() {
-            return;
-        }
-        for &required in &requires {
-            if self.state.instances.contains_key(&required)
-                && may_delete_before_create(self.state, required)
-            {
-                let owner = self.state.instance(required).row.resource;
-                self.enqueue(owner);
-            }
+        if before.is_awaited() != slot.is_awaited() {
+            self.wake_early_deletions(id);
         }
     }
 

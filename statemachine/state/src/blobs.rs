@@ -16,7 +16,22 @@ const MAX_SCAN_STEPS: usize = 16;
 pub struct DefinitionEntry {
     pub type_name: Text,
     pub references: Box<[Reference]>,
+    /// Whether `references` is ordered by resource name. Both compilers sort the list, but the log
+    /// format does not require that.
+    is_sorted: bool,
     ref_count: u32,
+}
+
+impl DefinitionEntry {
+    /// Returns whether the definition uses a value of the resource `name`.
+    pub fn refers_to(&self, name: &Text) -> bool {
+        let compare = |reference: &Reference| reference.resource.cmp(name);
+        if self.is_sorted {
+            self.references.binary_search_by(compare).is_ok()
+        } else {
+            self.references.iter().map(compare).any(Ordering::is_eq)
+        }
+    }
 }
 
 /// Reference-counted definitions and blobs, by digest.
@@ -98,6 +113,7 @@ impl Catalogue {
         let value = DefinitionEntry {
             type_name,
             references: references.into(),
+            is_sorted: references.is_sorted_by_key(|reference| &reference.resource),
             ref_count: 0,
         };
         self.definitions.insert(digest, value);

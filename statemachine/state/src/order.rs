@@ -30,14 +30,14 @@ impl OrderIndex {
     pub fn new(steps: &[PlannedStep]) -> OrderIndex {
         let mut index = OrderIndex::default();
         index.steps.resize_with(steps.len(), Default::default);
+        let (mut instances, mut resources) = (Vec::new(), Vec::new());
         for (at, step) in steps.iter().enumerate() {
             match &step.actions {
                 StepActions::DeleteFirst(ids) | StepActions::DeleteLast(ids) => {
-                    index.instances.extend(ids.iter().map(|id| (*id, at)));
+                    instances.extend(ids.iter().map(|id| (*id, at)));
                 }
                 StepActions::Apply(names) => {
-                    let names = names.iter().cloned();
-                    index.resources.extend(names.map(|name| (name, at)));
+                    resources.extend(names.iter().map(|name| (name.clone(), at)));
                 }
             }
             for earlier in &step.after {
@@ -46,6 +46,9 @@ impl OrderIndex {
                 }
             }
         }
+        // Sorting the nearly ordered lists is several times faster than inserting each key.
+        index.instances = instances.into_iter().collect();
+        index.resources = resources.into_iter().collect();
         index
     }
 

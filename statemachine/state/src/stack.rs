@@ -126,12 +126,12 @@ impl Stack {
     }
 
     /// Returns whether the stack has work that continues in later log entries: applying a queued
-    /// change, notifying the dependents of changed resources, or examining deferred instances.
+    /// change, notifying the dependents of changed resources, or examining deferred work.
     pub fn has_pending_changes(&self) -> bool {
         !self.row.queue.is_empty()
             || !self.row.unsettling.is_empty()
             || !self.row.settling.is_empty()
-            || !self.row.deferred_instances.is_empty()
+            || self.row.has_deferrals()
     }
 
     /// Returns whether `resource` is being abandoned: removed from the state with its objects left

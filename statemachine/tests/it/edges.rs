@@ -2,14 +2,15 @@
 //! many dependents of a replacement.
 
 use anneal_statemachine::command::{
-    ActionResult, AssignItem, AssignWork, Change, ChangeStack, CommandKind, Difference,
-    DriftObservation, ObserveItem, RegisterEngine, ReplacementPolicy, ReportItem, ReportedObject,
-    SetResource, Settings,
+    ActionResult, AssignItem, AssignWork, Change, ChangeStack, CommandKind, CommitStaged,
+    ConfigurationSteps, Consent, Difference, DriftObservation, ObserveItem, Plan, PlanItem,
+    PlannedStep, Reference, RegisterEngine, ReplacementPolicy, ReportItem, ReportedObject,
+    SetResource, Settings, StagePart, StepActions,
 };
 use anneal_statemachine::id::{EngineRef, InstanceId, RequestId, StackId};
 use anneal_statemachine::level::{Feature, NEWEST};
 use anneal_statemachine::outcome::{Applied, Outcome};
-use anneal_statemachine::row::{InstanceRow, RowKey, RowValue};
+use anneal_statemachine::row::{ActionSet, InstanceRow, RowKey, RowValue};
 use anneal_statemachine::view::{Status, Work};
 
 use crate::member::{Member, test_resource};
@@ -172,14 +173,24 @@ impl Cluster {
     fn replace_hub(&mut self, cascade: Vec<InstanceId>) -> Applied {
         self.update(vec![hub("second")], &[]);
         self.advance();
-        let [_, reported] = self.run_ready(&ActionResult::NeedsReplace {
-            reason: "name".into(),
-            is_repair: false,
-            is_requested: true,
-            may_share_name: true,
-            cascade,
-        });
+        let [_, reported] = self.run_ready(&needs_replace(cascade));
         reported
+    }
+
+    /// Counts the resources whose action is scheduled, even while the stack starts no action.
+    fn scheduled(&self) -> usize {
+        let stack = self.member.machine.stack(self.stack()).unwrap();
+        stack.counts.ready as usize
+    }
+}
+
+fn needs_replace(cascade: Vec<InstanceId>) -> ActionResult {
+    ActionResult::NeedsReplace {
+        reason: "name".into(),
+        is_repair: false,
+        is_requested: true,
+        may_share_name: true,
+        cascade,
     }
 }
 
@@ -404,4 +415,96 @@ fn cascade_follows_a_long_chain_over_several_entries() {
     assert_bounded(&cluster.replace_hub(Vec::new()));
     assert_eq!(cluster.advance().len(), 1);
     assert_eq!(cluster.ready(), [Work::Delete(last)]);
+}
+
+#[test]
+fn sink_in_a_cascade_frees_its_replaced_dependencies_over_several_entries() {
+    let leaves = |version| leaf_names().map(move |name| versioned(&name, version));
+    let mut sink = versioned("sink", "first");
+    let definition = sink.definition.as_mut().unwrap();
+    definition.traits.replace_only = true;
+    // The list is not sorted, and omits the first dependency.
+    definition.depends_on = vec!["leaf0".into()];
+    definition.references = Vec::from_iter(leaf_names().skip(1).map(|name| Reference {
+        resource: name.into(),
+        attribute: None,
+    }));
+    let mut cluster = Cluster::new(NEWEST, leaves("first").chain([sink]).collect());
+    cluster.update(leaves("second").collect(), &[]);
+    cluster.advance();
+    cluster.run_ready(&needs_replace(Vec::new()));
+    cluster.advance();
+    assert_eq!(cluster.ready(), [Work::Delete(cluster.current("sink").0)]);
+
+    cluster.run_ready(&done());
+    assert!(cluster.scheduled() <= PER_ENTRY);
+    assert!(cluster.advance().len() >= MANY / PER_ENTRY - 1);
+    assert_eq!(cluster.ready().len(), MANY);
+    cluster.converge();
+}
+
+#[test]
+fn step_of_a_plan_is_scheduled_once_and_over_several_entries() {
+    let leaves = |version| leaf_names().map(move |name| versioned(&name, version));
+    let mut cluster = Cluster::new(NEWEST, leaves("first").chain([hub("first")]).collect());
+    let (stack, old) = (cluster.stack(), cluster.current("hub").0);
+    let stage = RequestId([200; 16]);
+    let items = leaf_names().map(|name| PlanItem::new(name, ActionSet::UPDATE));
+    cluster.apply(CommandKind::StagePart(StagePart {
+        stage,
+        part: 0,
+        stack: Some(stack),
+        set: leaves("second").collect(),
+        remove: vec!["hub".into()],
+        plan: items
+            .chain([PlanItem::new("hub", ActionSet::DELETE)])
+            .collect(),
+    }));
+    let step = |actions, after| PlannedStep { actions, after };
+    let order = vec![
+        step(StepActions::DeleteFirst(vec![old]), Vec::new()),
+        step(
+            StepActions::Apply(leaf_names().map(Into::into).collect()),
+            vec![0],
+        ),
+    ];
+    let plan = Plan {
+        items: Vec::new(),
+        configuration: Some(ConfigurationSteps {
+            order,
+            ..ConfigurationSteps::default()
+        }),
+    };
+    let change = ChangeStack {
+        request: RequestId([201; 16]),
+        namespace: "default".into(),
+        name: "large".into(),
+        author: None,
+        change: Change::Update {
+            base: cluster.member.machine.stack(stack).unwrap().row.revision,
+            difference: Difference {
+                consent: Consent::Permits(Box::new(plan)),
+                ..Difference::default()
+            },
+        },
+        credentials: None,
+    };
+    cluster.apply(CommandKind::CommitStaged(CommitStaged {
+        stage,
+        parts: 1,
+        change,
+    }));
+    while cluster.member.machine.wants_advance() {
+        assert_eq!(cluster.scheduled(), 0);
+        cluster.member.apply(CommandKind::Advance);
+    }
+    assert_eq!(cluster.ready(), [Work::Delete(old)]);
+
+    cluster.run_ready(&done());
+    for entries in 1..MANY / PER_ENTRY {
+        assert_eq!(cluster.scheduled(), entries * PER_ENTRY);
+        assert_eq!(cluster.ready(), []);
+        cluster.apply(CommandKind::Advance);
+    }
+    assert_eq!(cluster.ready().len(), MANY);
 }

@@ -238,6 +238,7 @@ fn deferred_instances_preserve_invariants() {
     let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 8, make_config, random_leader);
     let required = [
         "a dependent's replacement is deferred",
+        "a resource is deferred",
         "a stored row lists a removed dependency",
         "an instance is deferred",
     ];
@@ -270,7 +271,9 @@ fn assert_seeds_pass(seeds: &[u64], make_config: fn(u64) -> Config) {
 
 #[test]
 fn long_queues_preserve_invariants() {
-    harness::check_seeds(DEFAULT_SEEDS / 40, with_long_queues, random_leader);
+    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 40, with_long_queues, random_leader);
+    let required = ["an ordered plan is applied in batches"];
+    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use anneal_statemachine::id::InstanceId;
 use anneal_statemachine::level::Feature;
-use anneal_statemachine::row::{Action, EdgePage, RowKey, RowValue};
+use anneal_statemachine::row::{Action, EdgePage, PendingStep, RowKey, RowValue};
 
 use crate::coverage::Coverage;
 use crate::invariants::{Violation, violated};
@@ -58,6 +58,17 @@ pub fn join_edges(stored: &Rows, coverage: &mut Coverage) -> Result<Rows, Violat
                 }
             }
             (_, RowValue::Stack(row)) => {
+                if !row.deferred_resources.is_empty() {
+                    coverage.record("a resource is deferred");
+                }
+                let is_staged = |step: &PendingStep| matches!(step, PendingStep::ApplyStage { .. });
+                let is_ordered = row
+                    .planned_steps()
+                    .iter()
+                    .any(|step| !step.after.is_empty());
+                if may_split && is_ordered && row.queue.iter().any(is_staged) {
+                    coverage.record("an ordered plan is applied in batches");
+                }
                 for replace in row.deferred_instances.values() {
                     coverage.record(if *replace {
                         "a dependent's replacement is deferred"

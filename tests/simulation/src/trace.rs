@@ -100,8 +100,8 @@ pub fn append_row_changes(trace: &mut Vec<String>, old: &Rows, new: &Rows) {
                 row.automatic, row.grant
             )),
             RowValue::Stack(row) => trace.push(format!(
-                "       {key:?} revision {} settled {} paused {} deleting {} stop {:?} queue {:?} deferred {:?} {:?}",
-                row.revision, row.settled_revision, row.paused, row.deleting, row.stop, row.queue, row.deferred_instances, row.permits
+                "       {key:?} revision {} settled {} paused {} deleting {} stop {:?} queue {:?} deferred {:?} {:?} {:?}",
+                row.revision, row.settled_revision, row.paused, row.deleting, row.stop, row.queue, row.deferred_instances, row.deferred_resources, row.permits
             )),
             RowValue::Retry(row) => trace.push(format!("       {key:?} {row:?}")),
             RowValue::Tombstone(_) => trace.push(format!("       {key:?}")),

@@ -65,6 +65,7 @@ pub(super) fn stack(row: &StackRow) -> proto::StackRow {
             .collect(),
         deferred_instances: deferred(false),
         deferred_replace: deferred(true),
+        deferred_resources: row.deferred_resources.iter().map(|id| id.0).collect(),
         last_action: row.last_action.as_ref().map(operation::last_action),
         abandoning: row.abandoning,
         permits: permit::stack_permits(row.permits),
@@ -144,6 +145,7 @@ pub(super) fn read_stack(row: proto::StackRow) -> Result<StackRow, DecodeError> 
         deferred_instances: deferred(row.deferred_instances, false)
             .chain(deferred(row.deferred_replace, true))
             .collect(),
+        deferred_resources: row.deferred_resources.into_iter().map(ResourceId).collect(),
         last_action: row
             .last_action
             .map(operation::read_last_action)

@@ -19,6 +19,7 @@ pub(super) fn rows() -> Vec<Sample<(RowKey, RowValue)>> {
     }));
     let mut stack = rows::stack(None, None);
     stack.deferred_instances = [(InstanceId(6), true), (InstanceId(7), false)].into();
+    stack.deferred_resources = [ResourceId(8)].into();
     let stack = RowValue::Stack(stack.into());
     vec![
         sample(

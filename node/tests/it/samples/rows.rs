@@ -678,6 +678,7 @@ pub(super) fn stack(stop: Option<StopReason>, deadline: Option<Deadline>) -> Sta
         settling: Vec::new(),
         unsettling: Vec::new(),
         deferred_instances: Default::default(),
+        deferred_resources: Default::default(),
         last_action: None,
         abandoning: false,
         snapshots: Vec::new(),

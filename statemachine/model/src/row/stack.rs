@@ -4,7 +4,7 @@ use crate::command::{ConsentScope, Import, PlannedStep, StackAction, StackOption
 use crate::digest::Digest;
 use crate::id::{InstanceId, RequestId, ResourceId, Revision, Text};
 use crate::row::{StackConsent, StackPermits};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The persisted state of a stack.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,6 +50,9 @@ pub struct StackRow {
     /// Instances that a later log entry must examine, because another instance's deletion affects
     /// them. The value is `true` if that entry must also set the instance's `cascade_replace`.
     pub deferred_instances: BTreeMap<InstanceId, bool>,
+    /// Resources that keep waiting for an earlier step of the plan until a later log entry examines
+    /// them.
+    pub deferred_resources: BTreeSet<ResourceId>,
     /// Creation time, in milliseconds since the Unix epoch.
     pub created_wall_ms: u64,
     /// Time of the latest revision, in milliseconds since the Unix epoch.
@@ -154,6 +157,7 @@ impl StackRow {
             settling: Vec::new(),
             unsettling: Vec::new(),
             deferred_instances: BTreeMap::new(),
+            deferred_resources: BTreeSet::new(),
             created_wall_ms: wall_ms,
             revised_wall_ms: wall_ms,
             last_action: None,
@@ -169,6 +173,11 @@ impl StackRow {
     /// Returns whether the stack is a Terraform configuration, which changes only through plans.
     pub fn is_configuration(&self) -> bool {
         self.consent.plan.is_some()
+    }
+
+    /// Returns whether a later log entry must examine any instance or resource.
+    pub fn has_deferrals(&self) -> bool {
+        !self.deferred_instances.is_empty() || !self.deferred_resources.is_empty()
     }
 
     /// Returns the revision that an automatic rollback restores.

@@ -463,12 +463,13 @@ impl<'a> ReferenceModel<'a> {
 
 /// Returns whether the state machine has unfinished bookkeeping for the stack. Either changes are
 /// still queued, some resources have not yet been notified that a dependency became settled or
-/// unsettled, or some instances have yet to be examined.
+/// unsettled, or some instances or resources have yet to be examined.
 pub fn has_pending_changes(stack: &StackRow) -> bool {
     !stack.queue.is_empty()
         || !stack.settling.is_empty()
         || !stack.unsettling.is_empty()
         || !stack.deferred_instances.is_empty()
+        || !stack.deferred_resources.is_empty()
 }
 
 pub fn to_set(ids: &IdSet<InstanceId>) -> BTreeSet<InstanceId> {

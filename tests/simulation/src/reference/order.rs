@@ -1,7 +1,7 @@
 //! The reference model's rules for plans that specify the order of their actions.
 
-use anneal_statemachine::command::{PlannedStep, StepActions};
-use anneal_statemachine::row::{AppliedPlan, ReportedDrift};
+use anneal_statemachine::command::{ConsentScope, PlannedStep, StepActions};
+use anneal_statemachine::row::{AppliedPlan, PendingStep, ReportedDrift};
 
 use super::*;
 
@@ -72,7 +72,10 @@ impl<'a> ReferenceModel<'a> {
             current.is_some_and(|it| self.instances[it].observed == ObservedState::Unknown);
         let name = &self.resources[&resource].name;
         let lists = |it: &StepActions| matches!(it, StepActions::Apply(all) if all.contains(name));
-        !is_unknown && self.awaits_step(resource, lists)
+        let is_deferred = self.steps(resource).iter().any(|step| lists(&step.actions))
+            && (self.stack_of(resource))
+                .is_some_and(|row| row.deferred_resources.contains(&resource));
+        !is_unknown && (is_deferred || self.awaits_step(resource, lists))
     }
 
     /// Returns whether the instance's deletion must wait for an earlier step of the stack's plan.
@@ -125,7 +128,9 @@ impl<'a> ReferenceModel<'a> {
         let (steps, stack) = (self.steps(resource), self.resources[&resource].stack);
         let own = steps.iter().filter(|step| selects(&step.actions));
         let mut awaited = own.flat_map(|step| &step.after);
-        awaited.any(|at| self.is_unfinished(stack, &steps[*at as usize].actions))
+        let is_plan = |step: &PendingStep| matches!(step, PendingStep::ApplyStage { consent, .. } if *consent == ConsentScope::Plan);
+        let is_staging = self.has_permits() && self.stacks[&stack].queue.iter().any(is_plan);
+        awaited.any(|at| is_staging || self.is_unfinished(stack, &steps[*at as usize].actions))
     }
 
     fn is_unfinished(&self, stack: StackId, actions: &StepActions) -> bool {
