@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use anneal_definition::{
     Delegated, ParameterValues, delegated,
+    nested::{GROUP_STATE_PREFIX, LAST_SIGNAL_PREFIX, NESTED, RESOLVED_PREFIX, is_sensitive},
     provider::{DIRECTORY_KEY, PLUGIN_KEY, ProviderConfig, RESERVED_KEYS},
 };
 use anneal_provider_core::{PLUGIN_SCOPE_KEY, TypeSchema};
@@ -98,6 +99,36 @@ impl ResolvedConfig {
     }
 }
 
+/// Returns the strings to redact for all hidden parameters of a stack.
+///
+/// The numbers and names with which Anneal tracks a group are not secrets. If the size 100 counted
+/// as one, every id that contains "100" would be masked. The other internal parameters do count,
+/// because they may hold values that a client passed to a nested template.
+pub fn hidden_parameter_texts(parameters: &ParameterValues) -> Vec<String> {
+    let mut texts = Vec::new();
+    for (name, parameter) in parameters {
+        let is_bookkeeping = name == NESTED
+            || name.starts_with(GROUP_STATE_PREFIX)
+            || name.starts_with(LAST_SIGNAL_PREFIX);
+        if !parameter.hidden || is_bookkeeping {
+            continue;
+        }
+        match &parameter.value {
+            // The properties that a group takes from other resources, such as `count`. Earlier
+            // releases did not mark the secret ones, so only a plain number is exempt.
+            known @ Value::Object(properties) if name.starts_with(RESOLVED_PREFIX) => {
+                for (property, value) in properties {
+                    if !value.is_number() || is_sensitive(known, property) {
+                        texts.extend(texts_of(value));
+                    }
+                }
+            }
+            value => texts.extend(hidden_texts(value)),
+        }
+    }
+    texts
+}
+
 /// Returns the strings to redact for the value of a hidden parameter. If the parameter holds a
 /// provider's secrets, the entries in `RESERVED_KEYS` are skipped, because they are not secret.
 pub fn hidden_texts(hidden: &Value) -> Vec<String> {
@@ -143,6 +174,29 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn group_sizes_are_not_secret_unless_marked() {
+        let parameters = [
+            ("$group.g", json!({"count": 100})),
+            ("$known.g", json!({"count": 101, "resources": ["unmarked"]})),
+            ("$known.h", json!({"count": 102, "$sensitive": ["count"]})),
+            ("$nested", json!("heat")),
+            ("$override.n", json!({"parameters": {"key": "passed"}})),
+            ("$scaled.grow", json!(103)),
+            ("pin", json!(104)),
+        ];
+        let parameters = parameters.map(|(name, value)| {
+            let hidden = anneal_definition::ParameterValue {
+                value,
+                hidden: true,
+                given: false,
+            };
+            (name.to_owned(), hidden)
+        });
+        let texts = hidden_parameter_texts(&parameters.into());
+        assert_eq!(texts, ["unmarked", "102", "count", "passed", "104"]);
+    }
 
     #[test]
     fn reserved_keys_are_not_secret() {

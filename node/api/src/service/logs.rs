@@ -13,7 +13,7 @@ use std::{
 use anneal_mask::SecretSet;
 use anneal_proto::v1::{self, resources_client::ResourcesClient};
 use anneal_provider_core::{Logs, LogsRequest, Values as Properties};
-use anneal_resource::config::hidden_texts;
+use anneal_resource::config::hidden_parameter_texts;
 use anneal_resource::secrets::{texts_at, texts_of};
 use anneal_statemachine::{
     StateMachine,
@@ -311,8 +311,7 @@ fn hidden_parameters(rows: &Rows<'_>, log_source: &LogSource) -> io::Result<Vec<
         // Ignore parameters that cannot be decoded. No resource can have used them, so their values
         // cannot appear in the log.
         let parameters = read_parameters(&stored).unwrap_or_default();
-        let hidden = parameters.values().filter(|parameter| parameter.hidden);
-        secrets.extend(hidden.flat_map(|parameter| hidden_texts(&parameter.value)));
+        secrets.extend(hidden_parameter_texts(&parameters));
     }
     Ok(secrets)
 }
