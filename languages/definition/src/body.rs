@@ -18,9 +18,12 @@
 //! secret part. If the configuration reads resources, the provider starts with `"computed":E`, where
 //! `E` is a map with the public expressions.
 
+mod decode;
+
 use serde_json::{Map, Value as Json};
 
-use crate::value::{Call, Callee, Entries, Value, float_text};
+pub use self::decode::{decode_output, decode_resource, property_names};
+use crate::value::{Callee, Entries, Value, float_text};
 
 /// Key that marks a resource as suspended. Stored next to `properties`.
 const SUSPENDED: &str = "suspended";
@@ -311,23 +314,6 @@ pub fn with_suspended(body: &[u8], suspended: bool) -> Vec<u8> {
     body
 }
 
-/// Decodes the type name and properties of a resource.
-pub fn decode_resource(body: &[u8], resolve: Resolver) -> Result<(String, Entries), BodyError> {
-    let mut fields = fields(body)?;
-    let suspended = fields.remove(SUSPENDED) == Some(Json::Bool(true));
-    let Some(Json::String(type_name)) = fields.remove("type") else {
-        return Err(BodyError::Malformed("missing `type`"));
-    };
-    let Some(Json::Object(properties)) = fields.remove("properties") else {
-        return Err(BodyError::Malformed("missing `properties`"));
-    };
-    let mut properties = decode_entries(properties, resolve)?;
-    if suspended {
-        properties.insert(SUSPENDED.to_owned(), Value::Bool(true));
-    }
-    Ok((type_name, properties))
-}
-
 /// Returns the raw JSON properties of a resource body, or `None` if the body is corrupt.
 pub fn properties(body: &[u8]) -> Option<Json> {
     fields(body).ok()?.remove("properties")
@@ -393,20 +379,10 @@ pub(crate) fn decode_provider_parts(body: &[u8]) -> Result<Option<ProviderParts>
     let computed = provider.remove("computed");
     Ok(Some(ProviderParts {
         // `config` holds only constants, so no function names need to be resolved.
-        config: decode(config, |_| None)?,
+        config: decode::decode_constant(&config)?,
         computed: computed.map(|it| format!("{{\"v\":{VERSION},\"value\":{it}}}").into_bytes()),
         secrets,
     }))
-}
-
-/// Decodes the value of an output.
-pub fn decode_output(body: &[u8], resolve: Resolver) -> Result<Value, BodyError> {
-    decode(
-        fields(body)?
-            .remove("value")
-            .ok_or(BodyError::Malformed("missing `value`"))?,
-        resolve,
-    )
 }
 
 fn fields(body: &[u8]) -> Result<Map<String, Json>, BodyError> {
@@ -418,65 +394,6 @@ fn fields(body: &[u8]) -> Result<Map<String, Json>, BodyError> {
         Some(other) => Err(BodyError::Version(other)),
         None => Err(BodyError::Malformed("missing format version")),
     }
-}
-
-fn decode(json: Json, resolve: Resolver) -> Result<Value, BodyError> {
-    Ok(match json {
-        Json::Null => Value::Null,
-        Json::Bool(flag) => Value::Bool(flag),
-        Json::Number(number) => Value::Number(number),
-        Json::String(text) => Value::Text(text),
-        Json::Array(items) => Value::List(
-            items
-                .into_iter()
-                .map(|item| decode(item, resolve))
-                .collect::<Result<_, _>>()?,
-        ),
-        Json::Object(mut map) => match (map.len(), map.keys().next().map(String::as_str)) {
-            (1, Some(SENSITIVE)) => {
-                let inner = map
-                    .remove(SENSITIVE)
-                    .ok_or(BodyError::Malformed("`$sensitive` has no value"))?;
-                Value::Sensitive(Box::new(decode(inner, resolve)?))
-            }
-            (1, Some(CALL)) => decode_call(map.remove(CALL), resolve)?,
-            _ => Value::Map(decode_entries(map, resolve)?),
-        },
-    })
-}
-
-fn decode_call(call: Option<Json>, resolve: Resolver) -> Result<Value, BodyError> {
-    let Some(Json::Array(parts)) = call else {
-        return Err(BodyError::Malformed("`$call` is not a list"));
-    };
-    let Ok([Json::String(name), arguments]) = <[Json; 2]>::try_from(parts) else {
-        return Err(BodyError::Malformed(
-            "`$call` must have the form [function name, arguments]",
-        ));
-    };
-    let function =
-        resolve(&name).ok_or(BodyError::Malformed("`$call` names an unknown function"))?;
-    Ok(Value::Call(Box::new(Call {
-        function,
-        arguments: decode(arguments, resolve)?,
-    })))
-}
-
-fn decode_entries(map: Map<String, Json>, resolve: Resolver) -> Result<Entries, BodyError> {
-    let mut entries = Entries::with_capacity(map.len());
-    for (key, value) in map {
-        let key = match key.strip_prefix(ESCAPE) {
-            Some(rest) if rest.starts_with(ESCAPE) => rest.to_owned(),
-            Some(_) => {
-                return Err(BodyError::Malformed(
-                    "a leading `$` in a map key must be escaped as `$$`",
-                ));
-            }
-            None => key,
-        };
-        entries.insert(key, decode(value, resolve)?);
-    }
-    Ok(entries)
 }
 
 #[cfg(test)]
@@ -582,7 +499,29 @@ mod tests {
             decode_output(br#"{"v":2,"value":1}"#, resolve),
             Err(BodyError::Version(2))
         );
-        assert!(decode_output(br#"{"v":1,"value":{"$what":1}}"#, resolve).is_err());
-        assert!(decode_output(b"\xff", resolve).is_err());
+        // The version follows the properties, whose forms this release may not know.
+        let newer = br#"{"properties":{"a":{"$new":1}},"type":"T","v":2}"#;
+        assert_eq!(decode_resource(newer, resolve), Err(BodyError::Version(2)));
+        let malformed = [
+            r#"{"$what":1}"#,
+            r#"{"$sensitive":1,"a":2}"#,
+            r#"{"a":2,"$sensitive":1}"#,
+            r#"{"$call":["get_attr",1],"a":2}"#,
+            r#"{"$call":["get_attr"]}"#,
+            r#"{"$call":["get_attr",1,2]}"#,
+            r#"{"$call":["other",1]}"#,
+            r#"{"$call":1}"#,
+        ];
+        for value in malformed {
+            let body = format!(r#"{{"v":1,"value":[{value}]}}"#);
+            let decoded = decode_output(body.as_bytes(), resolve);
+            assert!(matches!(decoded, Err(BodyError::Malformed(_))), "{value}");
+        }
+        for body in [&br#"{"v":1}"#[..], br#"{"value":1}"#] {
+            let decoded = decode_output(body, resolve);
+            assert!(matches!(decoded, Err(BodyError::Malformed(_))));
+        }
+        let unreadable = decode_output(b"\xff", resolve);
+        assert!(matches!(unreadable, Err(BodyError::Json(_))));
     }
 }

@@ -55,10 +55,18 @@ pub trait Evaluator: Send + Sync {
         lookup: &dyn Lookup,
     ) -> Result<EvaluatedOutput, EvaluateError>;
 
-    /// Returns the type of an output as in a Terraform state file, or `None` if the language has no
-    /// such types or the output has no value.
-    fn output_type(&self, _body: &[u8], _lookup: &dyn Lookup) -> Option<Json> {
-        None
+    /// Like [`Self::evaluate_output`], but also returns the type of the value as in a Terraform
+    /// state file, or `None` if the language has no such types.
+    ///
+    /// # Errors
+    ///
+    /// See [`Self::evaluate_partial`].
+    fn evaluate_typed_output(
+        &self,
+        body: &[u8],
+        lookup: &dyn Lookup,
+    ) -> Result<(EvaluatedOutput, Option<Json>), EvaluateError> {
+        Ok((self.evaluate_output(body, lookup)?, None))
     }
 
     /// Evaluates `body`, a compiled parameter or output of a nested template.

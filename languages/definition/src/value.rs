@@ -174,6 +174,43 @@ impl Value {
         }
     }
 
+    /// Like [`Self::to_json`], but moves the strings instead of copying them.
+    pub fn into_json(self) -> Json {
+        match self {
+            Self::Text(text) => Json::String(text),
+            Self::List(items) => items.into_iter().map(Self::into_json).collect(),
+            Self::Map(entries) => (entries.into_iter())
+                .map(|(key, value)| (key, value.into_json()))
+                .collect(),
+            Self::Sensitive(inner) => inner.into_json(),
+            scalar => scalar.to_json(),
+        }
+    }
+
+    /// Like [`Self::from_json`], but moves the strings instead of copying them.
+    pub fn from_owned_json(json: Json) -> Self {
+        match json {
+            Json::String(text) => Self::Text(text),
+            Json::Array(items) => {
+                Self::List(items.into_iter().map(Self::from_owned_json).collect())
+            }
+            Json::Object(map) => Self::Map(
+                map.into_iter()
+                    .map(|(key, value)| (key, Self::from_owned_json(value)))
+                    .collect(),
+            ),
+            scalar => Self::from_json(&scalar),
+        }
+    }
+
+    /// Returns whether the value is null, a boolean, a number or a string, without a mark.
+    pub fn is_plain_scalar(&self) -> bool {
+        matches!(
+            self,
+            Self::Null | Self::Bool(_) | Self::Number(_) | Self::Text(_)
+        )
+    }
+
     /// Returns the name of the value's type with its article, for messages.
     pub fn describe_type(&self) -> &'static str {
         match self.unmarked().0 {

@@ -11,7 +11,7 @@ use anneal_definition::{
 };
 use anneal_hcl_syntax::{Expr, MAX_DEPTH};
 use anneal_hcl_value::json::{decode_type, encode_type};
-use anneal_hcl_value::{Marks, Value};
+use anneal_hcl_value::{Marks, Type, Value};
 use serde_json::Value as Json;
 
 use crate::data::{as_integer, as_list, from_plain, to_plain};
@@ -61,8 +61,15 @@ impl Evaluator for HclEvaluator {
         Ok(evaluate(&body::decode_output(body, resolve)?, lookup)?.0)
     }
 
-    fn output_type(&self, body: &[u8], lookup: &dyn Lookup) -> Option<Json> {
-        Some(encode_type(output_value(body, lookup).ok()?.ty()))
+    fn evaluate_typed_output(
+        &self,
+        body: &[u8],
+        lookup: &dyn Lookup,
+    ) -> Result<(EvaluatedOutput, Option<Json>), EvaluateError> {
+        let plain = body::decode_output(body, resolve)?;
+        let (output, trace) = evaluate(&plain, lookup)?;
+        let ty = trace.last_type.filter(|_| matches!(plain, Plain::Call(_)));
+        Ok((output, ty.as_ref().map(encode_type)))
     }
 }
 
@@ -113,7 +120,7 @@ fn evaluate_resource(
     lookup: &dyn Lookup,
 ) -> Result<(PartlyEvaluated, Option<Reference>), EvaluateError> {
     let (type_name, properties) = body::decode_resource(body, resolve)?;
-    let (output, missing) = evaluate(&Plain::Map(properties), lookup)?;
+    let (output, trace) = evaluate(&Plain::Map(properties), lookup)?;
     let Json::Object(properties) = output.value else {
         return Err(MALFORMED.into());
     };
@@ -123,21 +130,29 @@ fn evaluate_resource(
         unknown: output.unknown,
         sensitive: output.sensitive,
     };
-    Ok((partial, missing))
+    Ok((partial, trace.missing))
 }
 
-/// Evaluates the stored value `plain`. Returns the result, and the first attribute that was needed
-/// but is not known yet.
+/// Facts about an evaluation that its JSON result cannot hold.
+#[derive(Default)]
+struct RunTrace {
+    /// The first attribute that was needed but is not known yet.
+    missing: Option<Reference>,
+    /// The type of the last expression that was evaluated.
+    last_type: Option<Type>,
+}
+
+/// Evaluates the stored value `plain`.
 fn evaluate(
     plain: &Plain,
     lookup: &dyn Lookup,
-) -> Result<(EvaluatedOutput, Option<Reference>), EvaluateError> {
+) -> Result<(EvaluatedOutput, RunTrace), EvaluateError> {
     let mut run = Run {
         lookup,
         pointer: String::new(),
         unknown: Vec::new(),
         sensitive: Vec::new(),
-        missing: None,
+        trace: RunTrace::default(),
     };
     let value = budget::metered(&Limits::default(), || {
         let value = run.json(plain)?;
@@ -150,7 +165,7 @@ fn evaluate(
         unknown: run.unknown,
         sensitive: run.sensitive,
     };
-    Ok((output, run.missing))
+    Ok((output, run.trace))
 }
 
 struct Run<'a> {
@@ -159,7 +174,7 @@ struct Run<'a> {
     pointer: String,
     unknown: Vec<String>,
     sensitive: Vec<String>,
-    missing: Option<Reference>,
+    trace: RunTrace,
 }
 
 /// One node of an encoded expression, decoded back into an HCL syntax tree.
@@ -176,6 +191,7 @@ impl Run<'_> {
             Plain::Call(call) => {
                 let value = self.call(&call.arguments)?;
                 budget::spend(value.size())?;
+                self.trace.last_type = Some(value.ty().clone());
                 self.json(&to_plain(&value))
             }
             Plain::Sensitive(inner) => {
@@ -222,7 +238,7 @@ impl Run<'_> {
 
     fn read(&mut self, reference: &AttributeRef) -> Result<Value, EvaluateError> {
         let Some((value, is_masked)) = read_attribute(self.lookup, reference)? else {
-            self.missing.get_or_insert_with(|| Reference {
+            self.trace.missing.get_or_insert_with(|| Reference {
                 resource: reference.resource.to_string(),
                 attribute: Some(reference.attribute.to_string()),
             });
@@ -260,7 +276,7 @@ fn read_attribute(
         };
         actual_type = decode_type(&types.value[attribute]).ok();
     }
-    let plain = Plain::from_json(&known.value).marked(reference.sensitive);
+    let plain = Plain::from_owned_json(known.value).marked(reference.sensitive);
     let mut candidates = actual_type.iter().chain([&reference.ty]);
     let value = candidates
         .find_map(|ty| from_plain(&plain, ty))
@@ -310,7 +326,7 @@ pub(crate) fn evaluate_nodes(
                 "nested more than {MAX_DEPTH} levels deep"
             )));
         }
-        if free == 0 {
+        if free == 0 && !matches!(operation, Operation::Constant(_)) {
             expr = machine.operand(machine.run(&expr));
         }
         built.push(Node { expr, free });

@@ -1,6 +1,8 @@
 //! Evaluates definition bodies against the attributes of the resources that they reference. This
 //! module does not depend on template syntax.
 
+use std::{fmt::Write, mem};
+
 use anneal_definition::value::{Callee, Entries, Value, json_weight};
 use anneal_definition::{
     EvaluateError, Evaluated, EvaluatedOutput, KnownValue, Limits, Lookup, PartlyEvaluated,
@@ -33,7 +35,7 @@ pub fn evaluate(body: &[u8], lookup: &dyn Lookup) -> Result<Evaluated, EvaluateE
     let found = PointerCollector::in_entries(&properties);
     Ok(Evaluated {
         type_name,
-        properties: json_entries(&properties),
+        properties: json_entries(properties),
         sensitive: found.sensitive,
     })
 }
@@ -46,7 +48,7 @@ pub fn evaluate_partial(
     let (type_name, properties) = body::decode_resource(body, function::resolve)?;
     let properties = metered(|| Evaluation::new(lookup, true).entries(properties))?;
     let found = PointerCollector::in_entries(&properties);
-    let properties = json_entries(&properties);
+    let properties = json_entries(properties);
     Ok(PartlyEvaluated {
         type_name,
         properties,
@@ -67,17 +69,22 @@ pub fn evaluate_value(value: Value, lookup: &dyn Lookup) -> Result<EvaluatedOutp
     let mut found = PointerCollector::default();
     found.visit(&value, &mut String::new(), false);
     Ok(EvaluatedOutput {
-        value: value.to_json(),
+        value: value.into_json(),
         unknown: found.unknown,
         sensitive: found.sensitive,
     })
 }
 
-fn json_entries(entries: &Entries) -> Map<String, Json> {
+fn json_entries(entries: Entries) -> Map<String, Json> {
     entries
-        .iter()
-        .map(|(key, value)| (key.clone(), value.to_json()))
+        .into_iter()
+        .map(|(key, value)| (key, value.into_json()))
         .collect()
+}
+
+/// Appends a list index to a JSON pointer.
+fn push_index(pointer: &mut String, index: usize) {
+    write!(pointer, "/{index}").expect("writing to a String cannot fail");
 }
 
 struct Evaluation<'a> {
@@ -122,15 +129,17 @@ impl<'a> Evaluation<'a> {
             });
         }
         match value {
-            Value::List(items) => {
-                let mut evaluated = Vec::with_capacity(items.len());
-                for (index, item) in items.into_iter().enumerate() {
+            Value::List(mut items) => {
+                for (index, item) in items.iter_mut().enumerate() {
+                    if item.is_plain_scalar() {
+                        continue;
+                    }
                     let length = self.path.len();
-                    push_pointer(&mut self.path, &index.to_string());
-                    evaluated.push(self.value(item)?);
+                    push_index(&mut self.path, index);
+                    *item = self.value(mem::take(item))?;
                     self.path.truncate(length);
                 }
-                Ok(Value::List(evaluated))
+                Ok(Value::List(items))
             }
             Value::Map(entries) => self.entries(entries).map(Value::Map),
             Value::Sensitive(inner) => Ok(self.value(*inner)?.marked(true)),
@@ -218,7 +227,7 @@ impl<'a> Evaluation<'a> {
             resource,
             Some(attribute),
         )?;
-        Ok(if whole == Value::Unknown {
+        Ok(if path.is_empty() || whole == Value::Unknown {
             whole
         } else {
             function::select(&whole, path)
@@ -234,7 +243,7 @@ impl<'a> Evaluation<'a> {
         match known {
             Some(known) => {
                 budget::spend_bytes(json_weight(&known.value))?;
-                Ok(Value::from_json(&known.value).marked(known.sensitive))
+                Ok(Value::from_owned_json(known.value).marked(known.sensitive))
             }
             None => {
                 let attribute = attribute.map(str::to_owned);
@@ -290,8 +299,11 @@ impl PointerCollector {
             }
             Value::List(items) => {
                 for (index, item) in items.iter().enumerate() {
+                    if item.is_plain_scalar() {
+                        continue;
+                    }
                     let length = path.len();
-                    push_pointer(path, &index.to_string());
+                    push_index(path, index);
                     self.visit(item, path, masked);
                     path.truncate(length);
                 }

@@ -53,6 +53,11 @@ impl ChunkValues {
         self.0.insert(resource, values);
     }
 
+    /// Returns whether an earlier action has produced the values of `resource`.
+    pub fn contains(&self, resource: &Text) -> bool {
+        self.0.contains_key(resource)
+    }
+
     pub(crate) fn find(&self, reference: &Reference) -> Option<Option<StoredValue>> {
         let values = self.0.get(&reference.resource)?;
         let value = values

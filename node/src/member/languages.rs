@@ -50,8 +50,12 @@ impl Evaluator for Languages {
         evaluator(body).evaluate_output(body, lookup)
     }
 
-    fn output_type(&self, body: &[u8], lookup: &dyn Lookup) -> Option<Value> {
-        evaluator(body).output_type(body, lookup)
+    fn evaluate_typed_output(
+        &self,
+        body: &[u8],
+        lookup: &dyn Lookup,
+    ) -> Result<(EvaluatedOutput, Option<Value>), EvaluateError> {
+        evaluator(body).evaluate_typed_output(body, lookup)
     }
 
     fn evaluate_inside(

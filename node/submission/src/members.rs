@@ -8,7 +8,7 @@ use anneal_statemachine::{
     StateMachine,
     event::EventKind,
     id::{Revision, StackId, Text},
-    row::{Action, ObservedState, ReportedDrift},
+    row::{Action, DesiredRow, ObservedState, ReportedDrift},
     view::Phase,
 };
 use anneal_store::replica::Replica;
@@ -37,7 +37,7 @@ fn each_inside(
     replica: &Replica,
     stack: StackId,
     group: &str,
-    mut visit: impl FnMut(&StateMachine, &Text),
+    mut visit: impl FnMut(&StateMachine, &Text, Option<&DesiredRow>),
 ) {
     let prefix = Text::from(format!("{group}/"));
     let mut cursor = Some(prefix.clone());
@@ -45,8 +45,8 @@ fn each_inside(
         cursor = replica.read(|state| {
             let names = state.declared_after(stack, Some(&after)).take(PAGE);
             let mut last = None;
-            for (name, _) in names.take_while(|(name, _)| name.starts_with(&*prefix)) {
-                visit(state, name);
+            for (name, declared) in names.take_while(|(name, _)| name.starts_with(&*prefix)) {
+                visit(state, name, declared);
                 last = Some(name);
             }
             last.cloned()
@@ -54,20 +54,20 @@ fn each_inside(
     }
 }
 
-/// Returns the health of each member of `group`. A member is only as healthy as its least healthy
-/// resource.
+/// Returns the health of each member of `group` that is not healthy. A member is only as healthy as
+/// its least healthy resource.
 pub(crate) fn health(
     replica: &Replica,
     stack: StackId,
     group: &str,
 ) -> BTreeMap<String, MemberHealth> {
     let mut members = BTreeMap::new();
-    each_inside(replica, stack, group, |state, name| {
-        let declared = state.declared(stack, name);
+    each_inside(replica, stack, group, |state, name, declared| {
         if declared.is_some_and(|desired| desired.definition.is_some())
             && let Some(member) = member_of(group, name)
+            && let health = resource_health(state, stack, name)
+            && health != MemberHealth::Healthy
         {
-            let health = resource_health(state, stack, name);
             let worst = members.entry(member.to_owned()).or_insert(health);
             *worst = health.min(*worst);
         }
@@ -144,7 +144,7 @@ impl Activity for StackActivity<'_> {
             return false;
         }
         let mut has_work = false;
-        each_inside(self.replica, self.stack, group, |state, name| {
+        each_inside(self.replica, self.stack, group, |state, name, _| {
             let id = state.resource_named(self.stack, name);
             let phase = id.and_then(|id| state.resource_brief(id)?.phase);
             has_work |= matches!(

@@ -38,8 +38,8 @@ pub fn present_instance(
     stack: StackId,
     resource: &str,
 ) -> Option<(InstanceId, Text)> {
-    let resource = state.resource(state.resource_named(stack, resource)?)?;
-    let current = resource.current?;
+    let resource = state.resource_brief(state.resource_named(stack, resource)?)?;
+    let current = state.instance(resource.current()?)?;
     let is_present = matches!(current.row.observed, ObservedState::Present { .. });
     let (type_name, _) = state.definition(current.row.definition)?;
     is_present.then(|| (current.id, type_name.clone()))

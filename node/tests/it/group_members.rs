@@ -416,3 +416,52 @@ async fn cooldown_starts_when_scaling_ends() {
     stack.wait_for(4, "converged").await;
     assert_eq!(stack.members(), "g-0 g-1 g-2");
 }
+
+/// The size 100 is stored in a hidden parameter, and occurs in the plain values `n100-…`. A hundred
+/// members are also enough for their ids to be read by a range scan.
+#[tokio::test(flavor = "multi_thread")]
+async fn large_group_lists_plain_attributes_and_masks_only_secret_ones() {
+    let member = "
+parameters: { name: { type: string }, key: { type: string, hidden: true } }
+outputs:
+  name: { value: { get_attr: [name, value] } }
+  key: { value: { get_param: key } }
+  OS::stack_id: { value: { get_param: name } }
+resources:
+  name: { type: OS::Heat::Value, properties: { value: { get_param: name } } }
+";
+    let group = "
+parameters:
+  size: { type: number, default: 100 }
+  key: { type: string, hidden: true, default: swordfish }
+resources:
+  g:
+    type: OS::Heat::ResourceGroup
+    properties:
+      count: { get_param: size }
+      resource_def: { type: member.yaml, properties: { name: 'n100-%index%', key: { get_param: key } } }
+outputs:
+  ids: { value: { get_attr: [g, refs] } }
+  keys: { value: { get_attr: [g, key] } }
+  names: { value: { get_attr: [g, name] } }
+";
+    let stack = Fixture::new().await;
+    let mut submission = up(STACK, &template(group));
+    submission.files = vec![file("member.yaml", &template(member))];
+    stack.apply(&submission).await;
+    for size in [100, 101, 100] {
+        stack.apply(&patch(&json!({ "size": size }))).await;
+        let outputs = stack.0.show(STACK).await.outputs;
+        let [ids, keys, names] = outputs.as_slice() else {
+            panic!("expected three outputs: {outputs:?}");
+        };
+        assert!(keys.hidden && !keys.json.contains("swordfish"), "{keys:?}");
+        let expected = Value::from_iter((0..size).map(|index| format!("n100-{index}")));
+        for plain in [ids, names] {
+            assert_eq!(
+                (plain.sensitive, &plain.json),
+                (false, &expected.to_string())
+            );
+        }
+    }
+}

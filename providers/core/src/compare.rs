@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 
 use crate::failure::Failure;
@@ -80,23 +80,22 @@ impl PropertyDigests {
 }
 
 fn value_digest(value: &Value) -> String {
-    digest(canonical(value).to_string().as_bytes())
+    digest(&serde_json::to_vec(&SortedKeys(value)).expect("a JSON value can be serialized"))
 }
 
-/// Returns a copy of `value` with all map keys sorted, recursively.
-fn canonical(value: &Value) -> Value {
-    match value {
-        Value::Object(entries) => {
-            let ordered: BTreeMap<&String, &Value> = entries.iter().collect();
-            Value::Object(
-                ordered
-                    .into_iter()
-                    .map(|(name, value)| (name.clone(), canonical(value)))
-                    .collect(),
-            )
+/// Serializes a value with all map keys sorted, recursively.
+struct SortedKeys<'a>(&'a Value);
+
+impl Serialize for SortedKeys<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            Value::Object(entries) => {
+                let entries = entries.iter().map(|(name, value)| (name, Self(value)));
+                BTreeMap::from_iter(entries).serialize(serializer)
+            }
+            Value::Array(items) => serializer.collect_seq(items.iter().map(Self)),
+            scalar => scalar.serialize(serializer),
         }
-        Value::Array(items) => Value::Array(items.iter().map(canonical).collect()),
-        other => other.clone(),
     }
 }
 
@@ -183,5 +182,17 @@ impl Plan {
             action: PlannedAction::Create,
             attributes: Values::new(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn digest_covers_compact_json_with_sorted_keys() {
+        let value = serde_json::json!({"b": [1.5, {"z": null, "a": "é\n"}], "a": true});
+        let stored = r#"{"a":true,"b":[1.5,{"a":"é\n","z":null}]}"#;
+        assert_eq!(value_digest(&value), digest(stored.as_bytes()));
     }
 }

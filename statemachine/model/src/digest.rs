@@ -135,24 +135,34 @@ pub fn fingerprint_with(
     let mut order: Vec<&Reference> = references.iter().collect();
     order.sort();
     order.dedup();
-    let mut fields = FieldHasher::new("anneal fingerprint 1");
-    fields.add(&definition.0);
+    // BLAKE3 hashes several chunks in parallel only if it receives them in one piece, which is
+    // several times faster than hashing field by field.
+    let mut fields = Vec::with_capacity(TYPICAL_REFERENCE_BYTES * (order.len() + 1));
+    let mut add = |bytes: &[u8]| {
+        fields.extend_from_slice(&(bytes.len() as u64).to_le_bytes());
+        fields.extend_from_slice(bytes);
+    };
+    add(b"anneal fingerprint 1");
+    add(&definition.0);
     for reference in order {
-        fields.add(reference.resource.as_bytes());
+        add(reference.resource.as_bytes());
         // Hash a distinct tag for each case, so that `Some("")` and `None` produce different
         // fingerprints.
         match &reference.attribute {
             Some(attribute) => {
-                fields.add(b"attribute");
-                fields.add(attribute.as_bytes());
+                add(b"attribute");
+                add(attribute.as_bytes());
             }
-            None => fields.add(b"reference"),
+            None => add(b"reference"),
         }
         let digest = value(&reference.resource, reference.attribute.as_ref());
-        fields.add(&digest.unwrap_or_else(missing_value).0);
+        add(&digest.unwrap_or_else(missing_value).0);
     }
-    fields.finish()
+    Digest(*blake3::hash(&fields).as_bytes())
 }
+
+/// The bytes that a reference with short names adds to the input of a fingerprint.
+const TYPICAL_REFERENCE_BYTES: usize = 96;
 
 /// A reference from a definition to a value of another resource.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -173,4 +183,27 @@ pub struct Input {
     pub attribute: Option<Text>,
     /// Digest of the value, or [`crate::digest::missing_value`] if the attribute was missing.
     pub digest: Digest,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fingerprint_hashes_length_prefixed_fields() {
+        let references = [("a", None), ("b", Some("ip"))].map(|(resource, attribute)| Reference {
+            resource: resource.into(),
+            attribute: attribute.map(Into::into),
+        });
+        let (definition, known) = (Digest([1; 32]), Digest([2; 32]));
+        let mut expected = FieldHasher::new("anneal fingerprint 1");
+        expected.add(&definition.0);
+        for field in [&b"a"[..], b"reference", &known.0, b"b", b"attribute", b"ip"] {
+            expected.add(field);
+        }
+        expected.add(&missing_value().0);
+        let value = |_: &Text, attribute: Option<&Text>| attribute.is_none().then_some(known);
+        let actual = fingerprint_with(definition, &references, value);
+        assert_eq!(actual, expected.finish());
+    }
 }

@@ -2,7 +2,7 @@
 
 use crate::StateMachine;
 use crate::digest::Digest;
-use crate::id::{ResourceId, StackId, Text};
+use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::state::{Resource, State};
 use crate::view::Phase;
 
@@ -26,6 +26,11 @@ impl<'s> ResourceBrief<'s> {
             let remaining = resource.current.or_else(|| resource.deposed().next_back());
             Some(self.state.instance(remaining?).row.definition)
         })
+    }
+
+    /// Returns the current instance.
+    pub fn current(&self) -> Option<InstanceId> {
+        self.resource.current
     }
 
     /// Returns whether drift was detected on the current instance and has not been repaired yet.

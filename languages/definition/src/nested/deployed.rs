@@ -35,8 +35,8 @@ pub struct MemberReferences {
 
 /// Read access to the groups of a deployed stack. A group is named by its path in the stack.
 pub trait DeployedGroups {
-    /// Returns the health of each resource in `group`, by name. Called only when the group shrinks,
-    /// to remove the least healthy resources first.
+    /// Returns the health of the members of `group`, by name. Healthy members may be omitted.
+    /// Called only when the group shrinks, to remove the least healthy members first.
     fn health(&self, group: &str) -> BTreeMap<String, MemberHealth>;
 
     /// Looks up the physical ids and other aliases of the given members of `group`.

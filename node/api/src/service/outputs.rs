@@ -9,6 +9,7 @@ use anneal_resource::ceilings::evaluate_for_read;
 use anneal_statemachine::id::StackId;
 use anneal_store::replica::Replica;
 use anneal_submission::values::{SecretScope, StackValues, present_instance};
+use serde_json::Value as Json;
 
 use super::redact::{MarkingLookup, Redactor};
 use crate::access::disclosure::Disclosure;
@@ -36,6 +37,11 @@ const GROUP_MEMBER_PREFIX: &str = "resource.";
 const RESPONSE_FULL: &str =
     "omitted because the response is too large: request this output by name";
 const TOO_LARGE: &str = "the value exceeds the maximum response size";
+
+/// Like `to_string`, but faster for a long list, because no formatter is involved.
+fn json_text(value: &Json) -> String {
+    serde_json::to_string(value).expect("a JSON value can be serialized")
+}
 
 impl OutputRenderer<'_> {
     /// Evaluates each output to a value or an error. Outputs that do not fit within the size limit
@@ -88,7 +94,7 @@ impl OutputRenderer<'_> {
             description: output.description.clone(),
             ..Default::default()
         };
-        let evaluated = match self.evaluate(output, SecretScope::Any) {
+        let (evaluated, ty) = match self.evaluate(output, SecretScope::Any) {
             Ok(evaluated) => evaluated,
             Err(mut error) => {
                 if let Some(redactor) = &self.redactor {
@@ -107,13 +113,18 @@ impl OutputRenderer<'_> {
             return v1::Output { error, ..rendered };
         }
         let sensitive = !evaluated.sensitive.is_empty();
+        // A masked value has no type, because an object type would reveal the value's keys.
+        let type_json = |is_masked: bool| match &ty {
+            Some(ty) if !is_masked => json_text(ty),
+            _ => String::new(),
+        };
         if let Some(redactor) = &self.redactor {
             let mut value = evaluated.value;
             mask_pointers(&mut value, &evaluated.sensitive);
             let is_masked = redactor.value(&mut value) || sensitive;
             return v1::Output {
-                json: value.to_string(),
-                type_json: self.type_json(output, is_masked),
+                json: json_text(&value),
+                type_json: type_json(is_masked),
                 sensitive: is_masked,
                 hidden: is_masked,
                 ..rendered
@@ -121,7 +132,7 @@ impl OutputRenderer<'_> {
         }
         let hidden = match sensitive.then(|| self.evaluate(output, SecretScope::Hidden)) {
             None => Vec::new(),
-            Some(Ok(again)) if again.value == evaluated.value => again.sensitive,
+            Some(Ok((again, _))) if again.value == evaluated.value => again.sensitive,
             // The output is evaluated a second time to locate its hidden parts. That evaluation
             // failed or gave a different value, so mask the whole value.
             Some(_) => vec![String::new()],
@@ -132,47 +143,37 @@ impl OutputRenderer<'_> {
             mask_pointers(&mut value, &hidden);
         }
         v1::Output {
-            json: value.to_string(),
-            type_json: self.type_json(output, is_masked),
+            json: json_text(&value),
+            type_json: type_json(is_masked),
             sensitive,
             hidden: !hidden.is_empty(),
             ..rendered
         }
     }
 
-    /// Returns the output's type as JSON. Returns an empty string if the value is masked, because
-    /// an object type would reveal the value's keys.
-    fn type_json(&self, output: &stored::Output, is_masked: bool) -> String {
-        let values = StackValues {
-            replica: self.replica,
-            registry: self.registry,
-            stack: self.stack,
-            secret: SecretScope::Any,
-        };
-        let ty = (!is_masked).then(|| self.evaluator.output_type(&output.body, &values));
-        ty.flatten().map(|it| it.to_string()).unwrap_or_default()
-    }
-
+    /// Returns the output's value, and its type if the language has types.
     fn evaluate(
         &self,
         output: &stored::Output,
         secret: SecretScope,
-    ) -> Result<EvaluatedOutput, String> {
-        let values = super::floating_ips::WithFloatingIps(StackValues {
+    ) -> Result<(EvaluatedOutput, Option<Json>), String> {
+        let values = StackValues {
             replica: self.replica,
             registry: self.registry,
             stack: self.stack,
             secret,
-        });
+        };
+        let values = super::floating_ips::WithFloatingIps(values);
         let values = MarkingLookup {
             redactor: self.redactor.as_ref(),
             values: &values,
         };
         let evaluated = match self.nested {
-            None => self.evaluator.evaluate_output(&output.body, &values),
+            None => self.evaluator.evaluate_typed_output(&output.body, &values),
             Some(inside) => self
                 .evaluator
-                .evaluate_inside(&output.body, inside, &values),
+                .evaluate_inside(&output.body, inside, &values)
+                .map(|evaluated| (evaluated, None)),
         };
         evaluated.map_err(|error| error.to_string())
     }

@@ -4,7 +4,7 @@
 //! This code runs under the replica's lock and reads only a small amount of in-memory state. It
 //! knows nothing about storage, providers or leases.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anneal_provider_core::IgnoredPaths;
@@ -125,8 +125,8 @@ pub(crate) struct ActionSnapshot {
     /// not recorded.
     pub(crate) lost_predecessors: Option<LostPredecessors>,
     /// The instance that provides each referenced value, or `None` if the referenced resource has
-    /// no instance.
-    pub(crate) sources: BTreeMap<Reference, Option<InstanceId>>,
+    /// no instance. In the order of the definition's references.
+    pub(crate) sources: Vec<(Reference, Option<InstanceId>)>,
     /// Whether this action checks the outcome of an interrupted call that ran on this host. Such a
     /// call can keep running after its engine dies, so only an engine on the same host can learn
     /// the outcome.
@@ -241,11 +241,8 @@ pub(crate) fn check_and_snapshot(
         // dependency list cannot be used: during an update, it contains both the old and the new
         // instance of a replaced resource.
         let named = machine.resource_named(assignment.stack, &reference.resource);
-        let named = named.and_then(|named| machine.resource(named));
-        (
-            reference.clone(),
-            named.and_then(|named| Some(named.current?.id)),
-        )
+        let current = named.and_then(|named| machine.resource_brief(named)?.current());
+        (reference.clone(), current)
     };
     Ok(ActionSnapshot {
         namespace: stack.row.namespace.clone(),

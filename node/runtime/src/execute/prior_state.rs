@@ -1,6 +1,6 @@
 //! Loads an instance's stored state for a provider call.
 
-use anneal_provider_core::Values as Properties;
+use anneal_provider_core::{Values as Properties, groups::NESTED};
 use anneal_statemachine::id::{InstanceId, Text};
 use anneal_statemachine::row::{Action, AttributeRow};
 use anneal_store::replica::Rows;
@@ -27,10 +27,16 @@ impl PriorState {
             // Deleting a resource without an external object only removes Anneal's record. That
             // needs no properties or attributes, so load only the provider's private data.
             Action::Delete if snapshot.traits.derived_id && !snapshot.continues_delete() => {
-                Ok(Self {
-                    private: rows.private(instance)?.unwrap_or_default(),
-                    ..Self::default()
-                })
+                Self::private_only(rows, instance)
+            }
+            // A group's properties and attributes list all of its members. The update replaces
+            // both, and reads neither.
+            Action::Update
+                if &*snapshot.assignment.type_name == NESTED
+                    && snapshot.applied_fingerprint.is_some()
+                    && snapshot.ignored.is_empty() =>
+            {
+                Self::private_only(rows, instance)
             }
             // The instance has no attributes, so do not scan storage for them. Even an empty range
             // scan costs as much as several point reads, and freezes the store's current write
@@ -42,6 +48,13 @@ impl PriorState {
 
     pub(super) fn load(rows: &Rows<'_>, instance: InstanceId) -> std::io::Result<Self> {
         Self::with_attributes(rows, instance, rows.attributes(instance)?)
+    }
+
+    fn private_only(rows: &Rows<'_>, instance: InstanceId) -> std::io::Result<Self> {
+        Ok(Self {
+            private: rows.private(instance)?.unwrap_or_default(),
+            ..Self::default()
+        })
     }
 
     fn with_attributes(

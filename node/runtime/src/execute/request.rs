@@ -292,8 +292,8 @@ impl ProviderRequest {
             // The interrupted create recorded no digest of its inputs. Treat the inputs as
             // unchanged if every reference resolves to the same instance as before.
             (None, Some(LostPredecessors::Present(required))) => {
-                let mut sources = self.snapshot.sources.values();
-                sources.all(|source| {
+                let mut sources = self.snapshot.sources.iter();
+                sources.all(|(_, source)| {
                     source.is_some_and(|source| required.binary_search(&source).is_ok())
                 })
             }

@@ -22,6 +22,12 @@ use crate::{
     storage::{pinned::RowSnapshot, state::StateStore},
 };
 
+/// Largest difference between instance ids that a range scan bridges. Skipping more rows than this
+/// costs as much as a point read.
+const MAX_SCAN_GAP: u64 = 4;
+/// Fewest rows that are worth the fixed cost of a range scan.
+const MIN_SCAN_ROWS: usize = 32;
+
 /// Read handle to a replica's rows.
 ///
 /// Installing a checkpoint replaces the replica's store, but existing readers keep the old store.
@@ -113,6 +119,61 @@ impl Rows<'_> {
                 _ => None,
             },
         )
+    }
+
+    /// Reads an attribute or reference ID for each entry of `wanted`, as [`Self::attribute`] does.
+    ///
+    /// The members of a group have neighbouring instance ids, so their reference IDs are read by
+    /// range scans, which cost a sixth of a point read per row.
+    pub fn attribute_each(
+        &self,
+        wanted: &[(InstanceId, Option<&Text>)],
+    ) -> io::Result<Vec<Option<AttributeRow>>> {
+        let mut found = vec![None; wanted.len()];
+        let mut ids = Vec::new();
+        for (at, &(instance, name)) in wanted.iter().enumerate() {
+            match name {
+                Some(_) => found[at] = self.attribute(instance, name)?,
+                None => ids.push((instance, at)),
+            }
+        }
+        ids.sort_unstable();
+        for run in ids.chunk_by(|(left, _), (right, _)| right.0 - left.0 <= MAX_SCAN_GAP) {
+            if run.len() >= MIN_SCAN_ROWS {
+                self.report_if_failed(self.scan_reference_ids(run, &mut found))?;
+                continue;
+            }
+            for &(instance, at) in run {
+                found[at] = self.attribute(instance, None)?;
+            }
+        }
+        Ok(found)
+    }
+
+    /// Reads the reference ID of each instance in the sorted `run` into its position in `found`.
+    fn scan_reference_ids(
+        &self,
+        run: &[(InstanceId, usize)],
+        found: &mut [Option<AttributeRow>],
+    ) -> io::Result<()> {
+        let key_of =
+            |(instance, _): (InstanceId, _)| key::encode(&RowKey::Attribute(instance, None));
+        let (from, last) = (key_of(run[0]), key_of(run[run.len() - 1]));
+        let mut rest = run.iter().peekable();
+        self.visit_range(key::VALUES, &from, key::prefix_end(&last), |key, bytes| {
+            let row = key::decode(key)?;
+            let RowKey::Attribute(instance, None) = row else {
+                return Ok(true);
+            };
+            while rest.next_if(|(next, _)| *next < instance).is_some() {}
+            let bytes = Bytes::from(bytes);
+            while let Some((_, at)) = rest.next_if(|(next, _)| *next == instance) {
+                if let RowValue::Attribute(value) = codec::decode_row(&row, bytes.clone())? {
+                    found[*at] = Some(value);
+                }
+            }
+            Ok(true)
+        })
     }
 
     /// Name of an internal attribute that stores where a resource instance's external object is
@@ -431,6 +492,33 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+
+    #[tokio::test]
+    async fn scanned_reference_ids_equal_point_reads() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = StateStore::open(directory.path(), &key::FAMILIES).unwrap();
+        let name = Text::from("ip");
+        let both = |id| [None, Some(&name)].map(|name| (InstanceId(id), name));
+        for (instance, name) in (0..300).filter(|id| id % 7 != 0).flat_map(both) {
+            let row = RowKey::Attribute(instance, name.cloned());
+            let value = RowValue::Attribute(AttributeRow {
+                digest: Digest::default(),
+                bytes: format!("{instance} {name:?}").into(),
+                sensitive: instance.0 % 3 == 0,
+            });
+            let (family, bytes) = (store.family(key::VALUES), codec::encode_row(&value));
+            store.db().put_cf(family, key::encode(&row), bytes).unwrap();
+        }
+        // Two runs, each in descending order, a repeated id, a lone id and an id after the last row.
+        let ids = (1..130).rev().step_by(2).chain((200..256).rev());
+        let wanted = Vec::from_iter(ids.chain([5, 150, 400]).flat_map(both));
+        let reader = RowReader::new(store, FatalErrorSlot::new());
+        let rows = reader.pinned();
+        let point_read = |&(instance, name)| rows.attribute(instance, name).unwrap();
+        let expected = Vec::from_iter(wanted.iter().map(point_read));
+        assert!(expected.contains(&None) && expected.iter().flatten().count() > 200);
+        assert_eq!(rows.attribute_each(&wanted).unwrap(), expected);
+    }
 
     #[tokio::test]
     async fn unreadable_row_is_reported_as_fatal() {

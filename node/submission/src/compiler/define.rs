@@ -4,7 +4,9 @@
 use std::collections::HashMap;
 
 use anneal_definition::{self as template, CompiledResource, Frontend, KnownValue, Limits, Lookup};
-use anneal_provider_core::{PropertyPath, Registry, TypeSchema, Values, When, is_hosted};
+use anneal_provider_core::{
+    PropertyPath, Registry, TypeSchema, Values, When, groups::NESTED, is_hosted,
+};
 use anneal_resource::{
     secrets::{Secrets, masked},
     values::canonical,
@@ -164,6 +166,11 @@ impl<'a> DefinitionBuilder<'a> {
         if definition.meta.external_id.is_some() {
             return Ok(self.external_traits(resource, digest, schema));
         }
+        if is_attribute_list(definition) {
+            let class = classify(schema, Values::new(), &[]);
+            self.traits_cache.insert(digest, class);
+            return Ok(class);
+        }
         let evaluated = self
             .frontend
             .evaluate_partial(&definition.body, &UnknownValues)
@@ -238,6 +245,13 @@ impl<'a> DefinitionBuilder<'a> {
         });
         self.paths.push((resource.to_owned(), path));
     }
+}
+
+/// Returns whether `definition` only exposes the attributes of a nested template or group. The
+/// provider accepts any attributes, so validation would evaluate every member and check nothing.
+fn is_attribute_list(definition: &template::Definition) -> bool {
+    let names = || template::body::property_names(&definition.body);
+    &*definition.type_name == NESTED && names().is_some_and(|names| names == ["attributes"])
 }
 
 /// Number of segments in the template path `resources.NAME`. If a lookup matches fewer segments,

@@ -137,12 +137,15 @@ fn remaining_pause(
     prior: Option<Prior<'_>>,
     received: Option<ReceivedSignals<'_>>,
 ) -> Result<Option<Duration>, Failure> {
-    let pause = optional_seconds(properties, "pause")?.filter(|pause| !pause.is_zero());
+    let Some(pause) = optional_seconds(properties, "pause")?.filter(|pause| !pause.is_zero())
+    else {
+        return Ok(None);
+    };
     let previous = prior.and_then(|prior| from_private::<NestedState>(prior.private));
     let unchanged =
         previous.is_some_and(|previous| previous.made_of == PropertyDigests::of(properties));
     let elapsed = unchanged && received.is_some_and(|received| received.time_is_over);
-    Ok(pause.filter(|_| !elapsed))
+    Ok((!elapsed).then_some(pause))
 }
 
 #[async_trait]

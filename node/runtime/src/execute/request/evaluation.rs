@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anneal_definition::EvaluateError;
 use anneal_resource::ceilings::within_ceilings;
-use anneal_resource::config::hidden_texts;
+use anneal_resource::config::hidden_parameter_texts;
 use anneal_resource::parameters::read_parameters;
 use anneal_resource::secrets::{Secrets, texts_at, texts_of};
 use anneal_resource::storage::StorageGate;
@@ -25,29 +25,24 @@ impl ProviderRequest {
         rows: &Rows<'_>,
         progress: &ChunkProgress,
     ) -> std::io::Result<Result<ResolvedValues, UnreadableValue>> {
-        let sources = &self.snapshot.sources;
-        let mut failed = None;
-        let values = ResolvedValues::collect(
+        let sources = self.snapshot.sources.iter();
+        let present = sources.filter_map(|(reference, source)| Some((reference, (*source)?)));
+        let present: Vec<_> = present
+            .filter(|(reference, _)| !progress.produced.contains(&reference.resource))
+            .collect();
+        let wanted = (present.iter()).map(|(to, source)| (*source, to.attribute.as_ref()));
+        let stored = rows.attribute_each(&Vec::from_iter(wanted))?;
+        // `collect` asks for the references in the same order.
+        let mut stored = present.iter().zip(stored).peekable();
+        Ok(ResolvedValues::collect(
             self.snapshot.assignment.stack.to_string(),
             &self.definition.references,
             &progress.produced,
             |reference| {
-                let source = sources.get(reference)?;
-                let stored = rows.attribute((*source)?, reference.attribute.as_ref());
-                Some(
-                    stored
-                        .unwrap_or_else(|error| {
-                            failed = Some(error);
-                            None
-                        })
-                        .map(StoredValue::from),
-                )
+                let (_, row) = stored.next_if(|((next, _), _)| *next == reference)?;
+                Some(row.map(StoredValue::from))
             },
-        );
-        match failed {
-            Some(error) => Err(error),
-            None => Ok(values),
-        }
+        ))
     }
 
     pub(super) fn evaluate(
@@ -164,8 +159,7 @@ impl ProviderRequest {
             let stored = rows.blob(parameters)?.unwrap_or_default();
             // Skip parameters that cannot be decoded, because no definition can have used them.
             let parameters = read_parameters(&stored).unwrap_or_default();
-            let hidden = parameters.values().filter(|parameter| parameter.hidden);
-            texts.extend(hidden.flat_map(|parameter| hidden_texts(&parameter.value)));
+            texts.extend(hidden_parameter_texts(&parameters));
         }
         Ok(Secrets {
             texts,
