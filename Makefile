@@ -275,6 +275,11 @@ compare/hcl-edits: debug-binary ## Apply random edits with tofu and Anneal, and 
 	@python3 -B tests/hcl/differential.py --anneal "$(DEBUG_BINARY)" --provider "$(CARGO_TARGET_DIR)/debug/terraform-provider-rehearsal" \
 		--seed $(SEED) $(if $(SEQUENCES),--sequences $(SEQUENCES))
 
+compare/hcl-incremental: debug-binary ## Check incremental against full plans, with random edits to public modules (SEED=1 SEQUENCES=5; AWS=yes uses moto; CLONES=DIR holds OWNER/NAME/)
+	@$(BUILD) --locked --all-features -p anneal-test-provider -p anneal-test-features --bin terraform-provider-rehearsal
+	@python3 -B tests/hcl/incremental.py --anneal "$(DEBUG_BINARY)" --provider "$(CARGO_TARGET_DIR)/debug/terraform-provider-rehearsal" \
+		--clones "$(or $(CLONES),$(CARGO_TARGET_DIR)/public-modules)" --seed $(SEED) $(if $(SEQUENCES),--sequences $(SEQUENCES)) $(if $(AWS),$(MOTO_FLAG))
+
 compare/providers: export PROVIDER_RELEASES = $(CARGO_TARGET_DIR)/provider-releases
 compare/providers: setup ## Apply with a 2023 release of a real provider, and upgrade to its current release (needs micromamba)
 	@scripts/conda.sh "$$PROVIDER_RELEASES/old" --no-deps terraform-provider-random=3.5.1
