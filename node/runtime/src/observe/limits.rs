@@ -83,20 +83,24 @@ impl ReadLimits {
         limit.unwrap_or_else(|| ReadLimit::Other(Arc::clone(&self.shared)))
     }
 
-    /// Runs `read` within the limits for plugins. Does nothing if a read of `instance` is already
+    /// Runs `read` within the limits for plugins. Returns `None` if a read of `instance` is already
     /// under way, because the leader repeats its request while it waits for a slow read.
-    pub(super) async fn run_plugin_read(
+    ///
+    /// Respond only after this method has returned, or the leader's next request may be mistaken
+    /// for such a repetition.
+    pub(super) async fn run_plugin_read<T>(
         &self,
         stack: StackId,
         instance: InstanceId,
-        read: impl Future<Output = ()>,
-    ) {
+        read: impl Future<Output = T>,
+    ) -> Option<T> {
         if !lock(&self.plugin_reads).insert(instance) {
-            return;
+            return None;
         }
         let _permits = (self.stack_permit(stack).await, self.plugins.acquire().await);
-        read.await;
+        let result = read.await;
         lock(&self.plugin_reads).remove(&instance);
+        Some(result)
     }
 
     async fn stack_permit(&self, stack: StackId) -> Option<OwnedSemaphorePermit> {

@@ -112,13 +112,21 @@ pub(super) async fn run(
             match reader.limits.limit_for(&reader.replica, instance) {
                 // A plugin's read can take minutes, so it waits for its turn in its own task.
                 ReadLimit::Plugin(stack) => tokio::spawn(async move {
-                    let read = reader.serve_read(sequence, instance, is_background);
-                    reader.limits.run_plugin_read(stack, instance, read).await;
+                    let read = reader.serve_read(instance, is_background);
+                    let read = reader.limits.run_plugin_read(stack, instance, read).await;
+                    if let Some((seen, outcome)) = read {
+                        reader
+                            .send_response(sequence, instance, seen, outcome)
+                            .await;
+                    }
                 }),
                 ReadLimit::Other(semaphore) => {
                     let permit = semaphore.acquire_owned().await;
                     tokio::spawn(async move {
-                        reader.serve_read(sequence, instance, is_background).await;
+                        let (seen, outcome) = reader.serve_read(instance, is_background).await;
+                        reader
+                            .send_response(sequence, instance, seen, outcome)
+                            .await;
                         drop(permit);
                     })
                 }
@@ -128,10 +136,11 @@ pub(super) async fn run(
 }
 
 impl DriftReader {
-    async fn serve_read(&self, sequence: u64, instance: InstanceId, is_background: bool) {
+    /// Returns the index of the instance's last change before the read, and the result.
+    async fn serve_read(&self, instance: InstanceId, is_background: bool) -> (u64, RefreshOutcome) {
         // If the lease does not arrive in time, the read below fails and reports the reason.
         let _ = tokio::time::timeout(LEASE_WAIT_TIMEOUT, self.wait_for_lease()).await;
-        let (seen, outcome) = match self.settled(instance) {
+        match self.settled(instance) {
             Ok(mut settled) => {
                 settled.is_background = is_background;
                 let seen = settled.last_change;
@@ -145,8 +154,7 @@ impl DriftReader {
                 )
             }
             Err(outcome) => (0, outcome),
-        };
-        self.send_response(sequence, instance, seen, outcome).await;
+        }
     }
 
     /// Sends the result of a read to the leader. `last_change` is the index of the last entry that
