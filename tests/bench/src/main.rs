@@ -40,7 +40,7 @@ enum Command {
     Groups(groups::Flags),
     /// Compare changing one module's input in a large and a small Terraform configuration
     Modules(modules::Flags),
-    /// Measure the slowest log entry for a resource with many dependents or many dependencies
+    /// Measure the slowest log entry while stacks of each shape are created, changed and deleted
     Dependencies(dependencies::Flags),
     /// Measure recovery time after members are killed or restarted
     Restart(restart::Flags),

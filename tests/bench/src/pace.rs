@@ -35,9 +35,18 @@ pub(super) fn peak_latencies(cluster: &Cluster) -> PeakLatencies {
             .max_by(f64::total_cmp)
     };
     PeakLatencies {
-        longest_apply_ms: longest("longest apply so far"),
+        longest_apply_ms: longest(LONGEST_APPLY),
         longest_leader_silence_ms: longest("longest silence of the leader so far"),
     }
+}
+
+/// Returns the milliseconds and the command of the slowest entry in a member's `log`.
+pub(super) fn longest_apply(log: &str) -> Option<(f64, String)> {
+    log.lines().rev().find_map(|line| {
+        let millis = parse_log_field(line, PACE_TARGET, LONGEST_APPLY, "ms")?;
+        let command: String = parse_log_field(line, PACE_TARGET, LONGEST_APPLY, "cause")?;
+        Some((millis, command.trim_matches('"').to_owned()))
+    })
 }
 
 /// Usage counters that a member reports in its log.
@@ -92,6 +101,7 @@ fn parse_counters(log: &str) -> MemberCounters {
 }
 
 const PACE_TARGET: &str = "anneal_node::pace:";
+const LONGEST_APPLY: &str = "longest apply so far";
 const MEMORY_TARGET: &str = "anneal::memory:";
 
 /// Parses `field` from a log line, if the line has the given target and message.
@@ -114,6 +124,14 @@ mod tests {
         assert_eq!(ms(line, "longest silence of the leader so far"), None);
         let other = "INFO other: longest apply so far ms=1";
         assert_eq!(ms(other, "longest apply so far"), None);
+    }
+
+    #[test]
+    fn longest_apply_names_its_command() {
+        let log = "DEBUG anneal_node::pace: longest apply so far ms=1 cause=\"assign\"\n\
+                   DEBUG anneal_node::pace: longest apply so far ms=2.5 cause=\"report\"\n\
+                   DEBUG anneal_node::pace: longest silence of the leader so far ms=300\n";
+        assert_eq!(longest_apply(log), Some((2.5, "report".to_owned())));
     }
 
     #[test]
