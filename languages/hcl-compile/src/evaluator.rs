@@ -91,6 +91,21 @@ pub fn output_value(body: &[u8], lookup: &dyn Lookup) -> Result<Value, EvaluateE
     budget::metered(&Limits::default(), || evaluate_nodes(&nodes, &mut read))
 }
 
+/// Reads an attribute of type `ty` as a stored expression would, but without any marks.
+pub fn stored_attribute(
+    lookup: &dyn Lookup,
+    (resource, attribute): (&str, &str),
+    ty: &Type,
+) -> Option<Value> {
+    let reference = AttributeRef {
+        resource: resource.into(),
+        attribute: attribute.into(),
+        ty: ty.clone(),
+        sensitive: false,
+    };
+    Some(read_attribute(lookup, &reference).ok()??.0)
+}
+
 /// Returns the attributes that a stored output reads, or `None` if the body is damaged.
 pub fn output_references(body: &[u8]) -> Option<BTreeSet<Reference>> {
     let mut references = BTreeSet::new();

@@ -39,10 +39,10 @@ mod term;
 pub mod trace;
 
 pub use encode::is_hcl_body;
-pub use evaluator::{HclEvaluator, output_references, output_value};
+pub use evaluator::{HclEvaluator, output_references, output_value, stored_attribute};
 pub use record::InstanceRecord;
 pub use stack::{
-    Barrier, Compilation, CompileOptions, CompiledInterior, LANGUAGE, compile, compile_destroy,
+    Compilation, CompileOptions, CompiledInterior, LANGUAGE, compile, compile_destroy,
     compile_import, compile_refresh, condition_provider, constant_output, input_digests,
     is_auxiliary,
 };

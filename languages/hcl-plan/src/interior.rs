@@ -5,18 +5,21 @@
 //! The interior's plan therefore depends only on its source code, these files, its inputs and its
 //! stored objects.
 //!
-//! A resource of the interior is *exported* if an expression outside the interior reads it, such as
-//! an output that the caller uses. A plan that skips the interior takes the exported objects from
-//! an earlier plan. If every skipped interior turns out to have the same inputs as in that plan,
-//! then, by induction over the dependency order, every value is the same as in a full plan.
+//! If an expression outside a skipped interior reads one of its resources, as an output does, the
+//! plan reads the stored object on demand. If every skipped interior turns out to have the inputs
+//! with which its objects were applied, then, by induction over the dependency order, every value
+//! is the same as in a full plan.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::sync::Arc;
 
 use anneal_hcl_config::address::{
-    ConfigResource, InstanceAddress, ModuleInstance, Name, ProviderConfigAddress, ResourceAddress,
+    ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, Name, ProviderConfigAddress,
+    ResourceAddress,
 };
-use anneal_hcl_value::Value;
+use anneal_hcl_syntax::{StepKind, Traversal};
+use anneal_hcl_value::{Marks, Path, Type, Value};
 
 /// Specifies what an incremental plan skips: the interior of each listed module instance.
 ///
@@ -24,41 +27,91 @@ use anneal_hcl_value::Value;
 /// planning, the caller must verify that everything skipped is unchanged, or else discard the plan.
 #[derive(Clone, Debug, Default)]
 pub struct Omitted {
-    pub modules: BTreeMap<ModuleInstance, Arc<OmittedModule>>,
+    /// The number of skipped resource instances in each module instance.
+    pub modules: BTreeMap<ModuleInstance, usize>,
     /// The resource blocks for which the plan skips at least one existing object.
     pub blocks: BTreeSet<ConfigResource>,
     /// Number of existing resource instances that the incremental plan skips.
     pub instances: usize,
+    /// `None` if `modules` is empty.
+    pub state: Option<Arc<dyn OmittedState>>,
 }
 
-/// The interior of a module instance, as an earlier plan without changes found it.
-#[derive(Debug)]
-pub struct OmittedModule {
-    /// Sorted by address.
-    pub instances: Vec<OmittedInstance>,
-    /// The earlier plan's [`Interior::exported`].
-    pub exported: Arc<BTreeSet<ResourceAddress>>,
-}
-
-/// A resource instance that an incremental plan skips.
-#[derive(Debug)]
-pub struct OmittedInstance {
-    pub address: InstanceAddress,
-    /// The object with its marks. Set only if the resource is exported.
-    pub object: Option<Value>,
-}
-
-impl OmittedModule {
+/// Reads the objects that an incremental plan skips. `name` is an
+/// [`InstanceAddress::to_resource_name`].
+pub trait OmittedState: Send + Sync {
     /// Returns the instances of `resource` in the order of their keys.
-    pub fn instances_of(&self, resource: &ResourceAddress) -> &[OmittedInstance] {
-        let all = &self.instances;
-        let start = all.partition_point(|instance| instance.address.resource < *resource);
-        &all[start..all.partition_point(|instance| instance.address.resource <= *resource)]
+    fn instances(
+        &self,
+        module: &ModuleInstance,
+        resource: &ResourceAddress,
+    ) -> Vec<InstanceAddress>;
+
+    /// Returns the recorded marks of the object, or `None` if the plan skips no such instance.
+    fn marks(&self, name: &str) -> Option<&[(Path, Marks)]>;
+
+    /// Reads an attribute of type `ty` without its marks. Much cheaper than [`Self::object`].
+    fn attribute(&self, name: &str, attribute: &str, ty: &Type) -> Option<Value>;
+
+    /// Reads the object without its marks. Returns `None` if it has another schema version.
+    fn object(&self, name: &str, ty: &Type, schema_version: i64) -> Option<Value>;
+}
+
+impl fmt::Debug for dyn OmittedState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("OmittedState")
+    }
+}
+
+/// An attribute of a skipped instance that a reference such as `a.b[0].id` names.
+pub struct SelectedAttribute<'a> {
+    /// The name of the instance's resource.
+    pub name: String,
+    pub attribute: &'a Name,
+    /// The marks of the whole object.
+    pub marks: &'a [(Path, Marks)],
+    /// The number of steps of the reference that lead to the attribute.
+    pub consumed: usize,
+}
+
+impl Omitted {
+    /// Returns the skipped instances of `resource` in the order of their keys.
+    pub fn instances_of(
+        &self,
+        module: &ModuleInstance,
+        resource: &ResourceAddress,
+    ) -> Vec<InstanceAddress> {
+        (self.state.as_ref()).map_or_else(Vec::new, |state| state.instances(module, resource))
     }
 
-    /// Like [`Self::instances_of`], but returns `None` unless the instances have their objects.
-    pub fn exported_instances(&self, resource: &ResourceAddress) -> Option<&[OmittedInstance]> {
-        (self.exported.contains(resource)).then(|| self.instances_of(resource))
+    /// See [`OmittedState::marks`].
+    pub fn marks(&self, name: &str) -> Option<&[(Path, Marks)]> {
+        self.state.as_ref()?.marks(name)
+    }
+
+    /// Returns the attribute that `traversal`, a reference to `resource`, selects with a literal
+    /// key. The first `consumed` steps name the resource.
+    pub fn select<'a>(
+        &'a self,
+        (module, resource): (&ModuleInstance, &ResourceAddress),
+        traversal: &'a Traversal,
+        consumed: usize,
+    ) -> Option<SelectedAttribute<'a>> {
+        let (key, position) = match &traversal.steps.get(consumed)?.kind {
+            StepKind::Attr(_) => (InstanceKey::None, consumed),
+            StepKind::Index(digits) => (InstanceKey::Int(digits.parse().ok()?), consumed + 1),
+            StepKind::Key(key) => (InstanceKey::String(key.clone()), consumed + 1),
+        };
+        let StepKind::Attr(attribute) = &traversal.steps.get(position)?.kind else {
+            return None;
+        };
+        let name = resource.instance(module, key).to_resource_name();
+        Some(SelectedAttribute {
+            marks: self.marks(&name)?,
+            name,
+            attribute,
+            consumed: position + 1,
+        })
     }
 }
 
@@ -68,17 +121,12 @@ impl OmittedModule {
 pub struct Interior {
     /// Maps each skippable resource block to its provider configuration.
     pub blocks: BTreeMap<ResourceAddress, ProviderConfigAddress>,
-    /// The `blocks` that an expression outside the interior reads.
-    pub exported: Arc<BTreeSet<ResourceAddress>>,
     /// The text of each template that the interior renders, and the result of each of its other
     /// calls of a file function.
     pub files: Vec<Value>,
     /// For each module instance, the values that the skippable blocks depend on, such as module
     /// variables. Includes the instances that this plan skipped.
     pub inputs: Vec<(ModuleInstance, Vec<Input>)>,
-    /// The module instances in which a resource in `blocks` may have changed. A resource counts as
-    /// possibly changed if the planner had to call its provider.
-    pub unsettled: BTreeSet<ModuleInstance>,
 }
 
 /// A value that a module's skippable blocks (its `Interior`) use but do not define, such as a

@@ -18,6 +18,7 @@ mod interior;
 mod late;
 mod moves;
 mod object;
+mod omitted;
 mod options;
 mod provider_function;
 mod providers;
@@ -34,7 +35,7 @@ pub use changes::{
     OutputChange, Plan, ResourceChange,
 };
 pub use coverage::{Coverage, DeferralReason};
-pub use interior::{Input, InputName, Interior, Omitted, OmittedInstance, OmittedModule};
+pub use interior::{Input, InputName, Interior, Omitted, OmittedState, SelectedAttribute};
 pub use late::{LateError, LateRequest, LateTarget};
 pub use options::{AppliedConfigs, ConfiguredInstance, Context, Options};
 pub use provider_function::call_provider_function;

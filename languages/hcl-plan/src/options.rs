@@ -53,8 +53,8 @@ pub struct Options {
     pub applied: Option<Arc<dyn AppliedConfigs>>,
     /// If set, enables incremental planning, and lists the module instances that the caller expects
     /// to be unchanged. The plan skips the [interior](crate::Interior) of those instances, and
-    /// fills in [`Plan::interiors`](crate::Plan::interiors). Cannot be combined with `targets`,
-    /// `replace` or `destroy`.
+    /// fills in [`Plan::interiors`](crate::Plan::interiors). Cannot be combined with `targets` or
+    /// `destroy`. With `replace`, the list must be empty.
     pub omitted: Option<Arc<Omitted>>,
     /// The provider configurations with which stored objects were last applied. The plan uses these
     /// only to delete or forget an object whose provider instance is no longer declared.

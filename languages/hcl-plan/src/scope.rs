@@ -1,7 +1,6 @@
 //! The values computed so far, and the scope through which expressions read them.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use anneal_hcl_config::Repetition;
 use anneal_hcl_config::address::{InstanceKey, ModuleInstance};
@@ -12,7 +11,7 @@ use anneal_hcl_value::{Marks, Type, Value};
 
 use crate::expansion::{Item, collect};
 use crate::graph::{Graph, ModuleId, NodeId, ROOT, Referent, unavailable_name};
-use crate::interior::OmittedModule;
+use crate::omitted::OmittedValues;
 use crate::provider_function::call_provider_function;
 
 /// Identifies one instance of a module, such as `module.a[0]`, by its indexes.
@@ -38,7 +37,7 @@ pub(crate) struct ExpandedModule {
     pub(crate) item: Item,
     /// Set if an incremental plan assumes that this module instance is unchanged, and skips its
     /// interior. See `crate::interior`.
-    pub(crate) omitted: Option<Arc<OmittedModule>>,
+    pub(crate) is_omitted: bool,
 }
 
 /// The results of the nodes that are already evaluated.
@@ -52,6 +51,8 @@ pub(crate) struct Values {
     /// `nodes[node][module_instance]`. The node for a whole `module` block is indexed by the
     /// instances of the calling module.
     pub(crate) nodes: Vec<Vec<Value>>,
+    /// Replaces `nodes` for the resources that an incremental plan skips.
+    pub(crate) omitted: OmittedValues,
     /// Results of subexpressions, such as `x[*].id`, that many instances evaluate.
     memo: Memo,
     /// The value of `terraform.applying`.
@@ -65,12 +66,13 @@ impl Values {
             address: ModuleInstance::root(),
             parent: Site::ROOT,
             item: Item::default(),
-            omitted: None,
+            is_omitted: false,
         });
         Self {
             instances,
             calls: vec![Vec::new(); graph.modules.len()],
             nodes: vec![Vec::new(); graph.nodes.len()],
+            omitted: OmittedValues::default(),
             memo: Memo::default(),
             is_applying: false,
         }
@@ -200,7 +202,16 @@ impl Scope for InstanceScope<'_> {
         let item = || self.item.ok_or_else(|| unavailable_name(traversal));
         let directory = |module: ModuleId| &*self.graph.modules[module].config.directory;
         let value = match referent {
-            Referent::Node(id) => self.values.get(id, self.site.instance),
+            Referent::Node(id) => {
+                let (module, omitted) = (self.values.module(self.site), &self.values.omitted);
+                if module.is_omitted
+                    && omitted.is_interior(id)
+                    && let Some(node) = self.graph.nodes[id].resource()
+                {
+                    return Ok(omitted.resolve((id, node), &module.address, traversal, consumed));
+                }
+                self.values.get(id, self.site.instance)
+            }
             Referent::Module(child) => match self.output(child, traversal) {
                 Some(output) => return Ok(output),
                 None => self.whole_call(child),

@@ -163,7 +163,7 @@ pub(crate) fn plan(
         refreshed: Vec::new(),
         extra_documents: Vec::new(),
         blocks: BlockGraph::default(),
-        unchanged_modules: Vec::new(),
+        modules: None,
         new_host: None,
         summary,
         resources: steps.iter().map(Step::resource).collect(),

@@ -33,7 +33,7 @@ use anneal_terraform::FileAccess;
 use serde_json::Value as Json;
 
 use self::changes::Changes;
-use self::incremental::StoredAttributes;
+use self::incremental::Skipped;
 use crate::applied::Applied;
 use crate::data_sources::{Recorder, Results};
 use crate::directory::WorkingDirectory;
@@ -75,6 +75,7 @@ pub(crate) struct Run<'a> {
 struct Session<'a> {
     context: Context<'a>,
     stored: &'a Stored<'a>,
+    skipped: &'a Skipped<'a>,
     programs: PluginBuilds,
     lock_file: Option<String>,
 }
@@ -131,9 +132,9 @@ impl Run<'_> {
         let ephemeral = late::ephemeral_variables(&loaded);
         record.set_ephemeral_variables(&ephemeral, reviewed)?;
 
-        let attributes = StoredAttributes::new(stored, self.unchanged_modules());
+        let skipped = Skipped::new(stored.stack)?;
         let (mut state, plugins, programs) =
-            self.start(&loaded.config, &host, (stored, &attributes), &record)?;
+            self.start(&loaded.config, &host, (stored, &skipped), &record)?;
         diagnostics.extend_from_slice(plugins.warnings());
         diagnostics.extend(stored.unknown_deletions());
         let no_results = Results::new();
@@ -154,6 +155,7 @@ impl Run<'_> {
         let session = Session {
             context,
             stored,
+            skipped: &skipped,
             programs,
             lock_file,
         };
@@ -181,7 +183,7 @@ impl Run<'_> {
         // If planning has to be retried, the next attempt reuses the data source results. Pass no
         // results if there were warnings, because only a real read reports the warnings again.
         let reads = (!has_warnings).then_some(&record.run.data_sources);
-        let checked = match self.check_inputs(&session, (&plan, &attributes), &record, reads) {
+        let checked = match self.check_inputs(&session, &plan, &record, reads) {
             Ok(checked) => checked,
             Err(retry) => return Ok(Attempt::Incomplete(retry)),
         };
@@ -209,7 +211,7 @@ impl Run<'_> {
         record.run.files = host.digests();
         let reads = (!has_warnings).then_some(&record.run.data_sources);
         let compiled = (&plan, &checked, changes.as_ref());
-        let unchanged = match self.check_definitions(&session, compiled, &record, reads) {
+        let modules = match self.check_definitions(&session, compiled, &record, reads) {
             Ok(modules) => modules,
             Err(retry) => return Ok(Attempt::Incomplete(retry)),
         };
@@ -266,7 +268,7 @@ impl Run<'_> {
         budget::spend(0).map_err(|exhausted| Diagnostic::error(exhausted.to_string()))?;
         let mut finished = self.finish(&plan, changes, &record, document);
         finished.summary.has_changes |= sources_note.is_some() || publishing.note().is_some();
-        finished.unchanged_modules = unchanged;
+        finished.modules = modules;
         finished.resources = resources;
         finished.reusable = reusable;
         finished.extra_documents = extra_documents;
@@ -300,7 +302,7 @@ impl Run<'_> {
         &self,
         config: &Config,
         host: &TrackingHost,
-        (stored, attributes): (&Stored<'_>, &StoredAttributes<'_>),
+        (stored, skipped): (&Stored<'_>, &Skipped<'_>),
         record: &Record,
     ) -> Result<(State, Plugins, PluginBuilds), Failure> {
         let policy = self.request.policy;
@@ -327,11 +329,11 @@ impl Run<'_> {
                 let context = self.context(config, &plugins, host);
                 state_import::read(bytes, stored, self.configuration, context)?
             }
-            None => stored.state_with(attributes)?,
+            None => stored.state_with(self.progress().map(|progress| &progress.outputs))?,
         };
         namespace::check_state(policy, &state)?;
         let mut earlier = stored.programs(&state);
-        self.add_omitted_programs(&mut earlier);
+        skipped.add_programs(&mut earlier);
         let plugins = self.pool.plugins(&requirements, &earlier, &options)?;
         plugins.start_all();
         if self.request.terraform_state.is_none() {
@@ -360,7 +362,7 @@ impl Run<'_> {
             skip_refresh: self.configuration.skip_refresh,
             allow_deferral: !self.configuration.destroy,
             applied: record.run.trusts_observations.then(applied),
-            omitted: self.omitted(),
+            omitted: (self.request.incremental).map(|_| Arc::clone(&session.skipped.omitted)),
             ..Options::default()
         })
     }
@@ -452,7 +454,7 @@ impl Run<'_> {
             refreshed: changes.refreshed,
             resources: Vec::new(),
             blocks: changes.blocks,
-            unchanged_modules: Vec::new(),
+            modules: None,
             new_host,
             summary,
             document,

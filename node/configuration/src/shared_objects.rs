@@ -4,7 +4,6 @@
 //! applies only the new half of a rename. Terraform then deletes the shared object.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use anneal_hcl_config::address::InstanceAddress;
 use anneal_hcl_plan::{Action, Plan};
@@ -62,19 +61,13 @@ pub(crate) fn spare(plan: &mut Plan, is_destroy: bool) -> Diagnostics {
     warnings.collect()
 }
 
-/// Returns a hash that is the same for all instances that may share an object. The hash is valid
-/// only within this process.
-pub(crate) fn fingerprint(address: &InstanceAddress, value: &Value) -> Option<u64> {
-    Some(BuildHasherDefault::<DefaultHasher>::default().hash_one(key(address, value)?))
-}
-
-/// Returns the [`fingerprint`] of each object that `plan` deletes or replaces.
-pub(crate) fn deleted_fingerprints(plan: &Plan) -> BTreeSet<u64> {
+/// Returns the id of each object that `plan` deletes or replaces.
+pub(crate) fn deleted_ids(plan: &Plan) -> Vec<&str> {
     let changes = plan.resources.iter();
     let deleted =
         changes.filter(|change| change.action == Action::Delete || change.action.is_replace());
-    let fingerprints = deleted.filter_map(|change| fingerprint(&change.address, &change.before));
-    fingerprints.collect()
+    let keys = deleted.filter_map(|change| key(&change.address, &change.before));
+    keys.map(|(_, id)| id).collect()
 }
 
 /// Returns the type name and the id of an object, if the object has an id.

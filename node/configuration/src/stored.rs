@@ -20,7 +20,7 @@ use anneal_hcl_plan::{
 };
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::schema::Block;
-use anneal_hcl_value::{Marks, Path, Step, Value, json};
+use anneal_hcl_value::{Marks, Name, Path, Step, Value, json};
 use anneal_planner::configuration::{StoredInstance, StoredStack};
 use anneal_terraform::{PortableState, typed};
 use base64::Engine as _;
@@ -98,11 +98,14 @@ impl<'a> Stored<'a> {
     /// types later, in `assign_types`. An instance whose create has not returned an object is left
     /// out, so that the plan shows the create again.
     pub(crate) fn state(&self) -> Result<State, Diagnostic> {
-        self.state_with(self)
+        self.state_with(None)
     }
 
-    /// Like [`Self::state`], but the outputs read their resources from `attributes`.
-    pub(crate) fn state_with(&self, attributes: &dyn Lookup) -> Result<State, Diagnostic> {
+    /// Like [`Self::state`], but takes the values of the outputs from an `earlier` call, if any.
+    pub(crate) fn state_with(
+        &self,
+        earlier: Option<&BTreeMap<Name, Value>>,
+    ) -> Result<State, Diagnostic> {
         let mut state = State::default();
         // The instances of a block usually have the same record.
         let mut records = BTreeMap::new();
@@ -115,8 +118,12 @@ impl<'a> Stored<'a> {
             })?;
             state.resources.insert(address, object);
         }
+        if let Some(outputs) = earlier {
+            state.outputs.clone_from(outputs);
+            return Ok(state);
+        }
         for (name, body) in &self.stack.outputs {
-            let value = output_value(body, attributes).ok();
+            let value = output_value(body, self).ok();
             if let Some(value) = value.filter(|it| it.is_wholly_known() && !it.is_null()) {
                 let (value, marks) = value.unmark_deep();
                 (state.outputs).insert(name.as_str().into(), value.with_marks(marks));
@@ -246,7 +253,17 @@ impl Lookup for Stored<'_> {
     }
 
     fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
-        let attributes = &self.current.get(resource)?.attributes;
+        let Some(instance) = self.current.get(resource) else {
+            return Some(KnownValue {
+                value: self
+                    .stack
+                    .omitted
+                    .as_ref()?
+                    .attribute(resource, attribute)?,
+                sensitive: false,
+            });
+        };
+        let attributes = &instance.attributes;
         (!attributes.is_empty()).then(|| KnownValue {
             value: attributes.get(attribute).cloned().unwrap_or_default(),
             sensitive: false,

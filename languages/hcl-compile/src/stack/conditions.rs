@@ -129,7 +129,7 @@ impl<'a> Compiler<'a> {
                     continue;
                 };
                 let exists = |name: &str| {
-                    resources.contains_key(name) || self.dependencies.is_exported(name)
+                    resources.contains_key(name) || self.plan.omitted.marks(name).is_some()
                 };
                 if needed_names(&check).all(exists) {
                     let inside = |it: &&Instance<'a>| {
@@ -224,18 +224,15 @@ impl<'a> Compiler<'a> {
             .transpose()
     }
 
-    /// Adds the barriers that the compiled and the skipped resources depend on. A barrier is a
+    /// Adds the barriers that the compiled resources depend on. A barrier is a
     /// no-op resource that waits for all instances of a block. It is built as a condition resource
     /// with an empty list of checks.
     pub(super) fn barriers(
         &mut self,
         resources: &mut BTreeMap<String, CompiledResource>,
     ) -> Result<(), Obstacle> {
-        let omitted = self.options.omitted_barriers.iter();
-        let omitted = Vec::from_iter(omitted.map(|barrier| self.dependencies.barrier(barrier)));
         let mut barriers = std::mem::take(&mut self.dependencies.barriers);
         let needed = resources.values().flat_map(needed_names);
-        let needed = needed.chain(omitted.iter().map(String::as_str));
         for (name, members) in Vec::from_iter(needed.filter_map(|name| barriers.remove_entry(name)))
         {
             resources.insert(name.clone(), self.condition(name, Vec::new(), members)?);

@@ -2,12 +2,9 @@
 //! already implies a dependency, so the list holds only the remaining dependencies.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use anneal_definition::{Reference, budget};
-use anneal_hcl_config::address::{
-    AbsResource, ConfigResource, InstanceAddress, ModuleInstance, ModulePath,
-};
+use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ModuleInstance, ModulePath};
 use anneal_hcl_config::{Config, Resource};
 use anneal_hcl_plan::Plan;
 use anneal_hcl_syntax::{Diagnostic, Traversal};
@@ -25,7 +22,7 @@ const MAX_DIRECT_EDGES: usize = 10_000;
 /// Identifies a generated resource that waits for all instances of a block within a module
 /// instance.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Barrier {
+struct Barrier {
     block: ConfigResource,
     module: ModuleInstance,
 }
@@ -35,10 +32,8 @@ pub(super) struct Dependencies<'a> {
     plan: &'a Plan,
     /// For each block, the instances that are compiled into stack resources, sorted by module
     /// instance.
-    instances: BTreeMap<ConfigResource, Vec<&'a InstanceAddress>>,
+    instances: BTreeMap<ConfigResource, Vec<InstanceAddress>>,
     blocks_by_name: BTreeMap<String, ConfigResource>,
-    /// The block of each skipped instance that expressions can refer to, by resource name.
-    pub(super) exported: BTreeMap<Arc<str>, ConfigResource>,
     /// The blocks whose skipped instances have been added to `instances`.
     completed: BTreeSet<ConfigResource>,
     /// The names of the barriers created so far.
@@ -46,8 +41,6 @@ pub(super) struct Dependencies<'a> {
     /// Maps each barrier's name to the names of the instances that it waits for. A barrier is a
     /// generated resource that lets dependents wait for many instances through a single edge.
     pub(super) barriers: BTreeMap<String, Vec<String>>,
-    /// The barriers that the instances of each compiled resource wait for.
-    pub(super) awaited_barriers: BTreeMap<AbsResource, BTreeSet<Barrier>>,
 }
 
 impl<'a> Dependencies<'a> {
@@ -57,7 +50,10 @@ impl<'a> Dependencies<'a> {
         for instance in all {
             let block = instance.address.config_resource();
             blocks_by_name.insert(instance.name.to_string(), block.clone());
-            instances.entry(block).or_default().push(instance.address);
+            instances
+                .entry(block)
+                .or_default()
+                .push(instance.address.clone());
         }
         for addresses in instances.values_mut() {
             addresses.sort_by(|a, b| a.module.steps().cmp(b.module.steps()));
@@ -67,21 +63,20 @@ impl<'a> Dependencies<'a> {
             plan,
             instances,
             blocks_by_name,
-            exported: BTreeMap::new(),
             completed: BTreeSet::new(),
             barrier_names: BTreeMap::new(),
             barriers: BTreeMap::new(),
-            awaited_barriers: BTreeMap::new(),
         }
     }
 
     /// Returns the block of the instance with this resource name.
     pub(super) fn block_of(&self, name: &str) -> Option<&ConfigResource> {
-        (self.blocks_by_name.get(name)).or_else(|| self.exported.get(name))
-    }
-
-    pub(super) fn is_exported(&self, name: &str) -> bool {
-        self.exported.contains_key(name)
+        self.blocks_by_name.get(name).or_else(|| {
+            let omitted = &self.plan.omitted;
+            omitted.marks(name)?;
+            let address = InstanceAddress::from_resource_name(name)?;
+            omitted.blocks.get(&address.config_resource())
+        })
     }
 
     /// Computes the `depends_on` list of the instance at `address`. Omits the instances in
@@ -152,16 +147,10 @@ impl<'a> Dependencies<'a> {
         let module = shared_module(&address.module, needed);
         if !self.needs_barrier(own, needed, &module) {
             let instances = self.below(needed, &module).iter();
-            return instances
-                .map(|address| address.to_resource_name())
-                .collect();
+            return instances.map(InstanceAddress::to_resource_name).collect();
         }
         let block = needed.clone();
-        let barrier = Barrier { block, module };
-        let name = self.barrier(&barrier);
-        let awaited = self.awaited_barriers.entry(address.abs_resource());
-        awaited.or_default().insert(barrier);
-        vec![name]
+        vec![self.barrier(&Barrier { block, module })]
     }
 
     /// Returns whether direct dependencies of `own` on `needed` would add too many edges within
@@ -185,12 +174,12 @@ impl<'a> Dependencies<'a> {
     ///
     /// A removed instance must be deleted after its dependents. The chain `dependent -> old barrier
     /// -> instance` enforces that order. Updating the barrier in place would break the chain.
-    pub(super) fn barrier(&mut self, barrier: &Barrier) -> String {
+    fn barrier(&mut self, barrier: &Barrier) -> String {
         if let Some(name) = self.barrier_names.get(barrier) {
             return name.clone();
         }
         let instances = self.below(&barrier.block, &barrier.module).iter();
-        let mut members = Vec::from_iter(instances.map(|address| address.to_resource_name()));
+        let mut members = Vec::from_iter(instances.map(InstanceAddress::to_resource_name));
         members.sort_unstable();
         let digest = Sha256::digest(members.join("\n"));
         let digest = u64::from_be_bytes(std::array::from_fn(|at| digest[at]));
@@ -205,11 +194,11 @@ impl<'a> Dependencies<'a> {
         &mut self,
         block: &ConfigResource,
         module: &ModuleInstance,
-    ) -> &[&'a InstanceAddress] {
+    ) -> &[InstanceAddress] {
         self.add_omitted(block, module);
         let steps = module.steps();
         let all = self.instances.get(block).map_or(&[][..], Vec::as_slice);
-        let order = |other: &&InstanceAddress| other.module.steps()[..steps.len()].cmp(steps);
+        let order = |other: &InstanceAddress| other.module.steps()[..steps.len()].cmp(steps);
         let start = all.partition_point(|other| order(other).is_lt());
         &all[start..all.partition_point(|other| order(other).is_le())]
     }
@@ -227,10 +216,10 @@ impl<'a> Dependencies<'a> {
         }
         let interior = plan.interiors.get(&block.module);
         let modules = interior.into_iter().flat_map(|interior| &interior.inputs);
-        let omitted = modules.filter_map(|(address, _)| plan.omitted.modules.get(address));
-        let omitted = omitted.flat_map(|module| module.instances_of(&block.resource));
+        let omitted =
+            modules.flat_map(|(module, _)| plan.omitted.instances_of(module, &block.resource));
         let addresses = self.instances.entry(block.clone()).or_default();
-        addresses.extend(omitted.map(|instance| &instance.address));
+        addresses.extend(omitted);
         addresses.sort_by(|a, b| a.module.steps().cmp(b.module.steps()));
     }
 

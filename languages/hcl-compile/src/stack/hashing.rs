@@ -1,5 +1,5 @@
 //! Hashes values and partly evaluated expressions (`Term`). The digests are derived from secrets,
-//! among other data, and must never be persisted.
+//! among other data, and must never be shown.
 
 use std::collections::BTreeMap;
 

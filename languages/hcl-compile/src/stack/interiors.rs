@@ -1,44 +1,51 @@
 //! Computes the digests with which an incremental plan detects unchanged parts of child modules.
 //!
-//! An incremental plan may skip the [`Interior`] of a module instance if two digests are unchanged.
-//! [`input_digests`] covers the values of its arguments, and [`CompiledInterior::digest`] covers
-//! everything else that determines its definitions. Any new input that affects arguments or
-//! resource definitions must be added to one of them.
+//! An incremental plan may skip the [`Interior`] of a module instance if two digests are the same
+//! as in the last apply. [`input_digests`] covers what is known before compiling, and
+//! [`CompiledInterior::digest`] covers everything else that determines the definitions. Any new
+//! input that affects resource definitions must be added to one of them.
+//!
+//! Neither digest depends on the attributes of resources, which the plan of a create does not know.
+//! Unchanged definitions that read unchanged attributes yield the arguments that were last applied.
+//!
+//! The digests are derived from secrets, and must never be shown.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
-use anneal_definition::CompiledResource;
 use anneal_definition::order::dependency_names;
+use anneal_definition::provider::PREFIX;
+use anneal_definition::{CompiledResource, KnownValue, Lookup, budget};
 use anneal_hcl_config::ModuleNode;
 use anneal_hcl_config::address::{
     AbsResource, ConfigResource, InstanceKey, ModuleInstance, ModulePath,
 };
 use anneal_hcl_plan::{Context, Input, InputName, Interior, Plan, ProviderInstance};
 use anneal_hcl_syntax::Diagnostic;
+use anneal_hcl_value::Value;
+use anneal_hcl_value::schema::{AttributeKind, Block};
 
-use super::Compiler;
 use super::conditions::{POSTCONDITION, owner};
-use super::dependencies::{BARRIER, Barrier, shared_module};
+use super::dependencies::{BARRIER, shared_module};
 use super::hashing::{Digest, Digests, Fields};
-use super::instances::{Instance, schema_and_estimate, with_marks_of};
-use crate::symbolic::not_planned;
-use crate::term::Term;
+use super::instances::{Instance, schema_and_estimate};
+use super::{CompileOptions, Compiler, rejection};
+use crate::evaluator::stored_attribute;
+use crate::operation::Operation;
+use crate::term::{Kind, Term};
 
-/// The data that a later compilation needs in order to skip the interior of a module instance.
+/// What a compilation found out about the interior of a module instance.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CompiledInterior {
-    /// While this digest, the [input digest](input_digests), the plugins and the stored objects are
-    /// unchanged, the interior compiles to the same definitions.
+    /// While this digest and the [input digest](input_digests) are unchanged, the interior compiles
+    /// to the same definitions.
     pub digest: [u8; 32],
-    /// The barriers that the interior waits for. Empty if this compilation skipped the interior.
-    pub barriers: Vec<Barrier>,
+    /// Whether the plan skipped the interior, although it changes an attribute in the inputs.
+    pub has_changed_inputs: bool,
 }
 
-/// Hashes the source, the files and the input values of the interior of each module instance in
-/// `plan`. An instance gets no digest if an input is unknown or ephemeral.
-///
-/// The digests are derived from secrets, and must never be persisted.
+/// Hashes the source, the files, the constant inputs and the number of resource instances of each
+/// interior in `plan`. An interior gets no digest if it has no instances or an ephemeral input, or
+/// if it was skipped and has an unknown input.
 pub fn input_digests(context: Context<'_>, plan: &Plan) -> BTreeMap<ModuleInstance, [u8; 32]> {
     let (mut found, mut digests) = (Vec::new(), Digests::default());
     for (path, interior) in &plan.interiors {
@@ -49,30 +56,48 @@ pub fn input_digests(context: Context<'_>, plan: &Plan) -> BTreeMap<ModuleInstan
         fields.add(&*node.directory);
         for source in &node.module.sources {
             fields.add(source.name()).add(source.text());
+            // `path.cwd` differs between hosts, and few modules use it.
+            fields.list(source.text().contains("cwd").then_some(context.cwd));
         }
         fields.list(interior.blocks.keys());
-        fields.list(interior.exported.iter());
         for file in &interior.files {
             fields.add(digests.value(file));
         }
         let source = fields.finish();
         found.extend(interior.inputs.iter().filter_map(|(address, inputs)| {
+            let omitted = plan.omitted.modules.get(address).copied();
+            let count = omitted.or_else(|| planned_count(plan, address, interior));
             let mut fields = Fields::default();
-            fields.add(source);
+            fields.add(source).add(address.to_string());
+            fields.add(count.filter(|count| *count > 0)?.to_le_bytes());
             for call in node.module.module_calls.keys() {
                 fields.list(plan.module_keys.get(&(address.clone(), call.clone()))?);
             }
             for input in inputs {
-                if !input.value.is_wholly_known() || input.value.deep_marks().ephemeral {
+                let value = &input.value;
+                if value.deep_marks().ephemeral || (omitted.is_some() && !value.is_wholly_known()) {
                     return None;
                 }
                 add_name(&mut fields, input);
-                fields.add(digests.value(&input.value));
+                if input.is_constant {
+                    fields.add(digests.value(value));
+                } else {
+                    fields.add(format!("{:?}", value.marked_paths()));
+                }
             }
             Some((address.clone(), fields.finish()))
         }));
     }
     found.into_iter().collect()
+}
+
+fn planned_count(plan: &Plan, module: &ModuleInstance, interior: &Interior) -> Option<usize> {
+    let counts = interior.blocks.keys().map(|resource| {
+        let (module, resource) = (module.clone(), resource.clone());
+        let keys = plan.resource_keys.get(&AbsResource { module, resource })?;
+        Some(keys.len())
+    });
+    counts.sum()
 }
 
 fn add_name(fields: &mut Fields, input: &Input) {
@@ -88,34 +113,25 @@ fn add_name(fields: &mut Fields, input: &Input) {
 }
 
 impl<'a> Compiler<'a> {
-    /// Makes the exported objects of the skipped interiors available to expressions.
-    pub(super) fn add_exported(&mut self) -> Result<(), Diagnostic> {
+    /// Makes the skipped instances available to expressions, and adds their providers to the stack.
+    pub(super) fn add_omitted(&mut self) -> Result<(), Diagnostic> {
         let (context, plan) = (self.context, self.plan);
-        for (path, interior) in &plan.interiors {
-            let modules = interior.inputs.iter();
-            let omitted = modules.filter_map(|(address, _)| plan.omitted.modules.get(address));
-            let omitted = Vec::from_iter(omitted);
-            for resource in interior.exported.iter().filter(|_| !omitted.is_empty()) {
-                let (module, resource) = (path.clone(), resource.clone());
-                let block = ConfigResource { module, resource };
-                let declared = context.config.resource(&block);
-                let declared = declared.ok_or_else(|| not_planned(&block))?;
-                let provider = ProviderInstance {
-                    config: interior.blocks[&block.resource].clone(),
-                    key: InstanceKey::None,
-                };
-                let (_, unknown) = schema_and_estimate(context, &provider, declared)?;
-                let modules = omitted.iter().copied();
-                for instance in modules.flat_map(|module| module.instances_of(&block.resource)) {
-                    let Some(object) = &instance.object else {
-                        continue;
-                    };
-                    let name: Arc<str> = instance.address.to_resource_name().into();
-                    let term = Term::resource(name.clone(), with_marks_of(&unknown, object));
-                    (self.dependencies.exported).insert(name.clone(), block.clone());
-                    (self.symbolic).add_exported((&instance.address, name), term, object);
-                }
-            }
+        for provider in &self.options.omitted_providers {
+            self.providers.encode(provider).map_err(rejection)?;
+        }
+        for block in &plan.omitted.blocks {
+            let interior = plan.interiors.get(&block.module);
+            let config = interior.and_then(|interior| interior.blocks.get(&block.resource));
+            let Some((config, declared)) = config.zip(context.config.resource(block)) else {
+                continue;
+            };
+            let provider = ProviderInstance {
+                config: config.clone(),
+                key: InstanceKey::None,
+            };
+            let (_, unknown) = schema_and_estimate(context, &provider, declared)?;
+            let blocks = self.symbolic.omitted.entry(&block.module).or_default();
+            blocks.push((&block.resource, unknown));
         }
         Ok(())
     }
@@ -142,6 +158,7 @@ impl<'a> Compiler<'a> {
             compiler: self,
             digests: Digests::default(),
             awaited: BTreeMap::new(),
+            changes: BTreeMap::new(),
         };
         let stack = hasher.stack(resources, &unchecked);
         let mut found = Vec::new();
@@ -156,6 +173,10 @@ impl<'a> Compiler<'a> {
             }
         }
         let mut found = BTreeMap::from_iter(found);
+        for module in (self.provisional_marks.iter()).chain(may_gain_nested_marks(plan, instances))
+        {
+            found.remove(module);
+        }
         for address in unchecked.into_iter().map(|instance| instance.address) {
             let interior = plan.interiors.get(&address.module.path());
             if interior.is_some_and(|interior| interior.blocks.contains_key(&address.resource)) {
@@ -166,11 +187,54 @@ impl<'a> Compiler<'a> {
     }
 }
 
+/// Returns the module instances in which an unknown value may turn out to contain a secret from
+/// within a collection or an object. Terms know only the marks of whole attributes.
+fn may_gain_nested_marks<'a>(
+    plan: &'a Plan,
+    instances: &[Instance<'a>],
+) -> Vec<&'a ModuleInstance> {
+    let has_inner_marks = |value: &Value| value.children().any(Value::contains_marks);
+    let (mut found, mut unknown, mut marked) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+    for instance in instances {
+        let module = &instance.address.module;
+        if !(plan.configs.get(instance.address)).is_some_and(Value::is_wholly_known) {
+            unknown.insert(module);
+        }
+        if instance.planned.children().any(has_inner_marks) {
+            marked.insert(module);
+        }
+        if !instance.planned.is_wholly_known() && may_nest_secrets(&instance.schema.block) {
+            found.push(module);
+        }
+    }
+    for (module, inputs) in plan
+        .interiors
+        .values()
+        .flat_map(|interior| &interior.inputs)
+    {
+        if unknown.contains(module)
+            && (marked.contains(module) || inputs.iter().any(|input| has_inner_marks(&input.value)))
+        {
+            found.push(module);
+        }
+    }
+    found
+}
+
+fn may_nest_secrets(block: &Block) -> bool {
+    let mut attributes = block.attributes.values();
+    (block.blocks.values()).any(|nested| nested.block.has_secrets())
+        || (attributes.any(|attribute| matches!(attribute.kind, AttributeKind::Nested { .. }))
+            && block.has_secrets())
+}
+
 struct InteriorHasher<'c, 'a> {
     compiler: &'c mut Compiler<'a>,
     digests: Digests,
     /// Cache for `add_awaited`, which is valid for the instances of a single module.
     awaited: BTreeMap<(&'a ConfigResource, ModuleInstance), Digest>,
+    /// Cache for `is_changed`. Holding each term prevents its address from being reused.
+    changes: BTreeMap<usize, (bool, Term)>,
 }
 
 /// The digest and dependencies of a module. These are the same for all instances of the module, so
@@ -191,13 +255,9 @@ impl<'a> InteriorHasher<'_, 'a> {
     ) -> Digest {
         let (context, options) = (self.compiler.context, self.compiler.options);
         let mut fields = Fields::default();
-        fields.add(context.workspace).add(context.cwd);
+        fields.add(context.workspace);
         fields.add(&*context.config.root().directory);
         fields.add(&options.directory).list(&options.host);
-        for (provider, config) in &self.compiler.plan.provider_configs {
-            let config = self.digests.value(config);
-            fields.add(provider.to_string()).add(config);
-        }
         for node in context.config.modules() {
             for moved in &node.module.moved {
                 fields.add(node.path.manifest_key());
@@ -241,6 +301,12 @@ impl<'a> InteriorHasher<'_, 'a> {
             let block = ConfigResource { module, resource };
             let direct = plan.dependencies.get(&block)?;
             fields.add(block.to_string()).add(provider.to_string());
+            // The name of the hidden parameter contains a digest of the other arguments.
+            let prefix = format!("{PREFIX}{provider}.");
+            let parameters = self.compiler.providers.parameters.iter();
+            for (name, hidden) in parameters.filter(|(name, _)| name.starts_with(&prefix)) {
+                fields.add(name).add(hidden.value.to_string());
+            }
             fields.add([u8::from(plan.create_before_destroy.contains(&block))]);
             fields.list(direct.iter());
             dependencies.extend(direct.iter());
@@ -262,7 +328,11 @@ impl<'a> InteriorHasher<'_, 'a> {
         address: &ModuleInstance,
         inputs: &[Input],
     ) -> Option<CompiledInterior> {
-        let mut fields = Fields::default();
+        let is_omitted = self.compiler.plan.omitted.modules.contains_key(address);
+        if !is_omitted && self.has_fixed_instances(module, address) != Some(true) {
+            return None;
+        }
+        let (mut fields, mut has_changed_inputs) = (Fields::default(), false);
         fields.add(module.digest);
         for input in inputs {
             // `a.id` and `b.id` compile to different definitions, even if their values are equal.
@@ -273,22 +343,63 @@ impl<'a> InteriorHasher<'_, 'a> {
                 let symbolic = &self.compiler.symbolic;
                 let term = symbolic.run(|| symbolic.input(input)).ok()?;
                 fields.add(self.digests.term(&term)?);
+                has_changed_inputs |= is_omitted && self.is_changed(&term);
             }
         }
         self.add_awaited(&mut fields, module, address);
-        let awaited = &self.compiler.dependencies.awaited_barriers;
-        let blocks = module.blocks.iter().filter(|_| !awaited.is_empty());
-        let barriers = blocks.filter_map(|block| {
-            awaited.get(&AbsResource {
-                module: address.clone(),
-                resource: block.resource.clone(),
-            })
-        });
-        let barriers = BTreeSet::from_iter(barriers.flatten());
         Some(CompiledInterior {
             digest: fields.finish(),
-            barriers: barriers.into_iter().cloned().collect(),
+            has_changed_inputs,
         })
+    }
+
+    /// Returns whether `count`, `for_each`, `enabled` and `prevent_destroy` are independent of the
+    /// attributes of resources. Only a plan evaluates these arguments, so no definition has them.
+    fn has_fixed_instances(
+        &self,
+        module: &HashedModule<'a>,
+        address: &ModuleInstance,
+    ) -> Option<bool> {
+        let symbolic = &self.compiler.symbolic;
+        let site = symbolic.site(address).ok()?;
+        for block in &module.blocks {
+            let block = site.declarations().resources.get(&block.resource)?;
+            let exprs =
+                (block.repetition.expr().into_iter()).chain(&block.lifecycle.prevent_destroy);
+            for expr in exprs.filter(|expr| !expr.traversals().is_empty()) {
+                budget::credit_resource();
+                let term = symbolic.run(|| symbolic.evaluate(&site, expr)).ok()?;
+                if !term.estimate().is_wholly_known() && term.estimate().as_entries().is_none() {
+                    return Some(false);
+                }
+            }
+        }
+        Some(true)
+    }
+
+    /// Returns whether `term` reads an attribute whose planned value is not the stored value.
+    fn is_changed(&mut self, term: &Term) -> bool {
+        if let Some((is_changed, _)) = self.changes.get(&term.identity()) {
+            return *is_changed;
+        }
+        let is_changed = match term.kind() {
+            Kind::Known => false,
+            Kind::Blocked(_) => true,
+            Kind::Pending(Operation::Attribute(read), _) => {
+                let name = (&*read.resource, &*read.attribute);
+                let planned = self.compiler.symbolic.planned_object(name.0);
+                let planned = planned.and_then(|object| object.get(name.1));
+                let stored = || stored_attribute(self.compiler.options, name, &read.ty);
+                let is_equal = || planned?.known_equals(&stored()?);
+                self.compiler.plan.omitted.marks(name.0).is_none() && is_equal() != Some(true)
+            }
+            Kind::Pending(_, operands) => operands.iter().any(|part| self.is_changed(part)),
+            Kind::Resource(_) | Kind::Sequence(_) | Kind::Mapping(_) => {
+                (term.parts()).is_none_or(|parts| parts.iter().any(|part| self.is_changed(part)))
+            }
+        };
+        (self.changes).insert(term.identity(), (is_changed, term.clone()));
+        is_changed
     }
 
     /// Adds what `Dependencies::unreferenced` learns about each block in `module.dependencies` to
@@ -327,6 +438,24 @@ impl<'a> InteriorHasher<'_, 'a> {
                 awaited.finish()
             }));
         }
+    }
+}
+
+impl Lookup for CompileOptions {
+    fn stack_id(&self) -> Option<String> {
+        None
+    }
+
+    fn reference_id(&self, _resource: &str) -> Option<KnownValue> {
+        None
+    }
+
+    fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
+        let value = self.stored_attributes.get(resource)?.get(attribute);
+        Some(KnownValue {
+            value: value.cloned().unwrap_or_default(),
+            sensitive: false,
+        })
     }
 }
 

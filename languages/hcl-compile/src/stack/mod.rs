@@ -30,7 +30,6 @@ use anneal_hcl_syntax::Diagnostic;
 use serde_json::{Value as Json, json};
 
 pub use self::conditions::{condition_provider, is_auxiliary};
-pub use self::dependencies::Barrier;
 use self::dependencies::{BARRIER, Dependencies};
 pub use self::edits::{compile_import, constant_output};
 use self::instances::Instance;
@@ -72,8 +71,8 @@ pub struct CompileOptions {
     /// The providers of the instances that an incremental plan skipped. The stack must still
     /// include the hidden parameters that configure these providers.
     pub omitted_providers: BTreeSet<ProviderInstance>,
-    /// The barriers that the skipped instances wait for. The stack must still include them.
-    pub omitted_barriers: BTreeSet<Barrier>,
+    /// The stored attributes of the other resources, by name, if the plan skipped any instances.
+    pub stored_attributes: BTreeMap<String, serde_json::Map<String, Json>>,
     /// The stored parameters that configure the providers of the objects that the plan deletes.
     pub deleting_providers: ParameterValues,
     /// Whether all engines run the provisioners of `removed` blocks. Older engines would skip them.
@@ -168,7 +167,7 @@ fn compile_stack(
 ) -> Result<Compilation, Diagnostic> {
     let (instances, terms) = instances::collect(context, plan, &options.declared)?;
     let mut compiler = Compiler::new(context, plan, options, &instances, terms);
-    compiler.add_exported()?;
+    compiler.add_omitted()?;
     let mut resources = compiler.instances(&instances)?;
     compiler
         .module_conditions(&instances, &mut resources)
@@ -192,8 +191,7 @@ fn compile_stack(
         );
     }
     retained.retain(|name| !resources.contains_key(name));
-    let exists =
-        |name: &str| compiler.dependencies.is_exported(name) || resources.contains_key(name);
+    let exists = |name: &str| resources.contains_key(name) || plan.omitted.marks(name).is_some();
     let (outputs, deferred_outputs) = compiler.outputs(&exists, &retained)?;
     let compiled = Compiled {
         resources: sorted(resources.into_values().collect())?,
@@ -224,6 +222,8 @@ struct Compiler<'a> {
     /// The settings that all resources share.
     meta: Meta,
     deferred: BTreeMap<ConfigResource, String>,
+    /// The module instances in which a later plan, which knows more values, may find more marks.
+    provisional_marks: BTreeSet<ModuleInstance>,
 }
 
 impl<'a> Compiler<'a> {
@@ -254,6 +254,7 @@ impl<'a> Compiler<'a> {
             providers: ProviderConfigs::new(context, plan, options),
             meta,
             deferred: BTreeMap::new(),
+            provisional_marks: BTreeSet::new(),
         }
     }
 
@@ -376,9 +377,6 @@ impl<'a> Compiler<'a> {
                 self.providers.encode(&change.provider).map_err(reject)?;
             }
             destroy_provisioners.extend(self.removed_provisioners(change).map_err(reject)?);
-        }
-        for provider in &self.options.omitted_providers {
-            self.providers.encode(provider).map_err(rejection)?;
         }
         let mut parameters = std::mem::take(&mut self.providers.parameters);
         // An object is deleted with the provider parameter that its last applied definition names,

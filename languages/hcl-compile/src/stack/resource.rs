@@ -33,6 +33,11 @@ impl<'a> Compiler<'a> {
         let site = self.symbolic.site(&address.module)?;
         let site = site.instance(&address.key, block.repetition.expr());
         let members = self.arguments(&site, instance)?;
+        let is_partly_unknown =
+            || (self.plan.configs.get(*address)).is_none_or(|config| !config.is_wholly_known());
+        if members.values().any(Term::hides_secret) && is_partly_unknown() {
+            self.provisional_marks.insert(address.module.clone());
+        }
         let reserved = self.reserved(&site, instance, &members)?;
         let is_late = reserved.contains_key(LATE_MEMBER);
         self.providers.has_late_inputs |= is_late;

@@ -33,6 +33,10 @@ pub(crate) struct Effects<'a> {
 }
 
 impl<'a> Symbolic<'a> {
+    pub(crate) fn planned_object(&self, name: &str) -> Option<&'a Value> {
+        self.effects.planned.get(name).copied()
+    }
+
     /// Evaluates `term` at compile time, taking resource attributes from the plan.
     ///
     /// If part of the result is unknown, returns a `Term::blocked`, which defers the enclosing
@@ -58,8 +62,9 @@ impl<'a> Symbolic<'a> {
         let mut read = |reference: &AttributeRef| {
             let object = self.effects.planned.get(&reference.resource);
             let value = object.and_then(|object| object.get(&reference.attribute));
+            let value = value.cloned().or_else(|| self.omitted_value(reference));
             let unknown = reference.unknown();
-            Ok(value.map_or(unknown.clone(), |it| it.clone().with_marks(unknown.marks())))
+            Ok(value.map_or(unknown.clone(), |value| value.with_marks(unknown.marks())))
         };
         Ok(match evaluate_nodes(&nodes, &mut read) {
             Ok(value) if value.is_wholly_known() => value.into(),

@@ -83,6 +83,12 @@ pub(super) fn object(operands: Vec<Term>) -> Term {
 
 impl<'a> Symbolic<'a> {
     pub(crate) fn evaluate(&self, site: &Site<'a>, expr: &Expr) -> Outcome {
+        if let ExprKind::Traversal(traversal) = expr.kind()
+            && let Some((term, consumed)) = self.omitted_attribute(site, traversal)
+            && consumed == traversal.steps.len()
+        {
+            return Ok(term);
+        }
         let traversals = expr.traversals();
         let varies = |traversal: &&Traversal| {
             let root = traversal.root.as_str();
@@ -147,7 +153,10 @@ impl<'a> Symbolic<'a> {
     /// Resolves a reference such as `local.a.b[0]` step by step, stopping early if an intermediate
     /// value is a constant. Returns the value reached and the number of steps consumed.
     fn follow(&self, site: &Site<'a>, traversal: &Traversal) -> Outcome<(Term, usize)> {
-        let (mut term, mut consumed) = self.resolve(site, traversal)?;
+        let (mut term, mut consumed) = match self.omitted_attribute(site, traversal) {
+            Some(attribute) => attribute,
+            None => self.resolve(site, traversal)?,
+        };
         while let Some(next) = traversal
             .steps
             .get(consumed)

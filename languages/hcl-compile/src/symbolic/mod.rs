@@ -6,20 +6,21 @@ mod effects;
 mod expression;
 mod iteration;
 mod names;
+mod omitted;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use anneal_definition::budget;
 use anneal_hcl_config::address::{InstanceAddress, InstanceKey, ModuleInstance};
 use anneal_hcl_config::{Module, ModuleNode};
 use anneal_hcl_plan::{Context, Plan};
 use anneal_hcl_syntax::{Diagnostic, Expr};
-use anneal_hcl_value::{Name, Value};
+use anneal_hcl_value::Name;
 
 pub(crate) use self::effects::Effects;
 use self::names::Symbol;
+use self::omitted::OmittedBlocks;
 use crate::term::Term;
 
 /// Maximum depth of the expression tree (`Term`) for a variable, local or other named value.
@@ -102,6 +103,7 @@ pub(crate) struct Symbolic<'a> {
     plan: &'a Plan,
     /// The value of each resource and data source instance.
     instances: BTreeMap<&'a InstanceAddress, Term>,
+    pub(crate) omitted: OmittedBlocks<'a>,
     named: RefCell<BTreeMap<(ModuleInstance, Symbol), Term>>,
     /// Caches the subexpressions that have the same value for all instances of a block. The key is
     /// the memory address of the syntax node and the module instance. Without this cache, a splat
@@ -138,6 +140,7 @@ impl<'a> Symbolic<'a> {
             context,
             plan,
             instances,
+            omitted: OmittedBlocks::new(),
             named: RefCell::default(),
             shared: RefCell::default(),
             derived_secrets: RefCell::default(),
@@ -150,24 +153,13 @@ impl<'a> Symbolic<'a> {
         }
     }
 
-    /// Lets expressions refer to an instance that an incremental plan skipped. `name` is the name
-    /// of its resource.
-    pub(crate) fn add_exported(
-        &mut self,
-        (address, name): (&'a InstanceAddress, Arc<str>),
-        term: Term,
-        object: &'a Value,
-    ) {
-        self.instances.insert(address, term);
-        self.effects.planned.insert(name, object);
-    }
-
     /// Returns a new evaluator for compiling provisioners that use ephemeral values. The evaluator
     /// emits placeholders for those values, which are filled in when the provisioner runs.
     pub(crate) fn with_late_inputs(&self) -> Self {
         let (instances, effects) = (self.instances.clone(), self.effects.clone());
         Self {
             has_late_inputs: true,
+            omitted: self.omitted.clone(),
             ..Self::new(self.context, self.plan, instances, effects)
         }
     }

@@ -332,21 +332,16 @@ impl<'a> Symbolic<'a> {
             resource: address.clone(),
         };
         let block = site.node.module.resources.get(address);
-        let exported = || {
-            let module = self.plan.omitted.modules.get(&site.module)?;
-            let instances = module.exported_instances(address)?.iter();
-            Some(Vec::from_iter(
-                instances.map(|instance| instance.address.key.clone()),
-            ))
-        };
-        let keys = self.plan.resource_keys.get(&resource).cloned();
-        let Some((block, keys)) = block.zip(keys.or_else(exported)) else {
+        if let Some((block, (keys, terms))) = block.zip(self.omitted_instances(site, address)) {
+            return collect(&block.repetition, &keys, terms);
+        }
+        let Some((block, keys)) = block.zip(self.plan.resource_keys.get(&resource)) else {
             return Term::unplanned(&resource);
         };
         let instances = keys.iter().map(|key| {
             let address = resource.instance(key.clone());
             (self.instances.get(&address).cloned()).unwrap_or_else(|| Term::unplanned(&address))
         });
-        collect(&block.repetition, &keys, instances.collect())
+        collect(&block.repetition, keys, instances.collect())
     }
 }

@@ -37,6 +37,14 @@ impl Term {
     }
 
     fn select(&self, hop: &[Hop], keys: &[Self]) -> Self {
+        // A splat over many module instances takes this path once for each.
+        if let (Kind::Mapping(parts), [Hop::Attribute(name)]) = (self.kind(), hop)
+            && self.estimate().marks().is_empty()
+            && let Some(part) = parts.get(name)
+            && matches!(part.kind(), Kind::Pending(Operation::Attribute(_), _))
+        {
+            return part.clone();
+        }
         let operands = std::iter::once(self).chain(keys).cloned().collect();
         let result = Self::apply(Operation::Access(hop.to_vec()), operands);
         let step = match (hop, keys) {

@@ -28,6 +28,9 @@ struct Node {
     is_total: bool,
     /// Whether the type of this value, or of a nested value, is unknown until the apply.
     is_untyped: bool,
+    /// Whether an operation has a sensitive operand, but an unmarked estimate. The result may still
+    /// turn out to be sensitive.
+    hides_secret: bool,
 }
 
 pub(crate) enum Kind {
@@ -83,6 +86,12 @@ impl Term {
             Kind::Resource(_) | Kind::Pending(..) | Kind::Blocked(_) => estimate.ty().has_dynamic(),
             _ => parts.iter().any(|part| part.0.is_untyped),
         };
+        let hides_secret = parts.iter().any(|part| {
+            part.0.hides_secret
+                || (matches!(kind, Kind::Pending(..))
+                    && part.estimate().contains_marks()
+                    && !estimate.marks().sensitive)
+        });
         let height = 1 + parts.iter().map(|part| part.height()).max().unwrap_or(0);
         Self(Rc::new(Node {
             kind,
@@ -90,6 +99,7 @@ impl Term {
             height,
             is_total,
             is_untyped,
+            hides_secret,
         }))
     }
 
@@ -179,6 +189,10 @@ impl Term {
 
     pub(crate) fn estimate(&self) -> &Value {
         &self.0.estimate
+    }
+
+    pub(crate) fn hides_secret(&self) -> bool {
+        self.0.hides_secret
     }
 
     pub(crate) fn height(&self) -> usize {

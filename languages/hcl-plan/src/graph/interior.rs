@@ -11,8 +11,6 @@ use super::{Graph, ModuleId, Node, NodeId, NodeKind, ROOT, ResourceNode};
 #[derive(Clone, Default)]
 pub(crate) struct Role {
     pub(crate) is_interior: bool,
-    /// Whether a node outside the interior reads this interior resource.
-    pub(crate) is_exported: bool,
     /// See [`Input::is_constant`](crate::Input::is_constant).
     pub(crate) is_constant: bool,
     /// The interior node's share of [`Interior::files`](crate::Interior::files).
@@ -54,7 +52,6 @@ impl Graph<'_> {
             let files = is_candidate.then(|| self.files_of(node, evaluate));
             if let Some(files) = files.flatten() {
                 roles[id].is_interior = true;
-                roles[id].is_exported = is_read[id];
                 roles[id].files = files;
             }
             for &dependency in &node.dependencies {

@@ -15,7 +15,7 @@ pub(crate) struct ResourceType {
     pub(crate) schema: Arc<Schema>,
     /// A null value with the object type that the resource's schema describes.
     pub(crate) null: Value,
-    has_secrets: bool,
+    pub(crate) has_secrets: bool,
 }
 
 impl ResourceType {

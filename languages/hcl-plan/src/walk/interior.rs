@@ -3,14 +3,10 @@
 //! the caller can detect changes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use anneal_hcl_eval::evaluate;
-use anneal_hcl_value::Value;
 
 use super::Walk;
-use super::task::InstanceTask;
-use crate::expansion::collect;
 use crate::graph::{Graph, ModuleId, NodeId, NodeKind, Role};
 use crate::interior::{Input, InputName};
 use crate::options::Options;
@@ -33,25 +29,7 @@ pub(super) fn roles(graph: &Graph<'_>, options: &Options) -> Vec<Role> {
 
 impl Walk<'_> {
     pub(super) fn is_omitted(&self, id: NodeId, site: Site) -> bool {
-        self.roles[id].is_interior && self.values.module(site).omitted.is_some()
-    }
-
-    /// Returns the value that an earlier plan found for a skipped and exported resource.
-    pub(super) fn exported_value(&self, id: NodeId, site: Site) -> Option<Value> {
-        let block = (self.graph.nodes[id].block()).filter(|_| self.roles[id].is_exported)?;
-        let module = self.values.module(site).omitted.as_ref()?;
-        let instances = module.exported_instances(&block.address)?.iter();
-        let objects = instances
-            .filter_map(|instance| Some((&instance.address.key, instance.object.clone()?)));
-        Some(collect(&block.repetition, objects))
-    }
-
-    pub(super) fn note_unsettled(&mut self, task: &InstanceTask<'_>) {
-        if self.roles[task.detail.id].is_interior && !task.is_settled {
-            let path = &self.graph.modules[task.detail.site.module].config.path;
-            let interior = self.plan.interiors.entry(path.clone()).or_default();
-            interior.unsettled.insert(task.address.module.clone());
-        }
+        self.roles[id].is_interior && self.values.module(site).is_omitted
     }
 
     pub(super) fn describe_interiors(&mut self) {
@@ -78,9 +56,6 @@ impl Walk<'_> {
                 {
                     let address = &resource.block.address;
                     (interior.blocks).insert(address.clone(), provider.address.clone());
-                    if self.roles[id].is_exported {
-                        Arc::make_mut(&mut interior.exported).insert(address.clone());
-                    }
                 }
             }
         }

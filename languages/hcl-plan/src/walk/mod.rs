@@ -41,6 +41,7 @@ use crate::coverage::DeferralReason;
 use crate::graph::{Graph, NodeId, NodeKind, Role};
 use crate::late::LateRequest;
 use crate::moves::{MovedObject, Refactorings};
+use crate::omitted::OmittedValues;
 use crate::options::Options;
 use crate::providers::ProviderInstance;
 use crate::report::Report;
@@ -121,15 +122,18 @@ impl<'a> Walk<'a> {
         prior: &'a State,
     ) -> Self {
         let omitted = options.omitted.clone().unwrap_or_default();
+        let (mut values, roles) = (Values::new(graph), interior::roles(graph, options));
+        let is_interior = roles.iter().map(|role| role.is_interior).collect();
+        values.omitted = OmittedValues::new(Arc::clone(&omitted), is_interior);
         Self {
             graph,
             report,
             mode,
             options,
             prior,
-            values: Values::new(graph),
+            values,
             selected: vec![true; graph.nodes.len()],
-            roles: interior::roles(graph, options),
+            roles,
             failed: vec![false; graph.nodes.len()],
             deferred: BTreeMap::new(),
             incomplete: BTreeSet::new(),
@@ -189,6 +193,9 @@ impl<'a> Walk<'a> {
         self.declare_checks();
         self.note_undeclared();
         self.run();
+        if self.values.omitted.has_failed.get() {
+            (self.report).push(Diagnostic::error("cannot read a skipped object"));
+        }
         if self.report.error_count() == 0 {
             self.check_imports();
             let instances = |path: &ModulePath| {

@@ -60,7 +60,7 @@ impl Walk<'_> {
             instances.extend(items.map(|item| {
                 let address = caller.child(call.name.clone(), item.key.clone());
                 ExpandedModule {
-                    omitted: self.plan.omitted.modules.get(&address).cloned(),
+                    is_omitted: self.plan.omitted.modules.contains_key(&address),
                     address,
                     parent,
                     item,

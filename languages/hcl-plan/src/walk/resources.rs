@@ -245,8 +245,7 @@ impl<'a> Walk<'a> {
         let mut tasks = tasks.iter().map(|task| &task.detail).peekable();
         for Group { id, site, keys } in groups {
             let (Some(keys), Some(node)) = (keys, self.graph.nodes[id].resource()) else {
-                let value = self.exported_value(id, site);
-                self.values.nodes[id].push(value.unwrap_or_else(Value::dynamic));
+                self.values.nodes[id].push(Value::dynamic());
                 continue;
             };
             let mut is_incomplete = false;
@@ -278,7 +277,6 @@ impl<'a> Walk<'a> {
 
     fn record_task(&mut self, mut task: InstanceTask<'a>) {
         let id = task.detail.id;
-        self.note_unsettled(&task);
         if self.mode == Mode::Plan {
             (self.plan.configs).insert(task.address.clone(), task.config.clone());
         }

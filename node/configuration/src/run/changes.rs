@@ -249,8 +249,11 @@ impl Run<'_> {
             lock_file: session.lock_file.clone(),
             time: record.run.time,
             seed: record.seed(),
-            omitted_providers: self.omitted_providers(),
-            omitted_barriers: self.omitted_barriers(),
+            omitted_providers: session.skipped.providers.clone(),
+            stored_attributes: (session.stored.current.values())
+                .filter(|_| stack.omitted.is_some())
+                .map(|instance| (instance.name.clone(), instance.attributes.clone()))
+                .collect(),
             deleting_providers: session.stored.deleting_providers(plan),
             can_provision_removed: stack.can_postpone_deletions,
             declared,

@@ -10,9 +10,11 @@ use anneal_definition::{
     Compiled, ParameterValues,
     provider::{PLUGIN_KEY, ProviderConfig, keep_provider_secrets},
 };
+use anneal_proto::stored::v1::Head;
 use anneal_provider_core::{Registry, is_hosted};
 use anneal_statemachine::{
-    command::{Difference, ExistingObject, Import, StackOptions},
+    command::{Blob, Difference, ExistingObject, Import, StackOptions},
+    digest::blob_digest,
     id::Text,
 };
 use anneal_submission::{
@@ -21,9 +23,12 @@ use anneal_submission::{
     difference::{StackDeclaration, for_existing_stack, for_new_stack, is_unchanged, of_changes},
     disambiguate_ids, encode_head, encode_parameters,
 };
+use prost::Message as _;
 use serde_json::Value;
 
-use super::{InstanceAction, PlannedInstance, StoredStack, ownership};
+use super::{
+    InstanceAction, ModuleRecords, OmittedModules, PlannedInstance, StoredStack, ownership,
+};
 
 /// Compares a compiled Terraform configuration with the stored stack, and builds the `Difference`
 /// between them.
@@ -34,6 +39,7 @@ pub(super) struct Declarer<'a> {
     pub(super) base: Option<(&'a CurrentStack, &'a StoredStack)>,
     pub(super) instances: &'a [PlannedInstance],
     pub(super) retained: &'a BTreeSet<String>,
+    pub(super) modules: Option<&'a ModuleRecords>,
 }
 
 impl Declarer<'_> {
@@ -67,17 +73,23 @@ impl Declarer<'_> {
         disambiguate_ids(&registry, self.stored, &mut imports, &declared)?;
         let stack = self.base.map(|(_, stack)| stack);
         ownership::check(self.stored, stack, &mut imports, &declared)?;
+        let head = declared.head.clone();
         let Some((current, stack)) = self.base else {
             return Ok(Difference {
                 imports,
+                head: Some(self.with_modules(head, 1)),
                 ..for_new_stack(declared)
             });
         };
-        let mut difference = if stack.is_partial {
-            self.for_partial_stack(current, stack, declared, &names)
-        } else {
-            for_existing_stack(self.stored, current, declared)
+        let mut difference = match &stack.omitted {
+            Some(omitted) => self.for_partial_stack((current, stack), omitted, declared, &names),
+            None => for_existing_stack(self.stored, current, declared),
         };
+        // A plan that changes nothing must not change the head.
+        let earlier = (stack.modules.as_ref()).filter(|_| difference.set.is_empty());
+        let revision = earlier.map_or(stack.revision + 1, |records| records.revision);
+        let head = self.with_modules(head, revision);
+        difference.head = Some(head).filter(|head| current.head != Some(head.digest));
         difference.imports = imports;
         let moves = self.moves(stack, &names)?;
         let sources: HashSet<&str> = moves.values().copied().collect();
@@ -90,12 +102,32 @@ impl Declarer<'_> {
         Ok(difference)
     }
 
+    /// Adds the module records to an encoded head. No resource is redefined after `revision`.
+    fn with_modules(&self, head: Blob, revision: u64) -> Blob {
+        let Some(records) = self.modules.cloned() else {
+            return head;
+        };
+        // Concatenating protobuf messages merges them.
+        let addition = Head {
+            modules: Some(ModuleRecords {
+                revision,
+                ..records
+            }),
+            ..Head::default()
+        };
+        let bytes = [&head.bytes[..], &addition.encode_to_vec()].concat();
+        Blob {
+            digest: blob_digest(&bytes),
+            bytes: bytes.into(),
+        }
+    }
+
     /// Computes the difference for an incremental plan. Compares `declared` only with the resources
     /// that were loaded into `stack`, so that skipped modules do not appear to be removed.
     fn for_partial_stack(
         &self,
-        current: &CurrentStack,
-        stack: &StoredStack,
+        (current, stack): (&CurrentStack, &StoredStack),
+        omitted: &OmittedModules,
         mut declared: StackDeclaration,
         names: &HashSet<Text>,
     ) -> Difference {
@@ -104,7 +136,8 @@ impl Declarer<'_> {
             !desired.is_some_and(|it| is_unchanged(&it, set))
         });
         let stored = stack.declared.iter().map(String::as_str);
-        let removed = stored.filter(|name| !names.contains(*name));
+        let awaited = omitted.barriers();
+        let removed = stored.filter(|name| !names.contains(*name) && !awaited.contains(name));
         of_changes(current, declared, removed.map(Text::from).collect())
     }
 

@@ -1,9 +1,9 @@
 //! Speeds up the plan of a Terraform configuration by skipping module instances that are known to
 //! be unchanged.
 //!
-//! The first attempt skips every cached module instance. If the `ConfigurationPlanner` turns out to
-//! need some of them, it returns their names, and the next attempt includes them. Any error causes
-//! a fallback to a full plan.
+//! The first attempt skips every module instance that may be unchanged. If the
+//! `ConfigurationPlanner` turns out to need some of them, it returns their names, and the next
+//! attempt includes them. Any error causes a fallback to a full plan.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -12,13 +12,12 @@ use anneal_statemachine::{
     command::{Consent, Difference, PlannedStep},
     id::InstanceId,
 };
-use anneal_submission::{CurrentStack, PAGE, ReceivedSubmission, StackReader as _, SubmitError};
+use anneal_submission::{PAGE, ReceivedSubmission, StackReader as _, SubmitError};
 
 use super::{
-    Attempt, Incremental, IncrementalPlans, Purpose, Retry, StoredStack,
-    cache::CachedModules,
+    Attempt, Incremental, IncrementalPlans, OmittedModules, Purpose, Retry, StoredStack,
+    actions::has_permits,
     prepare::{ConfigurationSources, Job, PreparedConfiguration},
-    split_name,
 };
 
 /// Maximum number of attempts at an incremental plan. The first attempt finds the modules whose
@@ -38,84 +37,95 @@ impl ConfigurationSources<'_> {
         purpose: Purpose<'_>,
     ) -> Result<PreparedConfiguration, SubmitError> {
         let job = self.begin(received, purpose)?;
-        let Some((current, minimum)) = self.eligibility(&job) else {
+        let Some(incremental) = self.recording(&job) else {
             return self.plan_fully(&job, None).map(|(prepared, _)| prepared);
         };
-        let mut cached = self.cache.get(self.replica, current.id);
-        let (mut prepared, stack) = match self.plan_incrementally(&job, &mut cached, minimum) {
-            Some(planned) if self.cache.mode == IncrementalPlans::Verify => {
-                self.verify(&job, &planned.0)?;
+        let (prepared, stack) = match self.plan_incrementally(&job, incremental) {
+            Some(planned) if self.incremental == IncrementalPlans::Verify => {
+                self.verify(&job, incremental, &planned.0)?;
                 planned
             }
             Some(planned) => planned,
-            None => {
-                cached.clear();
-                self.plan_fully(&job, Some(Incremental::default()))?
-            }
+            None => self.plan_fully(&job, Some(incremental))?,
         };
-        let (read, omitted) = (stack.instances.len(), cached.instances());
+        let read = stack.instances.len();
+        let omitted = stack.omitted.as_ref().map_or(0, OmittedModules::instances);
         tracing::debug!(stack = %received.header.name, read, omitted, "planned a configuration");
-        cached.extend(&stack, &mut prepared.plan, &prepared.difference);
-        self.cache.put(cached);
         Ok(prepared)
     }
 
-    /// Returns `None` if the job needs a full plan. Otherwise, returns the stack and the minimum
-    /// number of instances that an incremental plan must skip to be worthwhile.
-    fn eligibility<'j>(&self, job: &'j Job<'_>) -> Option<(&'j CurrentStack, usize)> {
-        let (header, current) = (&job.received.header, job.base.as_ref()?);
-        let settings = header.configuration.as_ref()?;
-        let size = (self.replica).read(|it| Some(it.stack(current.id)?.counts.total() as usize))?;
-        let minimum = match self.cache.mode {
-            IncrementalPlans::On => MIN_OMITTED_INSTANCES.max(size / 2),
+    /// Returns `None` unless the job covers the whole stack, and so may store module records. An
+    /// apply that stores no records also drops the earlier records.
+    fn recording(&self, job: &Job<'_>) -> Option<Incremental<'static>> {
+        let settings = job.received.header.configuration.as_ref()?;
+        let minimum = match self.incremental {
+            IncrementalPlans::On => MIN_OMITTED_INSTANCES,
             IncrementalPlans::Verify => 1,
             IncrementalPlans::Off => return None,
         };
+        let is_complete = !(settings.destroy || settings.refresh_only || settings.is_partial())
+            && settings.state_edits.is_empty()
+            && job.received.exported.terraform_state.is_none();
+        // A member below feature level 3 cannot read a head that has records.
+        (is_complete && has_permits(self.replica)).then_some(Incremental {
+            minimum,
+            progress: None,
+        })
+    }
+
+    /// Returns the modules that the first attempt skips, and the number of instances that an
+    /// attempt must skip to be worthwhile. Returns `None` if the job needs a full plan.
+    fn candidates(&self, job: &Job<'_>) -> Option<(OmittedModules, usize)> {
+        let (header, current) = (&job.received.header, job.base.as_ref()?);
+        let settings = header.configuration.as_ref()?;
+        let size = (self.replica).read(|it| Some(it.stack(current.id)?.counts.total() as usize))?;
+        let minimum = match self.incremental {
+            IncrementalPlans::Verify => 1,
+            _ => MIN_OMITTED_INSTANCES.max(size / 2),
+        };
         // Terraform's JSON plan also lists the unchanged instances.
-        let show_json = i32::from(anneal_proto::v1::plan_document::Kind::ShowJson);
+        let show_json = i32::from(v1::plan_document::Kind::ShowJson);
         let is_json = settings.terraform_json || settings.extra_documents.contains(&show_json);
-        let is_eligible = !(header.refresh || settings.destroy || is_json)
+        let is_eligible = !(header.refresh || is_json)
             && header.replace.is_empty()
-            && !settings.is_partial()
-            && job.received.exported.terraform_state.is_none()
             && job.observed_ms.is_some()
             && size >= minimum
             && self.replica.is_converged(current.id);
-        is_eligible.then_some((current, minimum))
+        let omitted = is_eligible.then(|| OmittedModules::find(self.replica, current))?;
+        Some((omitted.ok()??, minimum))
     }
 
-    /// Plans the job while skipping the modules in `cached`. Modules that turn out to be needed are
-    /// removed from `cached`. Returns `None` if a full plan is required.
+    /// Plans the job while skipping unchanged modules. Returns `None` if a full plan is required.
     fn plan_incrementally(
         &self,
         job: &Job<'_>,
-        cached: &mut CachedModules,
-        minimum: usize,
+        incremental: Incremental<'_>,
     ) -> Option<(PreparedConfiguration, StoredStack)> {
+        let (mut omitted, minimum) = self.candidates(job)?;
         let mut previous: Option<Retry> = None;
         let mut is_ordered = false;
         for _ in 0..MAX_ATTEMPTS {
-            if cached.instances() < minimum {
+            if omitted.instances() < minimum {
                 break;
             }
-            let stack = self.read_stack(job, Some(cached)).ok()??;
-            if is_ordered && self.include_dependencies(&stack, cached)? {
+            let stack = self.read_stack(job, Some(&omitted)).ok()??;
+            if is_ordered && self.include_dependencies(&stack, &mut omitted)? {
                 continue;
             }
             let incremental = Incremental {
-                omitted: &Vec::from_iter(cached.modules()),
-                progress: previous.as_ref().map(|it| &*it.progress),
+                minimum: incremental.minimum,
+                progress: previous.as_ref().map(|retry| &*retry.progress),
             };
             match self.attempt(job, Some(&stack), Some(incremental)).ok()? {
                 Attempt::Complete(prepared) => {
                     is_ordered = !prepared.plan.blocks.by_name.is_empty();
-                    if !is_ordered || !self.include_dependencies(&stack, cached)? {
+                    if !is_ordered || !self.include_dependencies(&stack, &mut omitted)? {
                         return stack.is_converged.then_some((prepared, stack));
                     }
                 }
                 Attempt::Incomplete(retry) => {
                     for prefix in &retry.needed {
-                        cached.remove(prefix);
+                        omitted.include(prefix);
                     }
                     previous = Some(retry);
                 }
@@ -134,13 +144,13 @@ impl ConfigurationSources<'_> {
         Ok((prepared.complete()?, stack.unwrap_or_default()))
     }
 
-    /// Removes the modules on which the partially loaded `stack` depends from `cached`, because the
-    /// order of deletions follows these dependencies. Returns whether there were any such modules,
-    /// or `None` if a missing dependency is not in `cached`.
+    /// Stops skipping the modules on which the partially loaded `stack` depends, because the order
+    /// of deletions follows these dependencies. Returns whether there were any such modules, or
+    /// `None` if a missing dependency is not in `omitted`.
     fn include_dependencies(
         &self,
         stack: &StoredStack,
-        cached: &mut CachedModules,
+        omitted: &mut OmittedModules,
     ) -> Option<bool> {
         let read: HashSet<u64> = stack.instances.iter().map(|stored| stored.id).collect();
         let mut prefixes = BTreeSet::new();
@@ -150,22 +160,30 @@ impl ConfigurationSources<'_> {
                 let required = rows.flat_map(|instance| instance.row.requires.iter());
                 for id in required.filter(|id| !read.contains(&id.0)) {
                     let resource = state.resource(state.instance(*id)?.row.resource)?;
-                    prefixes.insert(split_name(resource.name).0.to_owned());
+                    prefixes.insert(omitted.module_of(resource.name)?.prefix.clone());
                 }
                 Some(())
             })?;
         }
-        let are_cached = prefixes.iter().all(|prefix| cached.remove(prefix));
-        are_cached.then_some(!prefixes.is_empty())
+        for prefix in &prefixes {
+            omitted.include(prefix);
+        }
+        Some(!prefixes.is_empty())
     }
 
     /// Fails if a full plan differs from the incremental plan `fast`.
-    fn verify(&self, job: &Job<'_>, fast: &PreparedConfiguration) -> Result<(), SubmitError> {
+    fn verify(
+        &self,
+        job: &Job<'_>,
+        incremental: Incremental<'_>,
+        fast: &PreparedConfiguration,
+    ) -> Result<(), SubmitError> {
         let job = Job {
             repeats: Some(&fast.plan.record),
             ..job.clone()
         };
-        let (full, _) = self.plan_fully(&job, Some(Incremental::default()))?;
+        let full = self.plan_fully(&job, Some(incremental));
+        let (full, _) = full.map_err(|error| mismatch(&format!("results ({error})")))?;
         let summary = |it: &PreparedConfiguration| v1::PreviewSummary {
             plan_id: String::new(),
             ..it.plan.summary.clone()
@@ -178,17 +196,23 @@ impl ConfigurationSources<'_> {
             "summary"
         } else if fast.plan.record != full.plan.record {
             "record"
+        } else if fast.plan.modules != full.plan.modules {
+            "module records"
         } else if normalized(&fast.difference) != normalized(&full.difference) {
             "definitions or actions"
         } else {
             return Ok(());
         };
-        Err(SubmitError::Internal(format!(
-            "the incremental plan and the full plan have different {part}. If no object changed \
-             during planning, this is a bug: report it, and set ANNEAL_INCREMENTAL_PLANS=off on \
-             the members"
-        )))
+        Err(mismatch(part))
     }
+}
+
+fn mismatch(part: &str) -> SubmitError {
+    SubmitError::Internal(format!(
+        "the incremental plan and the full plan have different {part}. If no object changed \
+         during planning, this is a bug: report it, and set ANNEAL_INCREMENTAL_PLANS=off on the \
+         members"
+    ))
 }
 
 /// Normalizes a `Difference` for comparison. Steps refer to each other by index, and equivalent

@@ -7,7 +7,6 @@
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use anneal_definition::{Compiled, Files, Limits, ParameterValues};
 use anneal_policy::Policy;
@@ -15,6 +14,8 @@ use anneal_proto::v1;
 use anneal_provider_core::{ObjectState, Sandbox, Seals, Values};
 use anneal_submission::{OutputReader, SubmitError};
 use bytes::Bytes;
+
+use super::{ModuleRecords, OmittedModules};
 
 /// Plans and compiles Terraform configurations.
 pub trait ConfigurationPlanner: Send + Sync {
@@ -64,8 +65,8 @@ pub struct ConfigurationRequest<'a> {
     pub sandbox: &'a Sandbox,
     /// The keys of the call records on this host. See [`StoredInstance::lost_create`].
     pub seals: &'a Seals,
-    /// Enables incremental planning, which skips unchanged modules. The plan then also fills in
-    /// [`ConfigurationPlan::unchanged_modules`] for the next plan.
+    /// If set, the plan skips [`StoredStack::omitted`], and fills in [`ConfigurationPlan::modules`]
+    /// for the next plan.
     pub incremental: Option<Incremental<'a>>,
     /// The record of an earlier plan. If set, this plan reuses that plan's timestamp, random values
     /// and data source results.
@@ -85,35 +86,11 @@ pub enum IncrementalPlans {
 /// The additional inputs of an incremental plan.
 #[derive(Clone, Copy, Default)]
 pub struct Incremental<'a> {
-    /// The modules whose resources were not loaded into the [`StoredStack`]. An earlier plan found
-    /// them unchanged, and their stored state has not been written since. Sorted by prefix.
-    pub omitted: &'a [&'a UnchangedModule],
+    /// The number of resource instances below which module records are not worth storing.
+    pub minimum: usize,
     /// Private state that the previous planning attempt returned in [`Retry::progress`], passed
     /// back unchanged. `None` on the first attempt.
     pub progress: Option<&'a (dyn Any + Send + Sync)>,
-}
-
-/// The resources of a Terraform module instance that a later plan may skip, because they need no
-/// actions.
-#[derive(Debug)]
-pub struct UnchangedModule {
-    /// The prefix that all resource names in this module share, such as `module.a[0]/`. The names
-    /// in `blocks` are relative to this prefix, such as `aws_instance.web`. See [`split_name`].
-    pub prefix: String,
-    pub blocks: Arc<BTreeSet<String>>,
-    pub instances: usize,
-    /// The estimated memory usage of the objects and attributes in `summary`.
-    pub bytes: usize,
-    /// Opaque data for the `ConfigurationPlanner`, which uses it in a later plan to check that the
-    /// module is still unchanged.
-    pub summary: Box<dyn Any + Send + Sync>,
-}
-
-/// Returns the module prefix and the block in a resource's name: `module.a[0]/` and `b.c` for
-/// `module.a[0]/b.c[1]`.
-pub fn split_name(name: &str) -> (&str, &str) {
-    let (prefix, own) = name.split_at(name.rfind('/').map_or(0, |at| at + 1));
-    (prefix, own.split_once('[').map_or(own, |(block, _)| block))
 }
 
 /// The result of an attempt to plan while skipping unchanged modules: either a complete plan, or a
@@ -168,9 +145,10 @@ pub struct StoredStack {
     /// Whether the current revision has never converged. Unlike `is_converged`, this field ignores
     /// drift repairs.
     pub is_applying: bool,
-    /// Whether the stack was only partly loaded, for an incremental plan. If so, `declared` and
-    /// `instances` leave out the resources in [`Incremental::omitted`].
-    pub is_partial: bool,
+    /// The resources that an incremental plan skips, and that `declared` and `instances` leave out.
+    pub omitted: Option<OmittedModules>,
+    /// The [`ConfigurationPlan::modules`] of the last apply.
+    pub modules: Option<ModuleRecords>,
     /// When drift detection last read all objects, in milliseconds since the Unix epoch. `None` if
     /// that result is missing or older than the stack's drift check interval allows.
     pub observed_ms: Option<u64>,
@@ -252,10 +230,9 @@ pub struct ConfigurationPlan {
     /// The drift that a refresh-only plan records. Such a plan permits no action.
     pub refreshed: Vec<RefreshedInstance>,
     pub blocks: BlockGraph,
-    /// The modules in which this plan found no changes. These are candidates for the next plan to
-    /// skip. A module qualifies only if its stored definitions also match the newly compiled
-    /// definitions.
-    pub unchanged_modules: Vec<UnchangedModule>,
+    /// Describes the module instances that plans may skip once this plan has been applied. The
+    /// caller sets the revision.
+    pub modules: Option<ModuleRecords>,
     /// The host to which the stack's objects move, because its working directory was lost, or
     /// because the plan's deletions need newly uploaded files.
     pub new_host: Option<String>,

@@ -7,18 +7,18 @@
 //! plans that change only the state.
 //!
 //! `host` chooses where to plan: a stack with a working directory is planned on the host of that
-//! directory. `incremental` and `cache` let plans of large stacks skip unchanged modules.
+//! directory. `incremental` and `omitted` let plans of large stacks skip unchanged modules.
 //! `reuse` lets an apply commit the change that its preview prepared.
 
 mod actions;
 mod blocks;
-mod cache;
 mod declare;
 mod edits;
 mod host;
 mod identity;
 mod incremental;
 mod interface;
+mod omitted;
 mod order;
 mod ownership;
 mod permits;
@@ -31,15 +31,15 @@ mod running;
 mod stacks;
 mod stored;
 
-pub(crate) use cache::ModuleCache;
+pub use anneal_proto::stored::v1::ModuleRecords;
 pub use host::PlanningHost;
 pub(crate) use host::planning_host;
 pub use interface::{
     Attempt, BlockGraph, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest,
     Incremental, IncrementalPlans, InstanceAction, PlannedEdit, PlannedInstance, Purpose,
-    RecordedDrift, RefreshedInstance, Retry, StoredInstance, StoredStack, UnchangedModule,
-    split_name,
+    RecordedDrift, RefreshedInstance, Retry, StoredInstance, StoredStack,
 };
+pub use omitted::{ModuleShape, OmittedModules, ResourceKind, StoredModule, StoredResource};
 pub(crate) use prepare::{ConfigurationChange, ConfigurationSources};
 pub(crate) use reuse::KeptPreviews;
 pub use stacks::StoredStacks;

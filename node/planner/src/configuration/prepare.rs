@@ -18,12 +18,11 @@ use anneal_submission::{
 
 use super::{
     Attempt, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest, Incremental,
-    InstanceAction, Purpose, StoredStack,
+    IncrementalPlans, InstanceAction, OmittedModules, Purpose, StoredStack,
     actions::{
         check_deletions_are_planned, check_retention_is_supported,
         check_unfinished_deletions_are_targeted, planned_actions,
     },
-    cache::{CachedModules, ModuleCache},
     declare::Declarer,
     edits, identity, planning_host, refresh, retained, running,
     stacks::isolation,
@@ -49,7 +48,7 @@ pub(crate) struct ConfigurationSources<'a> {
     pub(crate) compiler: &'a Compiler,
     pub(crate) replica: &'a Replica,
     pub(crate) monitor: &'a dyn DriftMonitor,
-    pub(crate) cache: &'a ModuleCache,
+    pub(crate) incremental: IncrementalPlans,
 }
 
 /// The inputs for planning a submitted configuration. They stay the same when an incremental plan
@@ -252,12 +251,16 @@ impl ConfigurationSources<'_> {
     pub(super) fn read_stack(
         &self,
         job: &Job<'_>,
-        omitted: Option<&CachedModules>,
+        omitted: Option<&OmittedModules>,
     ) -> Result<Option<StoredStack>, SubmitError> {
         let (name, Some(current)) = (&job.received.header.name, &job.base) else {
             return Ok(None);
         };
-        Language::of_stack(self.replica, current)?.require(Operation::ApplyConfiguration, name)?;
+        // Only a configuration has modules.
+        if omitted.is_none() {
+            let language = Language::of_stack(self.replica, current)?;
+            language.require(Operation::ApplyConfiguration, name)?;
+        }
         Ok(Some(StoredStack {
             observed_ms: job.observed_ms,
             ..stored::read(self.replica, current, omitted)?
@@ -289,6 +292,7 @@ impl ConfigurationSources<'_> {
             base,
             instances: &plan.instances,
             retained: &plan.retained,
+            modules: plan.modules.as_ref(),
         };
         let mut difference = match (plan.compiled.take(), base.zip(plan.edit.as_ref())) {
             (Some(compiled), _) => declarer.difference(compiled, options)?,

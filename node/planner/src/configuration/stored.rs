@@ -1,12 +1,15 @@
 //! Reads the stored stack against which a configuration is planned.
 
-use std::io;
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    io,
+};
 
 use anneal_statemachine::{
     StateMachine,
     command::DeletionPolicy,
     digest::Digest,
-    id::{InstanceId, Text},
+    id::{InstanceId, ResourceId, Text},
     row::{Action, InstanceRow, ObservedState, ReportedDrift},
     view::{Phase, ResourceView},
 };
@@ -19,9 +22,7 @@ use anneal_submission::{
     stored_parameters, values::read_value,
 };
 
-use super::{
-    RecordedDrift, StoredInstance, StoredStack, actions::has_permits, cache::CachedModules,
-};
+use super::{OmittedModules, RecordedDrift, StoredInstance, StoredStack, actions::has_permits};
 
 /// A partly filled `StoredInstance`, taken from the in-memory state. The digests identify the
 /// definition and source that still have to be read from storage.
@@ -37,7 +38,7 @@ struct ListedInstance {
 pub(super) fn read(
     replica: &Replica,
     current: &CurrentStack,
-    omitted: Option<&CachedModules>,
+    omitted: Option<&OmittedModules>,
 ) -> Result<StoredStack, SubmitError> {
     let head = current.head.map(|digest| stored_head(replica, digest));
     let head = head.transpose()?.unwrap_or_default();
@@ -49,58 +50,62 @@ pub(super) fn read(
         is_converged: replica.is_converged(current.id),
         can_postpone_deletions: has_permits(replica),
         is_applying: current.settled_revision < current.revision && !current.deleting,
-        is_partial: omitted.is_some(),
+        omitted: omitted.cloned(),
+        modules: head.modules,
         head: head.template,
         parameters: stored_parameters(replica, current)?,
         outputs: outputs.collect(),
         ..StoredStack::default()
     };
     let cluster_id = &replica.addressee().cluster_id;
-    let mut after = None;
-    loop {
-        let (last, instances) = replica.read_then(
-            |state| list_page(state, current, omitted, after.as_ref(), &mut stack),
-            |page, rows| {
-                let (last, listed) = page?;
-                let instances = listed.into_iter().map(|it| complete(it, rows, cluster_id));
-                Ok::<_, SubmitError>((last, instances.collect::<Result<Vec<_>, _>>()?))
+    let remaining = omitted.map(OmittedModules::remaining);
+    let mut pages = remaining.as_ref().map(|ids| ids.chunks(PAGE));
+    let (mut after, mut fragments, mut is_done) = (None, BTreeMap::new(), false);
+    while !is_done {
+        let instances = replica.read_then(
+            |state| {
+                check_revision(state, current)?;
+                let ids = match &mut pages {
+                    Some(pages) => pages.next().unwrap_or_default().to_vec(),
+                    None => Vec::from_iter(
+                        (state.resources_after(current.id, after.as_ref())).take(PAGE),
+                    ),
+                };
+                is_done = ids.len() < PAGE;
+                Ok::<_, SubmitError>(list_page(state, &ids, &mut after, &mut stack))
+            },
+            |listed, rows| {
+                let listed = listed?.into_iter();
+                let instances = listed.map(|one| complete(one, rows, cluster_id, &mut fragments));
+                instances.collect::<Result<Vec<_>, _>>()
             },
         )?;
         stack.instances.extend(instances);
-        if last.is_none() {
-            return Ok(stack);
-        }
-        after = last;
     }
+    Ok(stack)
 }
 
-/// Reads a page of resources, starting after the name `after`. Returns the cursor for the next
-/// page, and the resources' instances. Also adds the resources' names to `stack.declared` and
-/// `stack.importing`.
-fn list_page(
+pub(super) fn check_revision(
     state: &StateMachine,
     current: &CurrentStack,
-    omitted: Option<&CachedModules>,
-    after: Option<&Text>,
-    stack: &mut StoredStack,
-) -> Result<(Option<Text>, Vec<ListedInstance>), SubmitError> {
+) -> Result<(), SubmitError> {
     let revision = state.stack(current.id).map(|stack| stack.row.revision);
     if revision != Some(current.revision) || state.has_pending_changes(current.id) {
         return Err(SubmitError::stack_changed());
     }
-    let (mut last, mut listed) = (None, Vec::new());
-    let next = |after: Option<&Text>| {
-        let mut rest = state.resources_after(current.id, after);
-        rest.find_map(|id| state.resource(id))
-    };
-    for _ in 0..PAGE {
-        let Some(resource) = next(last.as_ref().or(after)) else {
-            break;
-        };
-        last = omitted.and_then(|it| it.omitted_through(resource.name));
-        if last.is_some() {
-            continue;
-        }
+    Ok(())
+}
+
+/// Returns the instances of the resources `ids`, and sets `last` to the name of the last resource.
+/// Also adds the resources' names to `stack.declared` and `stack.importing`.
+fn list_page(
+    state: &StateMachine,
+    ids: &[ResourceId],
+    last: &mut Option<Text>,
+    stack: &mut StoredStack,
+) -> Vec<ListedInstance> {
+    let mut listed = Vec::new();
+    for resource in ids.iter().filter_map(|id| state.resource(*id)) {
         if resource.desired.is_some_and(|it| it.definition.is_some()) {
             stack.declared.insert(resource.name.to_string());
         }
@@ -108,9 +113,9 @@ fn list_page(
             (stack.importing).insert(resource.name.to_string(), object.private.clone());
         }
         listed.extend(list_instances(state, &resource));
-        last = Some(resource.name.clone());
+        *last = Some(resource.name.clone());
     }
-    Ok((last, listed))
+    listed
 }
 
 fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<ListedInstance> {
@@ -196,10 +201,18 @@ fn complete(
     listed: ListedInstance,
     rows: &Rows<'_>,
     cluster_id: &str,
+    fragments: &mut BTreeMap<Digest, String>,
 ) -> Result<StoredInstance, SubmitError> {
     let mut instance = listed.instance;
     if let Some(digest) = listed.fragment {
-        instance.fragment = read_fragment(&required(rows.blob(digest), digest)?)?.text;
+        // The instances of a block usually have the same fragment.
+        let text = match fragments.entry(digest) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => {
+                new.insert(read_fragment(&required(rows.blob(digest), digest)?)?.text)
+            }
+        };
+        instance.fragment.clone_from(text);
     }
     instance.body = required(rows.definition(listed.definition), listed.definition)?.body;
     let id = InstanceId(instance.id);
@@ -221,7 +234,7 @@ fn complete(
     Ok(instance)
 }
 
-fn required<T>(row: io::Result<Option<T>>, digest: Digest) -> Result<T, SubmitError> {
+pub(super) fn required<T>(row: io::Result<Option<T>>, digest: Digest) -> Result<T, SubmitError> {
     let row = row.map_err(SubmitError::storage)?;
     row.ok_or_else(|| SubmitError::storage(format!("row {digest} is missing")))
 }

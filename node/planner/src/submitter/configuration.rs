@@ -15,15 +15,13 @@ use anneal_submission::{ReceivedSubmission, SubmitError};
 use super::{
     ChangeContext, STATE_BYTES_PER_RESOURCE, SubmitOutcome, Submitter, propose::ChangeKind,
 };
-use crate::configuration::{
-    ConfigurationChange, ConfigurationSources, IncrementalPlans, ModuleCache,
-};
+use crate::configuration::{ConfigurationChange, ConfigurationSources, IncrementalPlans};
 
 impl Submitter {
     /// Sets whether the plans of configurations omit unchanged modules.
     #[must_use]
     pub fn with_incremental_plans(mut self, mode: IncrementalPlans) -> Self {
-        self.module_cache = Arc::new(ModuleCache::new(mode));
+        self.incremental = mode;
         self
     }
 
@@ -187,14 +185,14 @@ impl Submitter {
         self.wait_for_pending_change(&header.namespace, &header.name)
             .await?;
         self.check_objects(&header.namespace, &header.name).await?;
-        let (submission, cache) = (Arc::clone(received), Arc::clone(&self.module_cache));
+        let (submission, incremental) = (Arc::clone(received), self.incremental);
         self.run_submission_job(received, move |compiler, replica| {
             let sources = ConfigurationSources {
                 planner: &*planner,
                 compiler,
                 replica,
                 monitor: &*monitor,
-                cache: &cache,
+                incremental,
             };
             plan(&sources, &submission)
         })

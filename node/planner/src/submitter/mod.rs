@@ -39,7 +39,7 @@ use tokio::time::timeout;
 pub use self::previews::{find_leftovers, preview};
 use self::{inquiry::INQUIRY_BASE, lanes::Lanes, propose::ChangeKind};
 use crate::{
-    configuration::{ConfigurationPlanner, KeptPreviews, ModuleCache, publication},
+    configuration::{ConfigurationPlanner, IncrementalPlans, KeptPreviews, publication},
     preview::DriftMonitor,
 };
 
@@ -109,7 +109,7 @@ pub struct Submitter {
     lanes: Arc<Lanes>,
     monitor: Option<Arc<dyn DriftMonitor>>,
     configurations: Option<Arc<dyn ConfigurationPlanner>>,
-    module_cache: Arc<ModuleCache>,
+    incremental: IncrementalPlans,
     previews: Arc<KeptPreviews>,
     /// If set, Terraform changes that delete or stop managing an object fail with this message.
     pub destruction_refusal: Option<String>,
@@ -127,7 +127,7 @@ impl Submitter {
             lanes: Arc::new(Lanes::new()),
             monitor: None,
             configurations: None,
-            module_cache: Arc::default(),
+            incremental: IncrementalPlans::default(),
             previews: Arc::default(),
             destruction_refusal: None,
         }

@@ -91,7 +91,6 @@ impl ApplyBatch<'_> {
                 Some(value) => self.batch.put(family, key, value),
                 None => self.batch.delete(family, key),
             }
-            state.journal.record(index, &change.key);
             match &change.key {
                 RowKey::Instance(instance) | RowKey::EdgePage(instance, _) => {
                     self.changes.instances.push(*instance);

@@ -31,7 +31,6 @@ use tokio::sync::{broadcast, watch};
 
 use super::{
     apply::{ApplyBatch, DecodedEntry, decode},
-    journal::WriteJournal,
     rows,
 };
 use crate::{
@@ -103,7 +102,6 @@ pub(super) struct AppliedState {
     /// Local time at which a command was last applied or the state was loaded.
     pub(super) last_applied_at: Instant,
     pub(super) digests: DigestHistory,
-    pub(super) journal: WriteJournal,
 }
 
 type Group = std::vec::IntoIter<DecodedEntry>;
@@ -278,7 +276,6 @@ impl AppliedState {
             None => Ok(Self {
                 machine: machine
                     .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?,
-                journal: WriteJournal::starting_after(position.index()),
                 store,
                 position,
                 last_applied_at: Instant::now(),

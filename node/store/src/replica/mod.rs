@@ -11,7 +11,6 @@ mod compare;
 mod errors;
 mod fatal;
 mod host_seals;
-mod journal;
 mod leadership;
 mod level;
 mod machine;
@@ -51,7 +50,6 @@ use tokio::{
 
 pub use compaction::LogLimits;
 pub use errors::{LeaderHint, MembershipError, ProposeError, ReadError};
-pub use journal::RowOwner;
 pub use leadership::{Leadership, LeadershipView};
 pub use level::{MemberRelease, RaiseError, Release, blocking_members};
 pub use machine::{AppliedChanges, RaftMachine};
@@ -161,12 +159,6 @@ impl Replica {
                 return rows(found, &pinned);
             }
         }
-    }
-
-    /// Returns the resources and instances whose rows were written after the log entry `index`, or
-    /// `None` if this member does not remember all of those writes.
-    pub fn written_after(&self, index: u64) -> Option<Vec<RowOwner>> {
-        self.inner.shared.read(|state| state.journal.after(index))
     }
 
     /// Returns a reader for the stored rows.

@@ -156,7 +156,6 @@ fn served(mode: &str) -> Project {
 
 fn create(project: &Project) {
     project.ok(&["apply", "--yes", "--observe-interval", "1000h"]);
-    project.assert_no_changes();
 }
 
 /// Returns the counter `field` for each plan in the member's log. `field` is `read` or `omitted`,
@@ -169,6 +168,10 @@ fn counts(project: &Project, field: &str) -> Vec<usize> {
     let words = plans.flat_map(str::split_whitespace);
     let numbers = words.filter_map(|it| it.strip_prefix(field)?.strip_prefix('='));
     numbers.map(|it| it.parse().unwrap()).collect()
+}
+
+fn last_omitted(project: &Project) -> usize {
+    counts(project, "omitted").pop().unwrap()
 }
 
 /// Writes the configuration. Bit N of `choices` selects the text for the Nth `«a|b»` marker: 0 for
@@ -238,8 +241,7 @@ fn incremental_and_full_plans_agree_over_random_edits() {
         }
         match random(6) {
             0 | 1 => project.ok(&["plan"]),
-            // `--refresh` forces a full plan, which does not update the cache that incremental
-            // plans use. The apply therefore changes the stack and leaves that cache stale.
+            // `--refresh` forces a full plan, which must also record the modules.
             2 => project.ok(&["apply", "--yes", "--refresh"]),
             _ => project.apply(),
         };
@@ -255,7 +257,7 @@ fn changes_outside_the_configuration_reach_omitted_modules() {
     let assert_plans = |expected: &str| {
         let plan = project.ok(&["plan"]).out;
         assert!(plan.contains(expected), "{plan}");
-        assert_ne!(counts(&project, "omitted").pop().unwrap(), 0);
+        assert_ne!(last_omitted(&project), 0);
     };
     project.cloud.set_value("thing-d", 9);
     project.ok(&["stack", "check", ROOT]);
@@ -263,9 +265,7 @@ fn changes_outside_the_configuration_reach_omitted_modules() {
     project.cloud.set_value("outside", 9);
     assert_plans("module.secret.terraform_data.first will be updated");
 
-    // Check that an incremental plan does not trust a stale cache. Delete the module instance `e`
-    // with `--refresh`, which bypasses the cache. Then restore the files, so that they match the
-    // cache again. The plan must still recreate `e`.
+    // Restored files do not match the records of the apply in between.
     project.edit("e = 2,", "");
     project.ok(&["apply", "--yes", "--refresh"]);
     write(&project, 0);
@@ -273,32 +273,55 @@ fn changes_outside_the_configuration_reach_omitted_modules() {
 }
 
 #[test]
-fn state_edits_reach_omitted_modules() {
+fn applies_that_cover_part_of_the_stack_drop_the_records() {
     let project = verified();
     let first = "module.reference.terraform_data.first";
     let moved = "module.ordered.terraform_data.third";
+    let mut applies = 0;
+    let mut record = || {
+        applies += 1;
+        project.write(
+            "step.tf",
+            &format!("output \"step\" {{ value = {applies} }}"),
+        );
+        project.apply();
+        project.assert_no_changes();
+        assert_ne!(last_omitted(&project), 0);
+    };
+    let assert_full_plan = |expected: &str| {
+        let plan = project.ok(&["plan"]).out;
+        assert!(plan.contains(expected), "{plan}");
+        assert_eq!(last_omitted(&project), 0);
+    };
     for (edit, expected) in [
         (&["taint", first][..], "first must be replaced"),
-        (&["untaint", first], "No changes"),
         (&["state", "mv", first, moved], "third will be destroyed"),
-        (&["state", "mv", moved, first], "No changes"),
         (&["state", "rm", first], "first will be created"),
-        (&["import", first, "id"], "first will be updated"),
     ] {
         project.ok(&[&["tofu"], edit].concat());
-        // The second plan uses what the first plan has cached.
-        for _ in 0..2 {
-            let plan = project.ok(&["plan"]).out;
-            assert!(plan.contains(expected), "{edit:?}: {plan}");
-        }
-        assert_ne!(counts(&project, "omitted").pop().unwrap(), 0);
+        assert_full_plan(expected);
+        record();
     }
+
+    // Both applies store a new attribute, and leave its reader in `module.checked` outdated.
+    project.edit("input            = 1", "input            = 5");
+    project.ok(&["apply", "--yes", "-target=terraform_data.base"]);
+    assert_full_plan("module.checked.terraform_data.first will be updated");
+    record();
+    project.cloud.set_value("thing-d", 9);
+    project.ok(&["apply", "--yes", "-refresh-only"]);
+    assert_full_plan("thing will be updated");
 }
 
 const PARTS: &str = r#"
 provider "rehearsal" { endpoint = "@ENDPOINT@" }
 data "rehearsal_thing" "outside" { name = "outside" }
 resource "terraform_data" "gate" { count = 2 }
+module "keyed" {
+  source   = "./part"
+  for_each = toset(["a", "b/c"])
+  value    = terraform_data.gate[0].id
+}
 module "part" {
   source     = "./part"
   count      = 52
@@ -311,6 +334,7 @@ module "user" {
 }
 output "ids" { value = module.part[*].id }
 output "values" { value = module.part[*].value }
+output "keyed" { value = { for key, part in module.keyed : key => part.all } }
 "#;
 
 const PART: &str = r#"
@@ -327,24 +351,74 @@ resource "terraform_data" "item" {
 }
 output "id" { value = terraform_data.item[0].id }
 output "value" { value = terraform_data.item[9].output }
+output "all" { value = terraform_data.item[*].id }
 "#;
 
 #[test]
 fn changing_an_input_reads_only_the_instances_of_its_module() {
-    let project = served("on");
+    let mut project = served("on");
     project.cloud.insert("outside", 0);
     project.write("part/item.tftpl", "${value}!");
     project.write("part/main.tf", PART);
     project.write("main.tf", PARTS);
     create(&project);
-    project.edit("old", "new");
-    let applied = project.apply().out;
-    assert!(applied.contains("10 to change"), "{applied}");
-    // The apply checks the preconditions of `module.user`, which takes 10 helper resources.
-    assert_eq!(counts(&project, "read"), [542, 12, 12]);
-    let values = project.output("values");
-    assert_eq!([&values[6], &values[7]], ["outside!", "new!"]);
+    let change = |project: &Project, old: &str, new: &str| {
+        project.edit(old, new);
+        let applied = project.apply().out;
+        assert!(applied.contains("10 to change"), "{applied}");
+        // The apply checks the preconditions of three modules, which takes 30 helper resources.
+        let read = counts(project, "read").pop().unwrap();
+        assert_eq!((read, last_omitted(project)), (12, 570));
+        let values = project.output("values");
+        assert_eq!([&values[6], &values[7]], ["outside!", &format!("{new}!")]);
+    };
+    change(&project, "old", "new");
+    let member = project.member.as_mut().unwrap();
+    member.restart();
+    member.wait_until_serving();
+    change(&project, "new", "restarted");
+    project.write("unused.tf", "");
+    change(&project, "restarted", "uploaded");
     project.ok(&["plan", "--refresh", "--detailed-exitcode"]);
+}
+
+#[test]
+fn values_that_only_a_plan_evaluates_are_not_taken_from_the_records() {
+    let main = r#"
+resource "rehearsal_thing" "source" {
+  name  = "source"
+  value = 1
+}
+resource "terraform_data" "late" {}
+module "counted" {
+  source = "./part"
+  size   = rehearsal_thing.source.value
+}
+module "marked" {
+  source = "./part"
+  list   = split("-", terraform_data.late.id)
+}
+module "nested" {
+  source = "./part"
+  value  = terraform_data.store.input
+  key    = terraform_data.key.output
+}
+resource "terraform_data" "store" { input = { key = sensitive("secret"), other = "" } }
+resource "terraform_data" "key" { input = "key" }
+module "plain" { source = "./part" }"#;
+    let part = r#"
+variable "size" { default = 1 }
+variable "list" { default = [] }
+variable "value" { default = { key = "" } }
+variable "key" { default = "key" }
+resource "terraform_data" "copy" { input = var.value[var.key] }
+resource "terraform_data" "item" {
+  count = var.size
+  input = [for item in var.list : sensitive("secret")]
+}"#;
+    let project = verified_with(main, part);
+    project.ok(&["plan"]);
+    assert_eq!(last_omitted(&project), 2);
 }
 
 /// Creates a verified project with a configured provider. `part` is the source of `./part`.
@@ -382,12 +456,12 @@ resource "terraform_data" "item" {
     let omitted_after = |old: &str, new: &str| {
         project.write("main.tf", &main.replace(old, new));
         project.ok(&["plan"]);
-        counts(&project, "omitted").pop().unwrap()
+        last_omitted(&project)
     };
     assert_eq!(omitted_after("old", "old"), 202);
     assert_eq!(omitted_after("old", "new"), 200);
     assert_eq!(omitted_after("= 51", "= 52"), 102);
-    assert_eq!(omitted_after("old", "old"), 102);
+    assert_eq!(omitted_after("old", "old"), 202);
     omitted_after("= 50", "= 49");
 }
 
@@ -487,7 +561,7 @@ fn data_sources_are_read_again_after_an_attempt_without_stored_objects() {
     project.edit(r#"= "north""#, r#"= "south""#);
     project.edit(r#"region["north"]"#, "region[module.region.value]");
     project.assert_no_changes();
-    assert_eq!(counts(&project, "omitted"), [0, 1]);
+    assert_eq!(last_omitted(&project), 1);
 }
 
 #[test]
@@ -497,5 +571,5 @@ fn plan_that_omits_every_instance_is_not_reported_as_empty() {
     project.write("main.tf", r#"module "only" { source = "./only" }"#);
     create(&project);
     project.assert_no_changes();
-    assert_eq!(counts(&project, "omitted").last(), Some(&1));
+    assert_eq!(last_omitted(&project), 1);
 }

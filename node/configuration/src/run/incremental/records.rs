@@ -1,0 +1,86 @@
+//! Computes and looks up the digests in [`ModuleRecords`].
+
+use anneal_hcl_config::address::InstanceKey;
+use anneal_hcl_plan::Plan;
+use anneal_planner::configuration::{ModuleRecords, StoredStack};
+
+use crate::record::Record;
+
+/// The length of a stored digest.
+const DIGEST_BYTES: usize = 16;
+/// The length of the first part of a digest, which depends only on the input digest. This part lets
+/// a plan find most changes before compiling, but never confirms that a module is unchanged.
+const HINT_BYTES: usize = 4;
+
+/// Another release may compile the same source to other definitions, so its digests never match.
+const CONTEXT: &str = concat!("anneal module digest ", env!("CARGO_PKG_VERSION"));
+
+type Digest = [u8; DIGEST_BYTES];
+
+/// The records of the last apply, which may be empty.
+pub(super) struct Records<'a> {
+    salt: Vec<u8>,
+    key: [u8; 32],
+    stored: &'a [Digest],
+}
+
+impl<'a> Records<'a> {
+    pub(super) fn new(stack: &'a StoredStack, record: &Record) -> Self {
+        let (salt, stored) = match &stack.modules {
+            Some(records) => (records.salt.to_vec(), records.digests.as_chunks().0),
+            None => {
+                let salt = blake3::derive_key("anneal module salt 1", &record.seed());
+                (salt.to_vec(), &[][..])
+            }
+        };
+        let key = blake3::derive_key(CONTEXT, &salt);
+        Self { salt, key, stored }
+    }
+
+    pub(super) fn digest(
+        &self,
+        inputs: &[u8; 32],
+        compiled: &[u8; 32],
+        uploads: &[u8; 32],
+    ) -> Digest {
+        let whole = blake3::keyed_hash(&self.key, [*inputs, *compiled, *uploads].as_flattened());
+        let mut digest = [0; DIGEST_BYTES];
+        digest.copy_from_slice(&whole.as_bytes()[..DIGEST_BYTES]);
+        digest[..HINT_BYTES].copy_from_slice(&self.hint(inputs));
+        digest
+    }
+
+    fn hint(&self, inputs: &[u8; 32]) -> [u8; HINT_BYTES] {
+        let hash = blake3::keyed_hash(&self.key, inputs);
+        std::array::from_fn(|position| hash.as_bytes()[position])
+    }
+
+    pub(super) fn may_contain(&self, inputs: &[u8; 32]) -> bool {
+        let hint = self.hint(inputs);
+        let position = (self.stored).binary_search_by(|digest| digest[..HINT_BYTES].cmp(&hint));
+        position.is_ok()
+    }
+
+    pub(super) fn contains(&self, digest: &Digest) -> bool {
+        self.stored.binary_search(digest).is_ok()
+    }
+
+    /// Returns the records for the interiors of `plan` that have these `digests`.
+    pub(super) fn encode(self, plan: &Plan, mut digests: Vec<Digest>) -> ModuleRecords {
+        let mut blocks = Vec::new();
+        for (path, interior) in &plan.interiors {
+            let module = path.unkeyed_instance();
+            let addresses = (interior.blocks.keys())
+                .map(|resource| resource.instance(&module, InstanceKey::None));
+            blocks.extend(addresses.map(|address| address.to_resource_name()));
+        }
+        blocks.sort_unstable();
+        digests.sort_unstable();
+        ModuleRecords {
+            revision: 0,
+            salt: self.salt.into(),
+            blocks,
+            digests: digests.into_flattened().into(),
+        }
+    }
+}

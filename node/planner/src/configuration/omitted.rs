@@ -1,0 +1,192 @@
+//! Finds the Terraform module instances that a plan need not load, and reads their objects on
+//! demand.
+//!
+//! Each apply stores [`ModuleRecords`] in the stack's head. They list the blocks that can be
+//! skipped, and hold digests of what each module instance was compiled from. The
+//! [`ConfigurationPlanner`](super::ConfigurationPlanner) compares those digests. This module checks
+//! the other half: that every resource still has the definition of that apply, and a matching
+//! object. That check reads only the rows in memory.
+
+use std::{
+    collections::{BTreeSet, HashMap},
+    fmt,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use anneal_resource::values::canonical;
+use anneal_statemachine::{
+    digest::value_digest,
+    id::{InstanceId, ResourceId, Text},
+};
+use anneal_store::replica::{Replica, RowReader};
+use anneal_submission::{CurrentStack, SubmitError, stored_head, values::read_value};
+use bytes::Bytes;
+use serde_json::Value as Json;
+
+use self::listing::{Listing, split_name, unkeyed};
+pub use self::listing::{ResourceKind, StoredModule, StoredResource};
+use super::ModuleRecords;
+
+mod listing;
+
+/// The module instances that an attempt at an incremental plan skips.
+#[derive(Clone)]
+pub struct OmittedModules {
+    shared: Arc<Shared>,
+    /// Whether each of [`Listing::modules`] is skipped.
+    is_omitted: Vec<bool>,
+}
+
+/// What all attempts at a plan have in common.
+struct Shared {
+    replica: Replica,
+    rows: RowReader,
+    listing: Listing,
+    attributes: Mutex<HashMap<InstanceId, Vec<(Text, Json)>>>,
+}
+
+/// The kinds of a module instance's resources, each with the blocks on which it depends.
+pub type ModuleShape = BTreeSet<(usize, String)>;
+
+impl OmittedModules {
+    /// Returns every module instance whose stored state lets a plan skip it, or `None` if the stack
+    /// has no records.
+    pub(super) fn find(
+        replica: &Replica,
+        current: &CurrentStack,
+    ) -> Result<Option<Self>, SubmitError> {
+        let head = current.head.map(|digest| stored_head(replica, digest));
+        let head = head.transpose()?.unwrap_or_default();
+        let Some(records): Option<ModuleRecords> = head.modules else {
+            return Ok(None);
+        };
+        let listing = Listing::read(replica, current, &records)?;
+        Ok(Some(Self {
+            is_omitted: (listing.modules.iter())
+                .map(|module| module.is_unchanged)
+                .collect(),
+            shared: Arc::new(Shared {
+                replica: replica.clone(),
+                rows: replica.rows(),
+                listing,
+                attributes: Mutex::default(),
+            }),
+        }))
+    }
+
+    pub fn modules(&self) -> impl Iterator<Item = &StoredModule> {
+        let all = self.shared.listing.modules.iter().zip(&self.is_omitted);
+        all.filter_map(|(module, is_omitted)| is_omitted.then_some(module))
+    }
+
+    /// Returns the table to which [`StoredResource::kind`] refers.
+    pub fn kinds(&self) -> &[ResourceKind] {
+        &self.shared.listing.kinds
+    }
+
+    /// Returns the skipped module instance in which a resource named `name` would be.
+    pub fn module_of(&self, name: &str) -> Option<&StoredModule> {
+        let listing = &self.shared.listing;
+        let position = *listing.by_prefix.get(split_name(name).0)?;
+        self.is_omitted[position].then(|| &listing.modules[position])
+    }
+
+    pub fn resource(&self, name: &str) -> Option<&StoredResource> {
+        let resources = &self.module_of(name)?.resources;
+        let position = resources.binary_search_by(|resource| (*resource.name).cmp(name));
+        Some(&resources[position.ok()?])
+    }
+
+    /// Reads an attribute of the skipped resource `name`. An attribute that is not stored is null.
+    pub fn attribute(&self, name: &str, attribute: &str) -> Option<Json> {
+        let id = self.resource(name)?.instance;
+        let mut attributes =
+            (self.shared.attributes.lock()).unwrap_or_else(PoisonError::into_inner);
+        let known = attributes.entry(id).or_default();
+        if let Some((_, value)) = known.iter().find(|(other, _)| **other == *attribute) {
+            return Some(value.clone());
+        }
+        let attribute = Text::from(attribute);
+        let row = self.shared.rows.newest().attribute(id, Some(&attribute));
+        let value = row.ok()?.as_ref().and_then(read_value).unwrap_or_default();
+        known.push((attribute, value.clone()));
+        Some(value)
+    }
+
+    /// Reads the provider's record of the object of the skipped resource `name`.
+    pub fn private(&self, name: &str) -> Option<Bytes> {
+        let id = self.resource(name)?.instance;
+        self.shared.rows.newest().private(id).ok()?
+    }
+
+    /// Returns the skipped module instances in which an object has one of `ids` as its `id`.
+    pub fn with_ids(&self, ids: &[&str]) -> Vec<&StoredModule> {
+        let digests = ids.iter().map(|id| value_digest(&canonical(&(*id).into())));
+        let digests = BTreeSet::from_iter(digests);
+        let has_id = |module: &&StoredModule| {
+            self.shared.replica.read(|state| {
+                let ids = module.resources.iter().map(|resource| resource.instance);
+                let mut outputs = (ids.filter_map(|id| state.instance(id)))
+                    .flat_map(|instance| &instance.row.outputs);
+                outputs.any(|output| {
+                    output.name.as_deref() == Some("id") && digests.contains(&output.digest)
+                })
+            })
+        };
+        let modules = self.modules().filter(|_| !ids.is_empty());
+        modules.filter(has_id).collect()
+    }
+
+    /// Module instances of equal shape contribute the same edges to the order of deletions.
+    pub fn shape(&self, module: &StoredModule) -> ModuleShape {
+        self.shared.replica.read(|state| {
+            let mut shape = ModuleShape::new();
+            for resource in &module.resources {
+                let instance = state.instance(resource.instance);
+                let required = instance.iter().flat_map(|view| view.row.requires.iter());
+                let names = required.filter_map(|id| {
+                    let owner = state.resource(state.instance(*id)?.row.resource)?;
+                    Some(unkeyed(owner.name))
+                });
+                let names = names.chain([String::new()]);
+                shape.extend(names.map(|name| (resource.kind, name)));
+            }
+            shape
+        })
+    }
+
+    /// Returns the barriers that skipped resources wait for. A plan does not compile them again.
+    pub fn barriers(&self) -> BTreeSet<&str> {
+        let names = self.modules().flat_map(|module| &module.barriers);
+        names.map(|name| &**name).collect()
+    }
+
+    pub(super) fn instances(&self) -> usize {
+        self.modules().map(|module| module.resources.len()).sum()
+    }
+
+    /// Stops skipping the module instance with this [`StoredModule::prefix`].
+    pub(super) fn include(&mut self, prefix: &str) {
+        if let Some(position) = self.shared.listing.by_prefix.get(prefix) {
+            self.is_omitted[*position] = false;
+        }
+    }
+
+    /// Returns the resources that are not skipped, sorted by name.
+    pub(super) fn remaining(&self) -> Vec<ResourceId> {
+        let listing = &self.shared.listing;
+        let modules = listing.modules.iter().zip(&self.is_omitted);
+        let included = modules.filter(|(_, is_omitted)| !**is_omitted);
+        let included = included.flat_map(|(module, _)| &module.resources);
+        let others = listing.others.iter().map(|(name, id)| (name, *id));
+        let mut all = Vec::from_iter(others.chain(included.map(|row| (&row.name, row.id))));
+        all.sort_unstable();
+        all.into_iter().map(|(_, id)| id).collect()
+    }
+}
+
+impl fmt::Debug for OmittedModules {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("OmittedModules")
+    }
+}
