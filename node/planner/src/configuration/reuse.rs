@@ -18,7 +18,10 @@ use anneal_policy::Policy;
 use anneal_proto::v1;
 use anneal_provider_core::Sandbox;
 use anneal_resource::credentials;
-use anneal_statemachine::{command::Difference, id::StackId};
+use anneal_statemachine::{
+    command::Difference,
+    row::{InstanceConsent, InstanceRow},
+};
 use anneal_store::replica::Replica;
 use anneal_submission::{
     CurrentStack, PAGE, ReceivedSubmission, StackReader as _, SubmitError, predecessor, stored_head,
@@ -53,8 +56,8 @@ struct KeptPreview {
     plan_id: String,
     request: blake3::Hash,
     conditions: Conditions,
-    /// The last log entry that was applied before the preview read anything.
-    index: u64,
+    /// The [`instances_digest`] from before the preview read anything.
+    instances: blake3::Hash,
     inputs: Box<dyn Any + Send + Sync>,
     change: ConfigurationChange,
     bytes: usize,
@@ -94,8 +97,8 @@ impl ConfigurationSources<'_> {
         kept: &Arc<KeptPreviews>,
     ) -> Result<ConfigurationPlan, SubmitError> {
         let (header, started) = (&received.header, Instant::now());
-        let index = self.replica.read_at(|_, index| index);
         let (conditions, _) = self.conditions(header);
+        let instances = instances_digest(self.replica, conditions.base.as_ref());
         let (mut plan, change) = self.prepare(received, Purpose::Preview)?.into_parts();
         self.compiler.admit(header, &change.difference)?;
         // Whether an object may be imported also depends on other stacks.
@@ -107,7 +110,7 @@ impl ConfigurationSources<'_> {
                 plan_id: plan.summary.plan_id.clone(),
                 request: digest(received),
                 conditions,
-                index,
+                instances,
                 inputs,
                 bytes: size(&change.difference),
                 change,
@@ -173,9 +176,7 @@ impl ConfigurationSources<'_> {
         };
         if now != preview.conditions || planning_host(replica, None, &now.host).is_some() {
             Err("changed stack or namespace")
-        } else if (now.base.as_ref())
-            .is_some_and(|base| is_written(replica, base.id, preview.index))
-        {
+        } else if instances_digest(replica, now.base.as_ref()) != preview.instances {
             Err("changed resources")
         } else if identity::check_unique(replica, header, now.base.as_ref()).is_err() {
             Err("taken identity")
@@ -231,15 +232,15 @@ impl KeptPreviews {
         });
     }
 
-    /// Removes the preview that `header` applies. `record_id` is the id of the returned record.
+    /// Removes the stack's preview, which any apply outdates. Returns that preview if `header`
+    /// applies its plan. `record_id` is the id of the record that the client has returned.
     fn take(&self, header: &v1::SubmitHeader, record_id: &str) -> Option<KeptPreview> {
         let mut previews = self.previews();
         let position = previews.iter().position(|preview| {
             (&preview.stack.0, &preview.stack.1) == (&header.namespace, &header.name)
-                && preview.plan_id == header.plan_id()
-                && preview.plan_id == record_id
         })?;
-        previews.remove(position)
+        (previews.remove(position))
+            .filter(|preview| preview.plan_id == header.plan_id() && preview.plan_id == record_id)
     }
 
     fn expire_at(self: &Arc<Self>, time: Instant) -> Timer {
@@ -311,32 +312,37 @@ fn outline(replica: &Replica, base: &CurrentStack) -> Result<StoredStack, Submit
     })
 }
 
-/// Returns whether an instance of `stack` has changed after the log entry `index`. A stack that has
-/// lost an instance either has a newer instance, or has not converged.
-fn is_written(replica: &Replica, stack: StackId, index: u64) -> bool {
-    if replica.read_at(|_, applied| applied == index) {
-        return false;
-    }
-    let mut after = None;
-    loop {
-        let (newest, last) = replica.read(|state| {
-            let (mut newest, mut last) = (0, None);
-            let page = state.resources_after(stack, after.as_ref()).take(PAGE);
+/// Returns a digest that changes with the rows of the stack's instances.
+fn instances_digest(replica: &Replica, stack: Option<&CurrentStack>) -> blake3::Hash {
+    let (mut hasher, mut after) = (blake3::Hasher::new(), None);
+    while let Some(stack) = stack {
+        after = replica.read(|state| {
+            let mut last = None;
+            let page = state.resources_after(stack.id, after.as_ref()).take(PAGE);
             for resource in page.filter_map(|id| state.resource(id)) {
-                let instances = resource
-                    .current
-                    .into_iter()
-                    .chain(state.deposed(resource.id));
-                newest = instances.fold(newest, |newest, view| newest.max(view.row.last_change));
+                for view in (resource.current.into_iter()).chain(state.deposed(resource.id)) {
+                    hasher.update(&view.id.0.to_le_bytes());
+                    add_instance(&mut hasher, view.row);
+                }
                 last = Some(resource.name);
             }
-            (newest, last.cloned())
+            last.cloned()
         });
-        if newest > index || last.is_none() {
-            return newest > index;
+        if after.is_none() {
+            break;
         }
-        after = last;
     }
+    hasher.finalize()
+}
+
+fn add_instance(hasher: &mut blake3::Hasher, row: &InstanceRow) {
+    hasher.update(&row.last_change.to_le_bytes());
+    // Drift, marks and holds are recorded without advancing `last_change`.
+    let flags = [row.marked_healthy, row.on_hold, row.cascade_replace];
+    let has_notes = row.drift.is_some() || row.consent.extras != InstanceConsent::default().extras;
+    hasher.update(&flags.map(u8::from));
+    let notes = has_notes.then(|| format!("{:?}", (row.drift, &row.consent.extras)));
+    add(hasher, notes.unwrap_or_default().as_bytes());
 }
 
 #[cfg(test)]
@@ -358,7 +364,7 @@ mod tests {
                 credentials: (nothing, None),
                 host: String::new(),
             },
-            index: 0,
+            instances: nothing,
             inputs: Box::new(()),
             change: ConfigurationChange {
                 base: None,
@@ -399,7 +405,10 @@ mod tests {
             };
             kept.take(&header, record_id).is_some()
         };
-        assert!(!take("db", "c", "c") && !take("web", "a", "c") && !take("web", "c", "a"));
-        assert!(take("web", "c", "c") && !take("web", "c", "c"));
+        assert!(!take("db", "c", "c") && take("web", "c", "c") && !take("web", "c", "c"));
+        for (plan_id, record_id) in [("a", "c"), ("c", "a")] {
+            keep(&kept, "web", "c", 1, later);
+            assert!(!take("web", plan_id, record_id) && ids().is_empty());
+        }
     }
 }

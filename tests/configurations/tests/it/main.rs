@@ -23,6 +23,7 @@ mod providers;
 mod provisioners;
 mod remote_state;
 mod retention;
+mod reuse;
 mod showing;
 mod templates;
 mod transient;
