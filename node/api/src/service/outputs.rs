@@ -38,11 +38,6 @@ const RESPONSE_FULL: &str =
     "omitted because the response is too large: request this output by name";
 const TOO_LARGE: &str = "the value exceeds the maximum response size";
 
-/// Like `to_string`, but faster for a long list, because no formatter is involved.
-fn json_text(value: &Json) -> String {
-    serde_json::to_string(value).expect("a JSON value can be serialized")
-}
-
 impl OutputRenderer<'_> {
     /// Evaluates each output to a value or an error. Outputs that do not fit within the size limit
     /// must be requested individually by name.
@@ -115,7 +110,7 @@ impl OutputRenderer<'_> {
         let sensitive = !evaluated.sensitive.is_empty();
         // A masked value has no type, because an object type would reveal the value's keys.
         let type_json = |is_masked: bool| match &ty {
-            Some(ty) if !is_masked => json_text(ty),
+            Some(ty) if !is_masked => ty.to_string(),
             _ => String::new(),
         };
         if let Some(redactor) = &self.redactor {
@@ -123,7 +118,7 @@ impl OutputRenderer<'_> {
             mask_pointers(&mut value, &evaluated.sensitive);
             let is_masked = redactor.value(&mut value) || sensitive;
             return v1::Output {
-                json: json_text(&value),
+                json: value.to_string(),
                 type_json: type_json(is_masked),
                 sensitive: is_masked,
                 hidden: is_masked,
@@ -143,7 +138,7 @@ impl OutputRenderer<'_> {
             mask_pointers(&mut value, &hidden);
         }
         v1::Output {
-            json: json_text(&value),
+            json: value.to_string(),
             type_json: type_json(is_masked),
             sensitive,
             hidden: !hidden.is_empty(),
