@@ -166,7 +166,9 @@ impl<'a> DefinitionBuilder<'a> {
         if definition.meta.external_id.is_some() {
             return Ok(self.external_traits(resource, digest, schema));
         }
-        if is_attribute_list(definition) {
+        // Any attributes are valid, so do not evaluate every member of a group to check them.
+        let names = || template::body::property_names(&definition.body);
+        if type_name == NESTED && names().is_some_and(|names| names == ["attributes"]) {
             let class = classify(schema, Values::new(), &[]);
             self.traits_cache.insert(digest, class);
             return Ok(class);
@@ -245,13 +247,6 @@ impl<'a> DefinitionBuilder<'a> {
         });
         self.paths.push((resource.to_owned(), path));
     }
-}
-
-/// Returns whether `definition` only exposes the attributes of a nested template or group. The
-/// provider accepts any attributes, so validation would evaluate every member and check nothing.
-fn is_attribute_list(definition: &template::Definition) -> bool {
-    let names = || template::body::property_names(&definition.body);
-    &*definition.type_name == NESTED && names().is_some_and(|names| names == ["attributes"])
 }
 
 /// Number of segments in the template path `resources.NAME`. If a lookup matches fewer segments,
