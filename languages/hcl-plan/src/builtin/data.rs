@@ -30,6 +30,12 @@ fn attributes(object: &Value) -> [Value; 4] {
     ATTRIBUTES.map(|name| attribute(object, name))
 }
 
+/// Compares a stored argument with the configured one. The type of a null does not count, because a
+/// definition omits null arguments.
+fn is_same(stored: &Value, configured: &Value) -> bool {
+    stored == configured || (stored.is_null() && configured.is_null())
+}
+
 fn respond(value: Value) -> Response<ProviderObject> {
     Response::ok(ProviderObject {
         value,
@@ -86,7 +92,7 @@ pub(super) fn plan(request: &PlanRequest) -> Response<PlannedObject> {
     let prior = &request.prior.value;
     let input = attribute(&request.config, "input");
     let triggers = attribute(&request.config, TRIGGERS);
-    let is_replaced = prior.get(TRIGGERS).is_some_and(|old| *old != triggers);
+    let is_replaced = (prior.get(TRIGGERS)).is_some_and(|old| !is_same(old, &triggers));
     let unknown_output = || Value::unknown(input.ty().clone());
     let value = if request.config.is_null() {
         request.config.clone()
@@ -100,7 +106,7 @@ pub(super) fn plan(request: &PlanRequest) -> Response<PlannedObject> {
         object([id, input, output, triggers])
     } else {
         let [id, old_input, output, _] = attributes(prior);
-        let output = if old_input == input {
+        let output = if is_same(&old_input, &input) {
             output
         } else {
             unknown_output()

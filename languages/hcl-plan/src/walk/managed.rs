@@ -232,6 +232,16 @@ fn differs(before: &Value, after: &Value, path: &Path) -> bool {
 
 /// Returns whether both the values and their sensitive marks are equal. The state records the
 /// marks, so a change of sensitivity alone is an update.
+///
+/// Attributes are compared one by one, so that nulls of different types are equal.
 fn is_unchanged(before: &Value, after: &Value) -> bool {
-    is_equal(before, after) && before.marked_paths() == after.marked_paths()
+    let (old, new) = (before.entries(), after.entries());
+    let has_equal_attributes = || {
+        let mut pairs = old.iter().zip(new.iter());
+        !old.is_empty()
+            && old.len() == new.len()
+            && pairs.all(|(old, new)| old.0 == new.0 && is_equal(old.1, new.1))
+    };
+    (is_equal(before, after) || has_equal_attributes())
+        && before.marked_paths() == after.marked_paths()
 }

@@ -84,7 +84,11 @@ impl DataObject {
     }
 
     fn action(&self, config: &Value) -> PlannedAction {
-        let differs = |name| self.state.part(name) != config.part(name);
+        let differs = |name| {
+            // An imported state can have a typed null, which a definition cannot express.
+            let (stored, configured) = (self.state.part(name), config.part(name));
+            stored != configured && !(stored.is_null() && configured.is_null())
+        };
         if self.record.is_tainted {
             let because = Vec::new();
             PlannedAction::Replace { because }

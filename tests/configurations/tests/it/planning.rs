@@ -276,6 +276,16 @@ fn state_import_accepts_an_object_that_every_apply_replaces() {
 }
 
 #[test]
+fn null_with_a_type_is_not_a_change() {
+    let project = Project::new(
+        r#"resource "terraform_data" "a" { input = tostring(null) }
+           resource "terraform_data" "b" { triggers_replace = tostring(null) }"#,
+    );
+    project.apply();
+    assert_eq!(project.actions(&["--refresh"]), [""; 0]);
+}
+
+#[test]
 fn import_block_adopts_the_object_and_then_updates_it() {
     let project = Project::new(THING).with_provider();
     let id = project.cloud.insert("a", 7);
