@@ -1,5 +1,5 @@
 //! Passes what a plan has read to the actions of the same command, which would otherwise read each
-//! object again before they change it.
+//! object again only to store its new attributes. An action that changes an object always reads it.
 //!
 //! A read serves an action only if the plugin build, the provider configuration, the directory, the
 //! credential files and the stored state are all the same. The reads never leave the process, and a
@@ -18,11 +18,7 @@ use crate::digest::digest;
 use crate::value::{Value, ValueExt as _};
 use crate::wire::{ReadResourceRequest, ReadResourceResponse};
 
-/// How long a read may be the basis of an update. After a longer wait, the update reads again, so
-/// that it notices an object that was changed or deleted meanwhile.
-const FRESH_FOR: Duration = Duration::from_secs(60);
-/// How long a read proves the account of an object. An older plugin is restarted, and may then
-/// obtain other credentials from a source that is not a file.
+/// How long a read may be stored as the state of its object. Covers all but the longest applies.
 const VALID_FOR: Duration = Duration::from_secs(15 * 60);
 /// Maximum total size of the responses, which is enough for over 10,000 typical cloud objects.
 /// Further objects are read again.
@@ -40,18 +36,10 @@ struct Reads {
 
 /// A provider's response to a plan.
 #[derive(Clone)]
-pub(crate) struct PlannedRead {
-    pub(crate) response: ReadResourceResponse,
+struct PlannedRead {
+    response: ReadResourceResponse,
     source: String,
-    fresh_until: BootTime,
     valid_until: BootTime,
-}
-
-impl PlannedRead {
-    /// Returns whether the read is recent enough to base an update on.
-    pub(crate) fn is_fresh(&self) -> bool {
-        !self.fresh_until.has_passed()
-    }
 }
 
 /// Makes the plans of this process keep their reads.
@@ -113,20 +101,19 @@ impl ReadSource {
         let read = response.map(|response| PlannedRead {
             response: response.clone(),
             source: self.digest.clone(),
-            fresh_until: now.after(FRESH_FOR),
             valid_until: now.after(VALID_FOR),
         });
         reads.by_state.insert(key, read);
     }
 
     /// Returns the response that a plan received for `request` from the same source.
-    pub(crate) fn get(&self, request: &ReadResourceRequest) -> Option<PlannedRead> {
+    pub(crate) fn get(&self, request: &ReadResourceRequest) -> Option<ReadResourceResponse> {
         let read = reads()?.by_state.get(&key(request))?.clone()?;
         // A plugin that is restarted after authentication failures reads the files again.
         let credentials =
             || credential_files::version(&self.arguments, None, Some(&self.directory));
         let is_valid = read.source == self.digest && !read.valid_until.has_passed();
-        (is_valid && credentials() == self.credentials).then_some(read)
+        (is_valid && credentials() == self.credentials).then_some(read.response)
     }
 }
 
@@ -162,7 +149,7 @@ mod tests {
         let (here, read) = (here.path(), request("source", b"1"));
         source("1", "west", here).keep(&read, Some(&ReadResourceResponse::default()));
         let same = source("1", "west", here);
-        assert!(same.get(&read).unwrap().is_fresh());
+        assert!(same.get(&read).is_some());
         assert!(same.get(&request("source", b"2")).is_none());
         assert!(source("2", "west", here).get(&read).is_none());
         assert!(source("1", "east", here).get(&read).is_none());
@@ -181,20 +168,9 @@ mod tests {
         for read in [&old, &missing, &used] {
             source.keep(read, Some(&response));
         }
-        let age = |edit: fn(&mut PlannedRead)| {
-            let mut reads = reads().unwrap();
-            edit(
-                reads
-                    .by_state
-                    .get_mut(&key(&old))
-                    .unwrap()
-                    .as_mut()
-                    .unwrap(),
-            );
-        };
-        age(|read| read.fresh_until = BootTime::now());
-        assert!(!source.get(&old).unwrap().is_fresh());
-        age(|read| read.valid_until = BootTime::now());
+        if let Some(Some(read)) = reads().unwrap().by_state.get_mut(&key(&old)) {
+            read.valid_until = BootTime::now();
+        }
         source.keep(&missing, None);
         discard(&used);
         source.keep(&used, Some(&response));

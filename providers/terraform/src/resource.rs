@@ -376,7 +376,6 @@ impl Resource<'_> {
                 Ok(Applied::Done(self.to_object(&object)?))
             }
             PlannedAction::Create | PlannedAction::Update { .. } => {
-                self.discard_planned_read(&known)?;
                 let response = self.apply(key, &planned).await?;
                 self.apply_result(key, Some(&object), &planned, &response)
                     .map(Applied::Done)
@@ -407,11 +406,9 @@ impl Resource<'_> {
         object: &ExistingObject,
     ) -> Result<Applied, Failure> {
         // Read the object before deleting it in two cases: a failed update has left its state
-        // uncertain, or this command's plan has not verified its AWS account. Ignore a read error,
-        // because the delete may still succeed.
-        let is_unverified = object.account().is_some() && self.planned_read(object).is_none();
-        self.discard_planned_read(object)?;
-        let refreshed = if object.unconfirmed.is_some() || is_unverified {
+        // uncertain, or its AWS account must be verified. Ignore a read error, because the delete
+        // may still succeed.
+        let refreshed = if object.unconfirmed.is_some() || object.account().is_some() {
             self.refresh(object).await.ok().flatten()
         } else {
             None

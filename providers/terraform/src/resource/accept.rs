@@ -24,7 +24,7 @@ impl Resource<'_> {
             return Ok(None);
         }
         let known = self.load_stored(stored).await?;
-        let Some(object) = self.recent_state(&known).await? else {
+        let Some(object) = self.refresh_owned(&known).await? else {
             return Ok(None);
         };
         let applied = request.applied();

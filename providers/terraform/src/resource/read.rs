@@ -8,13 +8,6 @@ use crate::planned_reads;
 use crate::value::Value;
 use crate::wire::{ReadResourceRequest, ReadResourceResponse};
 
-/// An object as the plan of this command read it.
-pub(super) struct PlannedState {
-    object: ExistingObject,
-    /// Whether the read is recent enough to base an update on.
-    is_fresh: bool,
-}
-
 impl Resource<'_> {
     /// Asks the provider for the current state of the object `known`. `state` is sent as the last
     /// known state. Returns `None` if the object no longer exists.
@@ -32,51 +25,30 @@ impl Resource<'_> {
 
     /// Returns `known` as the plan of this command read it, if the plan found the object in the
     /// expected account.
-    pub(super) fn planned_read(&self, known: &ExistingObject) -> Option<PlannedState> {
+    fn planned_read(&self, known: &ExistingObject) -> Option<ExistingObject> {
         let source = self.session.read_source.as_ref();
         let source = source.filter(|_| known.unconfirmed.is_none())?;
-        let read = source.get(&self.read_request(known, &known.state).ok()?)?;
-        let is_fresh = read.is_fresh();
-        let object = self.read_result(known, read.response).ok()??;
+        let response = source.get(&self.read_request(known, &known.state).ok()?)?;
+        let object = self.read_result(known, response).ok()??;
         self.check_account(known, Some(&object)).ok()?;
-        Some(PlannedState { object, is_fresh })
+        Some(object)
     }
 
-    /// Must precede a call that changes `known`, so that a retry reads the object.
-    pub(super) fn discard_planned_read(&self, known: &ExistingObject) -> Result<(), Failure> {
-        if self.session.read_source.is_some() {
-            planned_reads::discard(&self.read_request(known, &known.state)?);
-        }
-        Ok(())
-    }
-
-    /// Like [`Self::refresh_owned`], but makes no call if the plan has just read the object.
-    pub(super) async fn recent_state(
-        &self,
-        known: &ExistingObject,
-    ) -> Result<Option<ExistingObject>, Failure> {
-        match self.planned_read(known).filter(|read| read.is_fresh) {
-            Some(read) => Ok(Some(read.object)),
-            None => self.refresh_owned(known).await,
-        }
-    }
-
-    /// Returns the object's recent state, and the plan from that state to `config`. Returns `None`
-    /// if the object no longer exists.
+    /// Returns the object's state, and the plan from that state to `config`. Returns `None` if the
+    /// object no longer exists.
     pub(super) async fn plan_update(
         &self,
         known: &ExistingObject,
         config: Value,
     ) -> Result<Option<(ExistingObject, ResourcePlan)>, Failure> {
-        if let Some(PlannedState { object, is_fresh }) = self.planned_read(known) {
+        // An update that only stores the plan's read cannot harm the object. Any other update must
+        // read, because the object or the account of the credentials may have changed since.
+        if let Some(object) = self.planned_read(known) {
             let planned = self.plan(Some(&object), config.clone()).await?;
-            // An update that only stores the plan's read cannot harm the object.
-            if is_fresh
-                || matches!(
-                    self.preview(Some(&object), &planned),
-                    PlannedAction::Nothing
-                )
-            {
+            if matches!(
+                self.preview(Some(&object), &planned),
+                PlannedAction::Nothing
+            ) {
                 return Ok(Some((object, planned)));
             }
         }

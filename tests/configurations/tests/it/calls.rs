@@ -30,10 +30,10 @@ fn only_an_auto_approved_apply_reuses_the_reads_of_its_plan() {
     };
     assert_eq!(reads(&["apply", "--yes"]), 3);
 
-    // Storing new attributes and updating an object both use the plan's read.
+    // Storing new attributes uses the plan's read, but updating an object does not.
     project.write("../mode", "account=111");
     project.edit("value = 1", "value = 2");
-    assert_eq!(reads(&["apply", "--yes"]), 3);
+    assert_eq!(reads(&["apply", "--yes"]), 3 + 1);
     assert_eq!(project.cloud.object("a")["value"], 2);
 
     // A missing object is read twice before it is recreated.
@@ -56,36 +56,57 @@ fn only_an_auto_approved_apply_reuses_the_reads_of_its_plan() {
 }
 
 #[test]
-fn local_destroy_reads_again_only_after_the_credentials_have_changed() {
-    let project = Project::new("");
-    let (hang, credentials) = (project.path("../hang"), project.path("../credentials"));
-    let provider = format!("endpoint = \"@ENDPOINT@\"\ntoken = {credentials:?}");
-    project.write(
-        "provider.tf",
-        &format!("provider \"rehearsal\" {{\n{provider}\n}}\n"),
-    );
-    let last =
-        format!("refs = [rehearsal_thing.b.id]\nfault = \"hang@delete\"\nwhile_file = {hang:?}");
-    let source = thing("a", "") + &thing("b", "refs = [rehearsal_thing.a.id]") + &thing("c", &last);
-    project.write("../mode", "account=111");
-    for (is_renewed, reads) in [(false, 3), (true, 3 + 2)] {
+fn account_is_checked_again_between_the_plan_and_a_change() {
+    for (next, is_switched) in [("", false), ("", true), (&*thing("a", "value = 2"), true)] {
+        let project = Project::new("").with_provider();
+        let hang = project.path("../hang");
+        let first = format!(
+            "refs = [rehearsal_thing.a.id]\nfault = \"hang@delete\"\nwhile_file = {hang:?}"
+        );
+        project.write("main.tf", &(thing("a", "value = 1") + &thing("b", &first)));
         // Only a read returns the account, so the second apply stores the account.
-        project.write("main.tf", &source);
+        project.write("../mode", "account=111");
         project.apply();
         project.ok(&["apply", "--yes", "--observe-interval", "100ms"]);
         project.take_calls();
         project.write("../hang", "");
-        project.write("main.tf", "");
+        project.write("main.tf", next);
         let mut apply = spawn_apply(&project);
-        wait_until("c is deleted", || project.cloud.names() == ["a", "b"]);
-        if is_renewed {
-            project.write("../credentials", "new");
+        wait_until("b is deleted", || project.cloud.names() == ["a"]);
+        if is_switched {
+            project.write("../mode", "account=222");
+            release(&project);
+            wait_until("the change is retried", || count_reads(&project) > 2 + 2);
+            apply.kill().unwrap();
+            apply.wait().unwrap();
+            assert_eq!(project.cloud.object("a")["value"], 1);
+        } else {
+            release(&project);
+            assert!(apply.wait().unwrap().success());
+            // A background drift check would add reads.
+            assert_eq!(project.take_calls()["ReadResource"], 2 + 2);
         }
-        release(&project);
-        assert!(apply.wait().unwrap().success());
-        // A background drift check would add reads.
-        assert_eq!(project.take_calls()["ReadResource"], reads);
     }
+}
+
+#[test]
+fn update_keeps_an_ignored_value_that_changed_after_the_plan() {
+    let project = Project::new("").with_provider();
+    let hang = project.path("../hang");
+    let first = format!("value = 1\nfault = \"hang@update\"\nwhile_file = {hang:?}");
+    let second = "value = 1\ncomment = \"old\"\ndepends_on = [rehearsal_thing.a]\n\
+                  lifecycle { ignore_changes = [value] }";
+    project.write("main.tf", &(thing("a", &first) + &thing("b", second)));
+    project.apply();
+    project.write("../hang", "");
+    project.edit("value = 1\nfault", "value = 2\nfault");
+    project.edit("\"old\"", "\"new\"");
+    let mut apply = spawn_apply(&project);
+    wait_until("a is updated", || project.cloud.object("a")["value"] == 2);
+    project.cloud.set_value("b", 9);
+    release(&project);
+    assert!(apply.wait().unwrap().success());
+    assert_eq!(project.cloud.object("b")["value"], 9);
 }
 
 #[test]
