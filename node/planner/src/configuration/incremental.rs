@@ -7,12 +7,13 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use anneal_proto::v1;
+use anneal_proto::{stored::v1::Head, v1};
 use anneal_statemachine::{
     command::{Consent, Difference, PlannedStep},
     id::InstanceId,
 };
-use anneal_submission::{PAGE, ReceivedSubmission, StackReader as _, SubmitError};
+use anneal_submission::{PAGE, ReceivedSubmission, StackReader as _, SubmitError, read_head};
+use serde_json::Value as Json;
 
 use super::{
     Attempt, Incremental, IncrementalPlans, OmittedModules, Purpose, Retry, StoredStack,
@@ -198,6 +199,8 @@ impl ConfigurationSources<'_> {
             "record"
         } else if fast.plan.modules != full.plan.modules {
             "module records"
+        } else if head(&fast.difference)? != head(&full.difference)? {
+            "outputs or settings"
         } else if normalized(&fast.difference) != normalized(&full.difference) {
             "definitions or actions"
         } else {
@@ -215,12 +218,29 @@ fn mismatch(part: &str) -> SubmitError {
     ))
 }
 
-/// Normalizes a `Difference` for comparison. Steps refer to each other by index, and equivalent
-/// plans may number them differently. The steps are therefore moved into a set of `(step,
-/// prerequisites)` pairs, in which each step is identified by its content. The definitions are
-/// sorted, because their order also depends on the unchanged resources between them.
+/// Returns the new head without the id of the uploaded files. Each plan of an apply stages the
+/// files of a pinned stack under a random id.
+fn head(difference: &Difference) -> Result<Option<Head>, SubmitError> {
+    let Some(blob) = &difference.head else {
+        return Ok(None);
+    };
+    let mut head = read_head(&blob.bytes)?;
+    if let Ok(Json::Object(mut fields)) = serde_json::from_str(&head.template)
+        && let Some(upload) = fields.get_mut("upload")
+    {
+        upload.take();
+        head.template = Json::Object(fields).to_string();
+    }
+    Ok(Some(head))
+}
+
+/// Normalizes a `Difference` for comparison, and drops its [`head`]. Steps refer to each other by
+/// index, and equivalent plans may number them differently. The steps are therefore moved into a
+/// set of `(step, prerequisites)` pairs, in which each step is identified by its content. The
+/// definitions are sorted, because their order also depends on the unchanged resources between them.
 fn normalized(difference: &Difference) -> (Difference, BTreeSet<(String, BTreeSet<String>)>) {
     let mut difference = difference.clone();
+    difference.head = None;
     difference.set.sort_by(|a, b| a.name.cmp(&b.name));
     let steps = match &mut difference.consent {
         Consent::Actions(actions) => std::mem::take(&mut actions.order),

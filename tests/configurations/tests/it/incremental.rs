@@ -565,6 +565,19 @@ fn data_sources_are_read_again_after_an_attempt_without_stored_objects() {
 }
 
 #[test]
+fn verified_apply_stages_the_changed_files_of_a_pinned_stack() {
+    let project = served("verify");
+    let item = r#"resource "terraform_data" "item" { input = "cert.pem" }"#;
+    project.write("only/main.tf", item);
+    project.write("main.tf", r#"module "only" { source = "./only" }"#);
+    project.write("cert.pem", "old");
+    create(&project);
+    project.write("cert.pem", "new");
+    project.ok(&["apply", "--yes"]);
+    assert_eq!(last_omitted(&project), 1);
+}
+
+#[test]
 fn plan_that_omits_every_instance_is_not_reported_as_empty() {
     let project = served("verify");
     project.write("only/main.tf", r#"resource "terraform_data" "item" {}"#);
