@@ -58,6 +58,8 @@ struct KeptPreview {
     conditions: Conditions,
     /// The [`instances_digest`] from before the preview read anything.
     instances: blake3::Hash,
+    /// The [`applied_index`] from before `instances` was computed.
+    index: u64,
     inputs: Box<dyn Any + Send + Sync>,
     change: ConfigurationChange,
     bytes: usize,
@@ -98,6 +100,7 @@ impl ConfigurationSources<'_> {
     ) -> Result<ConfigurationPlan, SubmitError> {
         let (header, started) = (&received.header, Instant::now());
         let (conditions, _) = self.conditions(header);
+        let index = applied_index(self.replica);
         let instances = instances_digest(self.replica, conditions.base.as_ref());
         let (mut plan, change) = self.prepare(received, Purpose::Preview)?.into_parts();
         self.compiler.admit(header, &change.difference)?;
@@ -111,6 +114,7 @@ impl ConfigurationSources<'_> {
                 request: digest(received),
                 conditions,
                 instances,
+                index,
                 inputs,
                 bytes: size(&change.difference),
                 change,
@@ -176,7 +180,9 @@ impl ConfigurationSources<'_> {
         };
         if now != preview.conditions || planning_host(replica, None, &now.host).is_some() {
             Err("changed stack or namespace")
-        } else if instances_digest(replica, now.base.as_ref()) != preview.instances {
+        } else if applied_index(replica) != preview.index
+            && instances_digest(replica, now.base.as_ref()) != preview.instances
+        {
             Err("changed resources")
         } else if identity::check_unique(replica, header, now.base.as_ref()).is_err() {
             Err("taken identity")
@@ -312,22 +318,31 @@ fn outline(replica: &Replica, base: &CurrentStack) -> Result<StoredStack, Submit
     })
 }
 
+/// Returns the index of the last applied log entry. No row changes without a new entry.
+fn applied_index(replica: &Replica) -> u64 {
+    replica.read_then_at(|_, index| index, |index, _| index)
+}
+
 /// Returns a digest that changes with the rows of the stack's instances.
 fn instances_digest(replica: &Replica, stack: Option<&CurrentStack>) -> blake3::Hash {
-    let (mut hasher, mut after) = (blake3::Hasher::new(), None);
+    let (mut hasher, mut after, mut bytes) = (blake3::Hasher::new(), None, Vec::new());
     while let Some(stack) = stack {
         after = replica.read(|state| {
             let mut last = None;
             let page = state.resources_after(stack.id, after.as_ref()).take(PAGE);
-            for resource in page.filter_map(|id| state.resource(id)) {
-                for view in (resource.current.into_iter()).chain(state.deposed(resource.id)) {
-                    hasher.update(&view.id.0.to_le_bytes());
-                    add_instance(&mut hasher, view.row);
+            for (id, resource) in page.filter_map(|id| Some((id, state.resource_brief(id)?))) {
+                let current = resource.current().and_then(|id| state.instance(id));
+                for view in current.into_iter().chain(state.deposed(id)) {
+                    bytes.extend(view.id.0.to_le_bytes());
+                    add_instance(&mut bytes, view.row);
                 }
                 last = Some(resource.name);
             }
             last.cloned()
         });
+        // Hashing a whole page at once is several times faster than hashing each field.
+        hasher.update(&bytes);
+        bytes.clear();
         if after.is_none() {
             break;
         }
@@ -335,14 +350,21 @@ fn instances_digest(replica: &Replica, stack: Option<&CurrentStack>) -> blake3::
     hasher.finalize()
 }
 
-fn add_instance(hasher: &mut blake3::Hasher, row: &InstanceRow) {
-    hasher.update(&row.last_change.to_le_bytes());
+fn add_instance(bytes: &mut Vec<u8>, row: &InstanceRow) {
+    bytes.extend(row.last_change.to_le_bytes());
     // Drift, marks and holds are recorded without advancing `last_change`.
-    let flags = [row.marked_healthy, row.on_hold, row.cascade_replace];
     let has_notes = row.drift.is_some() || row.consent.extras != InstanceConsent::default().extras;
-    hasher.update(&flags.map(u8::from));
-    let notes = has_notes.then(|| format!("{:?}", (row.drift, &row.consent.extras)));
-    add(hasher, notes.unwrap_or_default().as_bytes());
+    let flags = [
+        row.marked_healthy,
+        row.on_hold,
+        row.cascade_replace,
+        has_notes,
+    ];
+    bytes.extend(flags.map(u8::from));
+    if has_notes {
+        let notes = format!("{:?}", (row.drift, &row.consent.extras));
+        bytes.extend(blake3::hash(notes.as_bytes()).as_bytes());
+    }
 }
 
 #[cfg(test)]
@@ -365,6 +387,7 @@ mod tests {
                 host: String::new(),
             },
             instances: nothing,
+            index: 0,
             inputs: Box::new(()),
             change: ConfigurationChange {
                 base: None,
