@@ -1,7 +1,7 @@
 //! Client methods for the `Stacks` service.
 
 use anneal_proto::v1::{self, stacks_client::StacksClient};
-use tonic::Streaming;
+use tonic::{Request, Streaming, metadata::MetadataValue};
 
 use crate::{
     call::{ResponseTimeout, SideEffect},
@@ -11,6 +11,9 @@ use crate::{
     name::{Read, RequestId, StackName},
     pages::Pages,
 };
+
+/// gRPC metadata key that lets `Show` leave out everything that comes from the stack's template.
+const STATUS_ONLY: &str = "anneal-status-only";
 
 pub(crate) fn stacks_stub(channel: Connection) -> StacksClient<Connection> {
     StacksClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES)
@@ -386,6 +389,21 @@ impl Client {
         self.read(|channel| {
             let reference = reference.clone();
             async move { stacks_stub(channel).show(reference).await }
+        })
+        .await
+    }
+
+    /// Like [`Self::show_stack`], but the member may omit the outputs, parameters, description,
+    /// language and operations. Evaluating large outputs is most of the cost of showing a stack.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::NotFound`] if the stack does not exist.
+    pub async fn stack_status(&self, stack: &StackName) -> Result<v1::Stack, Error> {
+        self.read(|channel| {
+            let mut request = Request::new(stack.reference(Read::default()));
+            (request.metadata_mut()).insert(STATUS_ONLY, MetadataValue::from_static("1"));
+            async move { stacks_stub(channel).show(request).await }
         })
         .await
     }

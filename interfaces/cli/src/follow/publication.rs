@@ -82,13 +82,14 @@ pub(super) async fn wait(
 }
 
 async fn poll(session: &Session, change: &CommittedChange<'_>, end: &mut WaitResult) -> Outcome {
-    let mut noted = String::new();
+    let (client, mut noted, mut publishes) = (&session.client, String::new(), false);
     loop {
-        let stack = match session
-            .client
-            .show_stack(change.stack, Read::default())
-            .await
-        {
+        let shown = if publishes {
+            client.show_stack(change.stack, Read::default()).await
+        } else {
+            client.stack_status(change.stack).await
+        };
+        let stack = match shown {
             Ok(stack) if stack.status != "deleted" && !change.is_other_stack(stack.id) => stack,
             Ok(_) | Err(Error::NotFound(_)) => {
                 if matches!(end, WaitResult::Failed(stack) if stack.status == "deleting") {
@@ -105,6 +106,10 @@ async fn poll(session: &Session, change: &CommittedChange<'_>, end: &mut WaitRes
         let Some(publication) = stack.publication.clone() else {
             return Ok(());
         };
+        // The stack may replace the one in `end`, so it needs its outputs.
+        if !std::mem::replace(&mut publishes, true) {
+            continue;
+        }
         if let WaitResult::Reached(observed) = end
             && (observed.revision, &observed.status) == (stack.revision, &stack.status)
         {

@@ -24,11 +24,15 @@ use crate::{
     status::{status, storage_error_status, to_status},
 };
 
+/// Header set by a client that needs nothing from the stack's template, such as the outputs.
+pub(super) const STATUS_ONLY: &str = "anneal-status-only";
+
 impl Api {
     pub(super) async fn show_stack(
         &self,
         message: &v1::StackRef,
         disclosure: Disclosure,
+        is_status_only: bool,
     ) -> Result<v1::Stack, Status> {
         let find_deleted =
             |missing: Status| operations::find_deleted_stack(self, message).ok_or(missing);
@@ -50,6 +54,9 @@ impl Api {
         self.add_provider_details(&mut snapshot.stack, disclosure);
         snapshot.stack.out_of_date = self.changed_sources(id);
         snapshot.stack.publication = self.replica.read(|state| publication::describe(state, id));
+        if is_status_only {
+            return Ok(snapshot.stack);
+        }
         let renderer = self.output_renderer(id, disclosure);
         let parameters = parameters(&renderer, (snapshot.head, values));
         Ok(v1::Stack {

@@ -291,9 +291,10 @@ impl Stacks for Api {
     }
 
     async fn show(&self, request: Request<v1::StackRef>) -> Result<Response<v1::Stack>, Status> {
+        let is_status_only = request.metadata().contains_key(super::show::STATUS_ONLY);
         let (message, disclosure) = authorize_read(request)?;
-        let response = retry_if_stack_changed(|| self.show_stack(&message, disclosure));
-        response.await.map(Response::new)
+        let show = || self.show_stack(&message, disclosure, is_status_only);
+        retry_if_stack_changed(show).await.map(Response::new)
     }
 
     async fn list(

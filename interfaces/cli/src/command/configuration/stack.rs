@@ -48,7 +48,16 @@ pub(crate) fn require_lasting_state(ctx: &CliContext, identity: &StackIdentity) 
 
 /// Returns the stack `name`, or `None` if no such stack exists.
 pub(crate) async fn find_stack(client: &Client, name: &StackName) -> Outcome<Option<v1::Stack>> {
-    match client.show_stack(name, Read::default()).await {
+    if_found(client.show_stack(name, Read::default()).await)
+}
+
+/// Like [`find_stack`], but returns only what [`Client::stack_status`] does.
+pub(crate) async fn find_status(client: &Client, name: &StackName) -> Outcome<Option<v1::Stack>> {
+    if_found(client.stack_status(name).await)
+}
+
+fn if_found(result: Result<v1::Stack, Error>) -> Outcome<Option<v1::Stack>> {
+    match result {
         Ok(stack) => Ok(Some(stack)),
         Err(Error::NotFound(_)) => Ok(None),
         Err(error) => Err(failure(error)),
