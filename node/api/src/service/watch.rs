@@ -212,10 +212,12 @@ struct WatchTask {
 
 impl WatchTask {
     async fn run(mut self, mut changes: broadcast::Receiver<Arc<AppliedChanges>>, is_behind: bool) {
-        let stop = self.api.stop.clone();
+        let (stop, replies) = (self.api.stop.clone(), self.replies.clone());
         let outcome = tokio::select! {
             outcome = self.follow(&mut changes, is_behind) => outcome,
             () = stop.cancelled() => Err(stopping().into()),
+            // Otherwise, each log entry would evaluate the outputs until the next heartbeat fails.
+            () = replies.closed() => return,
         };
         if let Err(WatchEnd::Failed(status)) = outcome {
             let _ = self.replies.send(Err(*status)).await;
