@@ -15,7 +15,7 @@ use super::{Run, Session};
 use crate::files::{Answers, TrackingHost};
 use crate::record::Record;
 
-/// What a preview has read from the disk.
+/// The files and directories that a preview has read.
 pub(crate) struct PreviewInputs {
     /// Identifies the preview's plugin processes.
     seed: [u8; 32],
