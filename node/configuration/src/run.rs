@@ -183,7 +183,7 @@ impl Run<'_> {
         // If planning has to be retried, the next attempt reuses the data source results. Pass no
         // results if there were warnings, because only a real read reports the warnings again.
         let reads = (!has_warnings).then_some(&record.run.data_sources);
-        let checked = match self.check_inputs(&session, &plan, &record, reads) {
+        let checked = match self.check_inputs(&session, (&plan, &state), &record, reads) {
             Ok(checked) => checked,
             Err(retry) => return Ok(Attempt::Incomplete(retry)),
         };

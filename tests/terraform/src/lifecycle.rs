@@ -136,19 +136,22 @@ impl Provider {
         DiagnosticsResponse { diagnostics }
     }
 
-    /// Upgrades a stored state. Schema version 0 stored `name` as `title`.
+    /// Upgrades a stored state. Version 0 stored `name` as `title`, and version 2 sets `comment`.
     pub(crate) fn upgrade(
         &self,
         request: &UpgradeResourceStateRequest,
     ) -> UpgradeResourceStateResponse {
         let upgrade = || {
-            let (_, ty) = self.schema(&request.type_name)?;
+            let (schema, ty) = self.schema(&request.type_name)?;
             let stored = request.raw_state.clone().unwrap_or_default().json;
             let to_diagnostic = |error: String| error_diagnostic(error, None);
             let mut json: serde_json::Value = serde_json::from_slice(&stored)
                 .map_err(|error| to_diagnostic(error.to_string()))?;
             if let Some(title) = json.as_object_mut().and_then(|state| state.remove("title")) {
                 json["name"] = title;
+            }
+            if (request.version, schema.version) == (1, 2) {
+                json["comment"] = "upgraded".into();
             }
             let state = Value::from_state(json.to_string().as_bytes(), &ty);
             let state = state.map_err(|error| to_diagnostic(error.to_string()))?;

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anneal_hcl_compile::late::LATE_KEY;
 use anneal_hcl_compile::{InstanceRecord, input_digests};
 use anneal_hcl_config::address::{ConfigResource, ModuleInstance};
-use anneal_hcl_plan::Plan;
+use anneal_hcl_plan::{Plan, State};
 use anneal_hcl_value::{Name, Value};
 use anneal_planner::configuration::{ModuleRecords, ModuleShape, Retry, StoredModule, StoredStack};
 
@@ -53,11 +53,16 @@ impl<'a> Run<'a> {
     pub(super) fn check_inputs(
         &self,
         session: &Session<'_>,
-        plan: &Plan,
+        (plan, prior): (&Plan, &State),
         record: &Record,
         reads: Option<&Results>,
     ) -> Result<CheckedInputs, Retry> {
-        let (digests, stack) = (input_digests(session.context, plan), session.stored.stack);
+        let (mut digests, stack) = (input_digests(session.context, plan), session.stored.stack);
+        if !digests.is_empty() {
+            for module in with_outdated_objects(plan, prior) {
+                digests.remove(module);
+            }
+        }
         let Some(omitted) = &stack.omitted else {
             return Ok(CheckedInputs(digests));
         };
@@ -137,6 +142,20 @@ impl<'a> Run<'a> {
         let earlier = self.progress().map(|progress| progress.represented.clone());
         earlier.unwrap_or_default()
     }
+}
+
+/// Returns the module instances in which an object of `prior` has another schema version than its
+/// provider. An apply that leaves such an object unchanged does not store the upgraded attributes,
+/// so the module must get no record: a plan that skipped it would read the old attributes.
+fn with_outdated_objects<'p>(
+    plan: &'p Plan,
+    prior: &'p State,
+) -> impl Iterator<Item = &'p ModuleInstance> {
+    let outdated = plan.resources.iter().filter(|change| {
+        let object = prior.resources.get(&change.address);
+        object.is_some_and(|object| object.schema_version != change.schema.version)
+    });
+    outdated.map(|change| &change.address.module)
 }
 
 /// Returns whether this plan is simple enough to be computed incrementally. Moves, imports,

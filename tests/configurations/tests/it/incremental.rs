@@ -3,6 +3,8 @@
 //! In `verify` mode, the member also computes a full plan for each incremental plan, and the
 //! command fails if the two differ.
 
+mod upgrade;
+
 use anneal_test_configurations::{Project, ROOT};
 use anneal_test_support::{Launch, MemberProcess};
 
