@@ -1,18 +1,40 @@
 #!/usr/bin/env bash
-# Builds a statically linked `anneal` and prints its path. Shares all but the final compilation step
-# with `make build`.
+# Builds `anneal` for distribution and prints its path. A Linux binary is statically linked; macOS
+# allows only dynamic links to its system libraries. The full binary shares all but the final
+# compilation step with `make build`.
+#
+# Usage: static.sh [client]
 set -euo pipefail
 cd "$(dirname "$0")/.."
-library=$(${CXX:-c++} -print-file-name=libstdc++.a)
-# `-print-file-name` prints the bare name if the library is not found.
-[ -e "$library" ] || { echo "static: $library is missing: on Debian, apt-get install g++" >&2; exit 1; }
+directory=${CARGO_TARGET_DIR:-$PWD/target}/static
+mkdir -p "$directory/libraries"
+directory=$(cd "$directory" && pwd)
 
-# The linker uses the first match on its search path, so add a directory with only the static library.
-only=${CARGO_TARGET_DIR:-$PWD/target}/static-libraries
-rm -rf "$only"
-mkdir -p "$only"
-ln -s "$library" "$only/"
+build=("${CARGO:-cargo}" rustc --release --locked -p anneal --bin anneal --message-format json-render-diagnostics)
+case ${1:-} in
+  '') binary=$directory/anneal ;;
+  client) binary=$directory/anneal-client build+=(--no-default-features --features client) ;;
+  *) echo 'usage: static.sh [client]' >&2; exit 2 ;;
+esac
 
-${CARGO:-cargo} rustc --release --locked -p anneal --bin anneal --message-format json-render-diagnostics -- \
-  -L "native=$only" -C target-feature=+crt-static -C relocation-model=static |
-  sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -n 1
+if [ "$(uname -s)" = Linux ]; then
+  # Cargo does not track the object file, but links again when its name changes.
+  nss=$directory/nss-$(cksum <packaging/nss.c | cut -d' ' -f1).o
+  "${CC:-cc}" -O2 -c -o "$nss" packaging/nss.c
+  build+=(-- -C target-feature=+crt-static -C relocation-model=static -C "link-arg=$nss")
+fi
+if [ $# = 0 ]; then
+  library=$(${CXX:-c++} -print-file-name=libstdc++.a)
+  # `-print-file-name` prints the bare name if the library is not found.
+  [ -e "$library" ] || { echo "static: $library is missing: on Debian, apt-get install g++" >&2; exit 1; }
+  # The linker uses the first match on its search path, so add a directory with only the static library.
+  ln -sf "$library" "$directory/libraries/"
+  build+=(-L "native=$directory/libraries")
+fi
+# jemalloc aborts if the kernel's pages are larger than it was built for. ARM kernels use up to 64 KiB.
+[ "$(uname -m)" != aarch64 ] || export JEMALLOC_SYS_WITH_LG_PAGE=16
+
+built=$("${build[@]}" | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -n 1)
+# Cargo writes every variant of the binary to the same path.
+install -m 755 "$built" "$binary"
+echo "$binary"
