@@ -67,26 +67,36 @@ build: setup ## Build the release binary and print its path
 install: build ## Install `anneal`, man pages and completions under PREFIX (default: /usr/local for root, otherwise ~/.local)
 	@scripts/install.sh "$(CARGO_TARGET_DIR)/release/anneal" "$(PREFIX)"
 
-# To package an existing binary, set ANNEAL=path (Debian package, wheel) or STATIC=path (tarball).
+# Every package has the same static binary. To package an existing binary, set STATIC=path, or
+# ANNEAL=path if the binary is dynamically linked.
 PACKAGES = $(CARGO_TARGET_DIR)/packages
-deb = scripts/deb.sh "$(or $(ANNEAL),$(CARGO_TARGET_DIR)/release/anneal)" "$(PACKAGES)"
-tarball = static=$(or $(STATIC),$$(CARGO="$(CARGO)" scripts/static.sh)) && scripts/tarball.sh "$$static" "$(PACKAGES)"
+PREBUILT = $(or $(STATIC),$(ANNEAL))
+# Prints the path of the package. Usage: FORMAT
+package = binary=$(or $(PREBUILT),$$(CARGO="$(CARGO)" scripts/static.sh)) && scripts/$(1).sh "$$binary" "$(PACKAGES)"
 
-deb: $(if $(ANNEAL),,build) ## Build a Debian package with the systemd unit, man pages and completions, and print its path
-	@$(deb)
+deb: ## Build a Debian package with the systemd unit, man pages and completions, and print its path
+tarball: ## Build a tarball with a statically linked Linux binary, and print its path
+wheel: ## Build a Python wheel that contains a statically linked `anneal`, and print its path
+deb tarball wheel: $(if $(PREBUILT),,setup)
+	@$(call package,$@)
 
-tarball: $(if $(STATIC),,setup) ## Build a tarball with a statically linked Linux binary, and print its path
-	@$(tarball)
+container: $(if $(PREBUILT),,setup) ## Build a container image with podman, buildah or docker, and print its name (BASE=debian:12-slim)
+	@package=$$($(call package,deb)) && scripts/container.sh "$$package"
 
-wheel: $(if $(ANNEAL),,setup) ## Build a Python wheel that contains a statically linked `anneal`, and print its path
-	@binary=$(or $(ANNEAL),$$(CARGO="$(CARGO)" scripts/static.sh)) && scripts/wheel.sh "$$binary" "$(PACKAGES)"
+release: $(if $(filter Linux,$(shell uname -s)),setup) ## Build this platform's packages with licence notices, SBOMs and checksums, and print their directory
+	@CARGO="$(CARGO)" scripts/release.sh "$(PACKAGES)"
 
-container: $(if $(ANNEAL),,build) ## Build a container image with podman, buildah or docker, and print its name (BASE=debian:12-slim)
-	@package=$$($(deb)) && scripts/container.sh "$$package"
+release-test: ## Install each result of `make release` in a clean Debian system, and run the tutorial (needs root)
+	@scripts/setup.sh debootstrap iproute2
+	@CARGO="$(CARGO)" scripts/release-test.sh "$(PACKAGES)/release"
 
-# Tests the package, tarball and container image (FROM_GIT=yes also tests cargo install).
-package-test: $(if $(ANNEAL),,build)
-	@package=$$($(deb)) && tarball=$$($(tarball)) && CARGO="$(CARGO)" scripts/package-test.sh "$$package" "$$tarball"
+advisories: ## Check Cargo.lock against the RustSec database (needs micromamba; ADVISORY_DB=DIR uses an existing clone)
+	@scripts/conda.sh "$(CARGO_TARGET_DIR)/cargo-audit" cargo-audit=0.22.1
+	@"$(CARGO_TARGET_DIR)/cargo-audit/bin/cargo-audit" audit $(if $(ADVISORY_DB),--db "$(ADVISORY_DB)" --no-fetch --stale)
+
+lint-workflows: ## Check the GitHub workflows with actionlint and ShellCheck (needs micromamba)
+	@scripts/conda.sh "$(CARGO_TARGET_DIR)/actionlint" actionlint=1.7.12 shellcheck
+	@PATH="$(CARGO_TARGET_DIR)/actionlint/bin:$$PATH" actionlint
 
 test: ## Run all tests (CRATE=node selects a crate, ONLY=members:: filters by name)
 	@scripts/setup.sh chromium chromium-driver git iproute2 openssh-server procps python3-venv xz-utils
@@ -203,7 +213,7 @@ soak: setup ## Run three members under load for SOAK=30 minutes, and check for m
 storm: setup ## Stress-test proposals, log purges and checkpoints for STORM=150 seconds
 	@ANNEAL_STORM_SECONDS=$(STORM) $(CARGO) test --release --locked -p anneal-node --test it -- storm:: --nocapture
 
-# Records this release's data directories as fixtures for compatibility tests (NAME=0.2.0).
+# Records this release's data directories as fixtures for compatibility tests (NAME=0.3.0).
 record-release: build
 	@$(BUILD) --release --locked -p anneal-test-provider
 	@scripts/record-release.sh "$(NAME)" "$(CARGO_TARGET_DIR)/release/anneal" "$(CARGO_TARGET_DIR)/release/terraform-provider-rehearsal"

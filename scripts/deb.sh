@@ -12,7 +12,9 @@ root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 chmod 755 "$root"
 
-STRIP=--strip-unneeded scripts/lay-out.sh "$anneal" "$root/usr"
+doc=$root/usr/share/doc/anneal
+scripts/notices.sh "$anneal" "$doc"
+STRIP=all scripts/lay-out.sh "$anneal" "$root/usr"
 mv "$root/usr/share/zsh/site-functions" "$root/usr/share/zsh/vendor-completions"
 binary=$root/usr/bin/anneal
 install -D -m 644 packaging/anneal.service "$root/usr/lib/systemd/system/anneal.service"
@@ -23,7 +25,6 @@ for script in postinst prerm postrm; do install -m 755 "packaging/debian/$script
 
 version=$("$binary" version | cut -d' ' -f2)-${REVISION:-1}
 maintainer=${MAINTAINER:-$(git log -1 --format='%an <%ae>' 2>/dev/null || echo 'Anneal <root@localhost>')}
-doc=$root/usr/share/doc/anneal
 install -D -m 644 packaging/debian/copyright "$doc/copyright"
 install -D -m 644 packaging/debian/lintian-overrides "$root/usr/share/lintian/overrides/anneal"
 date=$(git log -1 --format=%cD 2>/dev/null || date -R)
@@ -31,9 +32,9 @@ printf 'anneal (%s) unstable; urgency=medium\n\n  * Built from the repository; s
   "$version" "$maintainer" "$date" | gzip --best --no-name >"$doc/changelog.Debian.gz"
 
 # Lists the packages that provide the binary's shared libraries. The installed versions become the
-# minimum versions.
+# minimum versions. `ldd` fails for a static binary, which needs none.
 needs() {
-  ldd "$binary" 2>/dev/null | awk '$2 == "=>" && $3 ~ /^\// { print $3 }' | while read -r library; do
+  { ldd "$binary" 2>/dev/null || true; } | awk '$2 == "=>" && $3 ~ /^\// { print $3 }' | while read -r library; do
     package=$(dpkg-query -S "$(realpath "$library")" "*/$(basename "$library")" 2>/dev/null | head -n 1 | cut -d: -f1)
     [ -z "$package" ] || dpkg-query -W -f='${Package} (>= ${Version})\n' "$package" | sed -E 's/(>= [^-)+]*)[^)]*/\1/'
   done | sort -u | paste -sd, | sed 's/,/, /g'

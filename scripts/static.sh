@@ -18,8 +18,8 @@ case ${1:-} in
 esac
 
 if [ "$(uname -s)" = Linux ]; then
-  # Cargo does not track the object file, but links again when its name changes.
-  nss=$directory/nss-$(cksum <packaging/nss.c | cut -d' ' -f1).o
+  # Cargo tracks neither the object file nor glibc, but links again when the file's name changes.
+  nss=$directory/nss-$(cat packaging/nss.c "$("${CC:-cc}" -print-file-name=libc.a)" | cksum | cut -d' ' -f1).o
   "${CC:-cc}" -O2 -c -o "$nss" packaging/nss.c
   build+=(-- -C target-feature=+crt-static -C relocation-model=static -C "link-arg=$nss")
 fi

@@ -1,38 +1,49 @@
 #!/usr/bin/env bash
-# Packages a statically linked binary as a tarball and prints its path.
+# Packages a binary from scripts/static.sh as a tarball and prints its path. Also runs on macOS.
 #
 # Usage: tarball.sh PATH-TO-ANNEAL DIRECTORY
 set -euo pipefail
 umask 022
-cd "$(dirname "$0")/.."
 anneal=$(realpath "$1")
-out=$2
-if ldd "$anneal" 2>/dev/null | grep -q '=>'; then
+mkdir -p "$2"
+out=$(realpath "$2")
+cd "$(dirname "$0")/.."
+if [ "$(uname -s)" = Darwin ]; then
+  system=macos tar_flags=(--uid 0 --gid 0 --no-mac-metadata --no-xattrs)
+elif [[ $(readelf --dynamic "$anneal") == *NEEDED* ]]; then
   echo "tarball: $anneal is dynamically linked; build a static binary with scripts/static.sh" >&2
   exit 1
+else
+  system=linux tar_flags=(--owner=0 --group=0 --sort=name)
 fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-version=$("$anneal" version | cut -d' ' -f2)
-name=anneal-$version-linux-$(uname -m)
+reported=$("$anneal" version)
+version=$(cut -d' ' -f2 <<<"$reported")
+if [[ $reported == *'(client)'* ]]; then product=anneal-client; else product=anneal; fi
+name=$product-$version-$system-$(uname -m)
 root=$work/$name
-mkdir "$root"
 
-STRIP=--strip-unneeded scripts/lay-out.sh "$anneal" "$root"
-sed 's|/usr/bin/anneal|/usr/local/bin/anneal|' packaging/anneal.service >"$root/anneal.service"
-"$root/bin/anneal" config example | sed 's|^#data-dir = .*|data-dir = "/var/lib/anneal/member"|' >"$root/anneal.toml"
-cp LICENSE "$root/LICENSE"
+scripts/notices.sh "$anneal" "$root/share/doc/anneal"
+cp LICENSE "$root/share/doc/anneal/"
+STRIP=all scripts/lay-out.sh "$anneal" "$root"
 cat >"$root/README" <<END
-Anneal $version. The binary is self-contained and runs from any directory: bin/anneal --help
+$reported. The binary is self-contained and runs from any directory: bin/anneal --help
+The licences are in share/doc/anneal.
 
 To install Anneal system-wide, run as root:
 
-  cp -r bin share /usr/local/
+  cp -R bin share /usr/local/
+END
+if [ $product = anneal ]; then
+  sed 's|/usr/bin/anneal|/usr/local/bin/anneal|' packaging/anneal.service >"$root/anneal.service"
+  "$anneal" config example | sed 's|^#data-dir = .*|data-dir = "/var/lib/anneal/member"|' >"$root/anneal.toml"
+  cat >>"$root/README" <<END
   install -D -m 644 anneal.toml /etc/anneal/anneal.toml
   install -m 644 anneal.service /etc/systemd/system/
   systemctl enable --now anneal
 END
+fi
 
-mkdir -p "$out"
-tar -C "$work" --owner=0 --group=0 --numeric-owner --sort=name -czf "$out/$name.tar.gz" "$name"
+tar -czf "$out/$name.tar.gz" --numeric-owner "${tar_flags[@]}" -C "$work" "$name"
 echo "$out/$name.tar.gz"

@@ -6,11 +6,11 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 requirements=python/requirements/$1.txt
-venv=$(realpath -ms "${CARGO_TARGET_DIR:-target}/python-$1")
-mkdir -p "$(dirname "$venv")"
-# Concurrent tests share the environment; the first one creates it.
+mkdir -p "${CARGO_TARGET_DIR:-target}"
+venv=$(cd "${CARGO_TARGET_DIR:-target}" && pwd)/python-$1
+# Concurrent tests share the environment; the first one creates it. macOS has no flock, and no tests.
 exec 9>"$venv.lock"
-flock 9
+[ "$(uname -s)" = Darwin ] || flock 9
 if [ ! -x "$venv/bin/python" ] || ! cmp -s "$requirements" "$venv/ready"; then
   python3 -c 'import ensurepip' 2>/dev/null || scripts/setup.sh python3-venv
   echo "Installing $requirements in $venv." >&2

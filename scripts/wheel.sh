@@ -11,23 +11,27 @@ cd "$(dirname "$0")/.."
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' python/pyproject.toml)
 found=$("$anneal" version | cut -d' ' -f2)
 [ "$found" = "$version" ] || fail "$anneal has version $found, but the Python package has version $version"
-python=$(scripts/venv.sh wheel)
+python=$(scripts/venv.sh packaging)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
 # Build from a copy, because setuptools writes into the source directory.
 mkdir "$work/source"
 cp -r python/pyproject.toml python/src LICENSE "$work/source"
+scripts/notices.sh "$anneal" "$work/source"
+sed -i '/^license = /a license-files = ["LICENSE", "THIRD-PARTY-NOTICES.txt"]' "$work/source/pyproject.toml"
 "$python" -m pip wheel --quiet --no-index --no-deps --no-build-isolation --wheel-dir "$work/pure" "$work/source" >&2
 "$python" -m wheel unpack --dest "$work" "$work"/pure/*.whl >/dev/null
-root=$work/anneal-$version
+release=anneal_iac-$version
+root=$work/$release
 
-install -D -m 755 packaging/launcher.py "$root/anneal-$version.data/scripts/anneal"
+install -D -m 644 "$work/source/sbom.cdx.json" "$root/$release.dist-info/sboms/anneal.cdx.json"
+install -D -m 755 packaging/launcher.py "$root/$release.data/scripts/anneal"
 mkdir "$root/anneal/bin"
 strip --strip-unneeded -o "$root/anneal/bin/anneal" "$anneal"
 
 set_platforms() {
-  local metadata=$root/anneal-$version.dist-info/WHEEL
+  local metadata=$root/$release.dist-info/WHEEL
   sed -i '/^Tag:/d; /^$/d; s/^Root-Is-Purelib:.*/Root-Is-Purelib: false/' "$metadata"
   printf 'Tag: py3-none-%s\n' "$@" >>"$metadata"
 }

@@ -1,6 +1,6 @@
-# Tests the Debian package's lifecycle: install, start, upgrade, remove and purge.
+# Tests the Debian package's lifecycle: install, tutorial, start, upgrade, remove and purge.
 set -euo pipefail
-package=$1
+package=$(echo "$1"/*.deb)
 unit=/usr/lib/systemd/system/anneal.service
 cd /root
 export ANNEAL_ENDPOINTS=127.0.0.1:7400
@@ -25,6 +25,9 @@ start() {
 stop() { kill "$member"; wait "$member"; }
 
 dpkg -i "$package"
+grep -q '^RocksDB ' /usr/share/doc/anneal/THIRD-PARTY-NOTICES.txt
+grep -q '"RocksDB"' /usr/share/doc/anneal/sbom.cdx.json
+bash "$1/tutorial.sh"
 anneal config check
 start
 anneal stack create greeting -f greeting.yaml --wait

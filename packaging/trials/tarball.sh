@@ -1,8 +1,14 @@
-# Runs the tarball's binary in an empty chroot, to check that it has no runtime dependencies.
+# Runs the tutorial with the tarball's binary. Then runs a member in an empty chroot, to check that
+# the binary has no runtime dependencies.
 set -euo pipefail
 chroot=$(command -v chroot)
 mkdir -p /tmp/empty/{proc,dev,tmp}
-tar -C /tmp/empty --strip-components=1 -xzf "$1"
+tar -C /tmp/empty --strip-components=1 -xzf "$1"/anneal-[0-9]*-"$(uname -m)".tar.gz
+cp -R /tmp/empty/{bin,share} /usr/local/
+grep -q '^glibc .*: LGPL' /usr/local/share/doc/anneal/THIRD-PARTY-NOTICES.txt
+grep -q '"glibc"' /usr/local/share/doc/anneal/sbom.cdx.json
+bash "$1/tutorial.sh"
+
 mount -t proc proc /tmp/empty/proc
 mount --rbind /dev /tmp/empty/dev
 cat >/tmp/empty/greeting.yaml <<END

@@ -17,7 +17,7 @@ mount -t proc proc "$root/proc"
 mount --rbind /dev "$root/dev"
 mount -t tmpfs run "$root/run"
 mount -t tmpfs tmp "$root/tmp"
-cp "$file" "$root/tmp/"
+cp -r "$file" "$root/tmp/"
 cp "$script" "$root/tmp/trial"
 ip link set lo up
 
