@@ -4,6 +4,7 @@ Independent steps run in parallel. A flow resumes after any process crashes, and
 that rolls it back when the flow fails.
 """
 
+from . import _installation
 from ._calls import Result
 from ._cluster import Cluster, connect
 from ._context import Context
@@ -50,3 +51,5 @@ __all__ = [
     "wait_for_signal",
     "worker",
 ]
+
+_installation.warn_about_conflict()

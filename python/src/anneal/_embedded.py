@@ -32,21 +32,10 @@ def find_binary() -> str:
         if executable := shutil.which(override):
             return executable
         raise ClusterError(f"executable {override} not found (set by ANNEAL_BINARY)")
-    for candidate in (*_bundled_binaries(), "anneal"):
+    for candidate in (str(Path(__file__).parent / "bin" / "anneal"), "anneal"):
         if executable := shutil.which(candidate):
             return executable
     raise ClusterError("`anneal` not found in PATH: install it, or set ANNEAL_ENDPOINTS to use an existing cluster")
-
-
-def _bundled_binaries() -> Iterator[str]:
-    from importlib import metadata  # noqa: PLC0415 - slow to import, and rarely needed
-
-    package = Path(__file__).parent
-    yield str(package / "bin" / "anneal")
-    for distribution in metadata.distributions(name="anneal", path=[str(package.parent)]):
-        # `pip install --target` moves scripts here without updating the record of installed files.
-        yield str(package.parent / "bin" / "anneal")
-        yield from (os.path.normpath(file.locate()) for file in distribution.files or () if file.name == "anneal")
 
 
 def state_directory(name: str) -> Path:
