@@ -28,7 +28,7 @@ maintainer=${MAINTAINER:-$(git log -1 --format='%an <%ae>' 2>/dev/null || echo '
 install -D -m 644 packaging/debian/copyright "$doc/copyright"
 install -D -m 644 packaging/debian/lintian-overrides "$root/usr/share/lintian/overrides/anneal"
 date=$(git log -1 --format=%cD 2>/dev/null || date -R)
-printf 'anneal (%s) unstable; urgency=medium\n\n  * Built from the repository; see `git log` for changes.\n\n -- %s  %s\n' \
+printf 'anneal (%s) unstable; urgency=medium\n\n  * Built from the repository; see CHANGELOG.md for changes.\n\n -- %s  %s\n' \
   "$version" "$maintainer" "$date" | gzip --best --no-name >"$doc/changelog.Debian.gz"
 
 # Lists the packages that provide the binary's shared libraries. The installed versions become the

@@ -20,7 +20,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 reported=$("$anneal" version)
 version=$(cut -d' ' -f2 <<<"$reported")
-if [[ $reported == *'(client)'* ]]; then product=anneal-client; else product=anneal; fi
+if [[ $reported == *'(client)'* ]]; then product="anneal-client"; else product=anneal; fi
 name=$product-$version-$system-$(uname -m)
 root=$work/$name
 

@@ -14,7 +14,7 @@ END
 start() {
   local command
   command=$(sed -n 's/^ExecStart=//p' "$unit")
-  # shellcheck disable=SC2046 # word splitting is intended
+  # shellcheck disable=SC2046,SC2086 # word splitting is intended
   env $(sed -n 's/^Environment=//p' "$unit") ${command% \$ANNEAL_FLAGS} &
   member=$!
   until anneal cluster status >/dev/null 2>&1; do

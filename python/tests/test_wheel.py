@@ -64,9 +64,19 @@ def test_installing_the_wheel_is_all_the_setup(sandbox: Sandbox, monkeypatch: py
     assert sandbox.run("answer.py", executable=python).stdout.startswith(f"42 {venv}/")
     assert sandbox.run("version", executable=venv / "bin/anneal").stdout.startswith(f"anneal {VERSION}")
     assert list(venv.glob("lib/*/site-packages/anneal/py.typed"))
+    (metadata,) = venv.glob(f"lib/*/site-packages/anneal_iac-{VERSION}.dist-info")
+    notices = (metadata / "licenses/THIRD-PARTY-NOTICES.txt").read_text()
+    assert "\nRocksDB " in notices
+    # Only the tests use this crate, through a feature of a crate that the binary also uses.
+    assert "\naws-lc-sys " not in notices
+    assert '"RocksDB"' in (metadata / "sboms/anneal.cdx.json").read_text()
 
     subprocess.run([*install, "pytest"], check=True)
     assert "1 passed" in sandbox.run("answer.py", executable=venv / "bin/pytest").stdout
+
+    assert not sandbox.run("-c", "import anneal", executable=python).stderr
+    (metadata.parent / "anneal-0.2.0.dist-info").mkdir()
+    assert "pip uninstall anneal anneal-iac" in sandbox.run("-c", "import anneal", executable=python).stderr
 
 
 def test_static_binary_is_tagged_for_glibc_and_musl(tmp_path: Path) -> None:
@@ -86,3 +96,19 @@ def test_binary_that_needs_a_nonstandard_library_is_rejected(tmp_path: Path) -> 
 def test_binary_of_another_version_is_rejected(tmp_path: Path) -> None:
     assert "has version 0.0.1" in make_wheel(fake_binary(tmp_path, version="0.0.1"), tmp_path).stderr
     assert not list(tmp_path.glob("*.whl"))
+
+
+@pytest.mark.parametrize(
+    ("version", "tag", "error"),
+    [
+        (VERSION, "v0.0.1", "the tag is v0.0.1"),
+        ("0.0.1", "", f'this release needs "anneal {VERSION}"'),
+        # The fake accepts every command, including `failpoints`.
+        (VERSION, "", "has failpoints"),
+    ],
+)
+def test_release_rejects_wrong_input(tmp_path: Path, version: str, tag: str, error: str) -> None:
+    binary = fake_binary(tmp_path, version=version)
+    command = ["make", "release", f"STATIC={binary}", f"CLIENT={binary}", f"RELEASE_TAG={tag}", f"PACKAGES={tmp_path}"]
+    assert error in subprocess.run(command, cwd=REPOSITORY, capture_output=True, text=True).stderr
+    assert not (tmp_path / "release").exists()
