@@ -45,7 +45,7 @@ COST_release = A release build takes about 20 minutes on two cores.
 # To start quickly, the demo uses an unoptimized build without optional features, unless a release
 # binary already exists.
 DEMO = $(if $(wildcard $(CARGO_TARGET_DIR)/release/anneal),release,demo)
-DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features)
+DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features --features server)
 
 .PHONY: $(shell sed -nE 's,^([a-z][a-z/-]*):.*,\1,p' $(MAKEFILE_LIST))
 
@@ -63,6 +63,25 @@ build: setup ## Build the release binary and print its path
 	$(call first-build,release)
 	@$(BUILD) --release --locked -p anneal --bin anneal
 	@echo "$(CARGO_TARGET_DIR)/release/anneal"
+
+# The client's own target directory keeps `release/anneal` intact, while the build directory, which
+# holds the compiled dependencies, is shared.
+CLIENT_DIR = $(CARGO_TARGET_DIR)/client
+BUILD_CLIENT = CARGO_BUILD_BUILD_DIR="$(CARGO_TARGET_DIR)" $(BUILD) --target-dir "$(CLIENT_DIR)" --locked \
+	-p anneal --bin anneal --no-default-features --features anneal/client
+
+client: ## Build a release binary that only talks to a cluster, and print its path
+	@scripts/setup.sh --client
+	@$(BUILD_CLIENT) --release
+	@echo "$(CLIENT_DIR)/release/anneal"
+
+client-test: debug-binary ## Run the remote CLI tests with the client, against members of the full build
+	@$(BUILD_CLIENT) -p anneal-test-features --features anneal-test-features/failpoints
+	@CARGO="$(CARGO)" scripts/test-client.sh "$(CLIENT_DIR)/debug/anneal"
+
+client-check: ## Check with Clippy that the client compiles for macOS (needs micromamba)
+	@scripts/setup.sh --client
+	@CARGO="$(CARGO)" scripts/check-macos.sh "$(CARGO_TARGET_DIR)/macos"
 
 install: build ## Install `anneal`, man pages and completions under PREFIX (default: /usr/local for root, otherwise ~/.local)
 	@scripts/install.sh "$(CARGO_TARGET_DIR)/release/anneal" "$(PREFIX)"

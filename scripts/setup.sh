@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks for the programs that the build needs. Arguments name extra Debian packages for tests or
 # checks. Where apt is available, installs what is missing, which needs root or sudo. Elsewhere,
-# lists what is missing.
+# lists what is missing. With the single argument --client, checks only what the client needs.
 set -euo pipefail
 
 has() {
@@ -56,6 +56,7 @@ report_missing() {
 
 has "${CARGO:-cargo}" || { echo "setup: cargo was not found; install Rust 1.95 or newer first" >&2; exit 1; }
 has cc || { echo "setup: no C compiler was found; install gcc first" >&2; exit 1; }
+[ "$*" != --client ] || exit 0
 
 find_missing g++ libclang-dev "$@"
 if [ ${#missing[@]} -gt 0 ]; then

@@ -1,11 +1,12 @@
-//! Links debug builds at a fixed address.
+//! Links debug builds for Linux at a fixed address.
 //!
 //! An unoptimized position-independent binary has half a million relocations. Applying them takes
 //! most of the startup time, and the tests start the binary thousands of times.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    if std::env::var("PROFILE").is_ok_and(|profile| profile == "debug") {
+    let is = |variable, expected| std::env::var(variable).is_ok_and(|value| value == expected);
+    if is("PROFILE", "debug") && is("CARGO_CFG_TARGET_OS", "linux") {
         println!("cargo::rustc-link-arg-bins=-no-pie");
     }
 }

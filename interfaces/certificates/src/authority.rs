@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anneal_output::exit::{Failure, Outcome};
-use anneal_store::network::certificate::Identity;
+use anneal_x509::Identity;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData as _, SerialNumber, date_time_ymd,

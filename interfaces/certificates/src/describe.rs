@@ -3,7 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use anneal_output::text;
-use anneal_store::network::certificate::Identity;
+use anneal_x509::Identity;
 
 use crate::subject::{MEMBER_URI, ROLES};
 

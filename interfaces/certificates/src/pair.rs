@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anneal_atomic_file::{AtomicFile, Durability, Options};
 use anneal_output::exit::{Failure, Outcome};
-use anneal_store::network::certificate::Identity;
+use anneal_x509::Identity;
 
 /// Owner-only permissions, because read access to a private key is enough to impersonate its
 /// subject.

@@ -138,7 +138,7 @@ impl CliContext {
     }
 
     fn may_use_default_member(&self) -> bool {
-        self.compatible.is_none() && state_directory().is_none()
+        cfg!(feature = "server") && self.compatible.is_none() && state_directory().is_none()
     }
 
     /// Connects to the configured endpoints. Without endpoints, falls back to the embedded cluster

@@ -4,54 +4,28 @@
 //! The member runs only for the duration of one command, and other commands can connect to the
 //! member meanwhile. This module does not depend on any individual command.
 
+#[cfg(feature = "server")]
+mod member;
+#[cfg(not(feature = "server"))]
+mod no_server;
+
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Duration;
 
-use anneal_node::dispatch::StackGate;
-use anneal_node::member::{Config, Member, MemberError};
-use anneal_node::replica::{Replica, ReplicaConfig};
-use anneal_node::storage::directory::DirectoryError;
-use anneal_node::telemetry::alarms::STATE_LOCK_LEFT;
-use anneal_tfconfig::identity::{state_directory, state_directory_problem};
+use anneal_tfconfig::identity::state_directory;
 
+#[cfg(feature = "server")]
+pub(crate) use self::member::Embedded;
+#[cfg(not(feature = "server"))]
+pub(crate) use self::no_server::Embedded;
 use crate::cli::WaitMode;
-use crate::duration::FOREVER;
-use crate::exit::{FAILURE, Failure, GAVE_UP, Outcome};
-use crate::interrupt::Interrupts;
-use crate::limits::TemplateLimits;
-use crate::{encryption_key, member_error, output, providers};
 
 /// State directory, relative to the working directory.
 const DIRECTORY: &str = ".anneal";
 /// State directory within `ANNEAL_STATE_DIR`. A member needs a directory of its own, whose
 /// permissions it restricts.
 const SHARED_DIRECTORY: &str = "anneal-state";
-/// Pause between attempts to open `ANNEAL_STATE_DIR` while another command uses that directory.
-const BUSY_PAUSE: Duration = Duration::from_millis(100);
-/// Number of such attempts after which the command says why it waits.
-const ATTEMPTS_BEFORE_NOTE: u64 = 30;
-/// File in the state directory that holds the running member's address.
-const ADDRESS_FILE: &str = "address";
-/// Marker file in the state directory, created by a long-running command such as `anneal ui`. The
-/// file tells other commands that they may use that process's member to execute their changes.
-const SHARED_FILE: &str = "shared";
 /// File whose presence marks an initialized data directory.
 const VERSION_FILE: &str = "VERSION";
-/// Keeps the directory out of version control: its state contains secrets.
-const GITIGNORE: (&str, &str) = (
-    ".gitignore",
-    "# Anneal's local state, which contains secrets.\n*\n",
-);
-/// Raft heartbeat interval. The member has no peers, so short timeouts are safe and keep startup
-/// fast.
-const HEARTBEAT: Duration = Duration::from_millis(50);
-/// Minimum and maximum election timeout. See [`HEARTBEAT`].
-const ELECTION: (Duration, Duration) = (Duration::from_millis(100), Duration::from_millis(200));
-
-/// How long a command waits for the embedded member to enable the newest features (raise its
-/// feature level). This step is needed if an older release created the local state.
-const LEVEL_UPGRADE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Controls whether, and when, the embedded member may read and change real objects. The embedded
 /// member is the cluster member that runs inside the CLI process to serve local state.
@@ -96,306 +70,14 @@ impl Purpose {
     }
 }
 
-/// A handle to a running embedded member.
-pub(crate) struct Embedded {
-    address: String,
-    /// `None` if another process runs the member.
-    member: Option<Member>,
-    /// Whether another process runs the member and has [shared](Embedded::share) it.
-    is_shared: bool,
-}
-
 impl Embedded {
     /// Returns the state directory.
     pub(crate) fn directory() -> PathBuf {
         state_directory().map_or_else(|| DIRECTORY.into(), |path| path.join(SHARED_DIRECTORY))
     }
 
-    /// Returns `true` if `ANNEAL_STATE_DIR`, or else the working directory, has local state.
-    pub(crate) fn exists() -> bool {
-        Self::directory().join(VERSION_FILE).exists()
-    }
-
     /// Returns `true` if `directory` has local state.
     pub(crate) fn exists_in(directory: &Path) -> bool {
         directory.join(DIRECTORY).join(VERSION_FILE).exists()
-    }
-
-    /// Opens the embedded cluster, or returns `None` if no local state exists.
-    pub(crate) async fn open_existing(
-        purpose: Purpose,
-        templates: TemplateLimits,
-    ) -> Outcome<Option<Self>> {
-        if Self::exists() {
-            Self::open_or_create(purpose, templates).await.map(Some)
-        } else {
-            Ok(None)
-        }
-    }
-
-    /// Opens the embedded cluster, creating the state directory if necessary.
-    ///
-    /// If another command is already running the member, connects to that member. Most commands may
-    /// exit at any moment, which would interrupt running actions. If `purpose` involves running
-    /// actions, this function therefore fails unless the other command is long-running and has
-    /// [shared](Self::share) its member.
-    ///
-    /// With `ANNEAL_STATE_DIR`, waits for the other command instead, because tools run the commands
-    /// of many configurations at once.
-    pub(crate) async fn open_or_create(
-        purpose: Purpose,
-        templates: TemplateLimits,
-    ) -> Outcome<Self> {
-        if let Some(problem) = state_directory_problem() {
-            return Err(Failure::new(problem));
-        }
-        let mut attempts = 0;
-        let error = loop {
-            match start(purpose, templates).await {
-                Ok(embedded) => return Ok(embedded),
-                Err(error @ MemberError::Directory(DirectoryError::InUse { .. }))
-                    if state_directory().is_some() && !shared_file().exists() =>
-                {
-                    attempts += 1;
-                    if attempts == ATTEMPTS_BEFORE_NOTE {
-                        output::note(&format!("note: waiting for another command: {error}"));
-                    }
-                    tokio::time::sleep(BUSY_PAUSE).await;
-                }
-                Err(error) => break error,
-            }
-        };
-        let is_shared = shared_file().exists();
-        match (&error, read_address_file()) {
-            (MemberError::Directory(DirectoryError::InUse { .. }), Some(address))
-                if is_shared || !purpose.executes_actions() =>
-            {
-                Ok(Self {
-                    address,
-                    member: None,
-                    is_shared,
-                })
-            }
-            _ => Err(failure(error)),
-        }
-    }
-
-    /// Lets other commands execute their changes on this process's member. Call this only from
-    /// commands that run until the user stops them, such as `anneal ui`.
-    pub(crate) fn share(&self) {
-        if self.is_owned() {
-            // A failed write is safe to ignore. Other commands then fail with a message that the
-            // state directory is in use, instead of sharing this member.
-            let _ = std::fs::write(shared_file(), "");
-        }
-    }
-
-    /// Returns `true` if this process runs the member.
-    pub(crate) fn is_owned(&self) -> bool {
-        self.member.is_some()
-    }
-
-    /// Returns `true` if this command is connected to a member that another process has shared. A
-    /// shared member executes changes for other commands. Only long-running commands such as
-    /// `anneal ui` share their member.
-    pub(crate) fn is_shared(&self) -> bool {
-        self.is_shared
-    }
-
-    /// Returns the member's listen address as `HOST:PORT`.
-    pub(crate) fn address(&self) -> &str {
-        &self.address
-    }
-
-    /// Lets the embedded member work on the stacks that requests change or resume. Until this call,
-    /// the member accepts requests, but runs no actions.
-    pub(crate) fn start_executing(&self) {
-        let config = self.member.as_ref().map(|it| &it.context().config);
-        if let Some(after) = config.and_then(|config| config.assigns_after.as_ref()) {
-            // `set` fails if execution has already started. Ignore that error, because `anneal up`
-            // calls this method twice.
-            let _ = after.set(());
-        }
-    }
-
-    /// Waits for the member's running actions to finish, then shuts the member down. Ctrl-C or
-    /// SIGTERM during the wait exits the process immediately.
-    pub(crate) async fn close(self) {
-        let Some(member) = self.member else {
-            return;
-        };
-        // Ignore errors. A leftover address file only causes a refused connection, and the next
-        // start overwrites the file.
-        let _ = std::fs::remove_file(address_file());
-        let _ = std::fs::remove_file(shared_file());
-        if is_busy(&member) {
-            output::note("waiting for running actions to finish; press Ctrl-C to exit immediately");
-            if member.replica().read(|machine| {
-                (machine.stacks())
-                    .any(|stack| stack.running > 0 && stack.row.options.publishes_state)
-            }) {
-                output::note("  that would leave the backend locked until the next apply");
-            }
-        }
-        let alarms = member.replica().alarms().clone();
-        let interrupted = async {
-            match Interrupts::listen() {
-                Ok(mut interrupts) => interrupts.next().await,
-                Err(_) => std::future::pending().await,
-            }
-        };
-        tokio::select! {
-            result = member.shutdown() => {
-                if let Err(error) = result {
-                    output::note(&format!("the embedded member failed to shut down cleanly: {error}"));
-                }
-            }
-            () = interrupted => exit_immediately(GAVE_UP),
-        }
-        // Alarms end with the member, and nothing else records such a lock.
-        if let Some(alarm) = (alarms.all().iter()).find(|alarm| alarm.name == STATE_LOCK_LEFT) {
-            output::note(&format!("warning: {}", alarm.text));
-        }
-    }
-}
-
-async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, MemberError> {
-    #[cfg(feature = "jemalloc")]
-    {
-        crate::memory::enable_background_purging();
-        crate::memory::install_thread_meter();
-    }
-    let mut config = Config::new(Embedded::directory());
-    config.listen = Some("127.0.0.1:0".into());
-    config.allows_local_directory = true;
-    config.limits = templates.limits();
-    config.encryption = encryption_key::from_env();
-    config.replica = ReplicaConfig {
-        heartbeat: HEARTBEAT,
-        election_min: ELECTION.0,
-        election_max: ELECTION.1,
-        ..ReplicaConfig::default()
-    };
-    config.assigns_after = Some(Arc::default());
-    config.stack_gate = Some(StackGate::default().with_scans(purpose == Purpose::Serve));
-    match purpose {
-        Purpose::RequestOnly => config.capacity = 0,
-        Purpose::ReadObjects | Purpose::ChangeThenExecute | Purpose::Serve => {
-            // Enable the newest features immediately. A cluster normally delays raising its feature
-            // level, because older releases cannot join afterwards. An embedded cluster has no
-            // older members.
-            config.raise_level_after = Some(Duration::ZERO);
-            // On shutdown, wait for running actions without a time limit. This cluster has no other
-            // member that could resume an interrupted action, such as a migration script.
-            config.drain_timeout = FOREVER;
-        }
-    }
-    let member = Member::start(config, providers::registry()).await;
-    // Write `.gitignore` only after starting the member, because a member refuses to initialize a
-    // non-empty directory.
-    if !matches!(
-        member,
-        Err(MemberError::Directory(DirectoryError::InUse { .. }))
-    ) {
-        write_gitignore();
-    }
-    let member = member?;
-    // The `shared` file tells other commands that they may run their changes on this member. A
-    // killed process may have left the file behind, so remove it.
-    let _ = std::fs::remove_file(shared_file());
-    if purpose != Purpose::RequestOnly {
-        // Shortly after startup, a single-member cluster upgrades itself to the newest feature
-        // level. Wait for the upgrade, because the next request may need the new features. A
-        // cluster with several members skips this upgrade.
-        member
-            .replica()
-            .wait_for_newest_level(LEVEL_UPGRADE_TIMEOUT)
-            .await;
-    }
-    let stopped = member.context().stop.clone().cancelled_owned();
-    tokio::spawn(exit_on_fatal_error(member.replica().clone(), stopped));
-    let address = member.address().to_string();
-    // Ignore write errors. Without the address file, other processes cannot connect, and report
-    // that the state directory is in use.
-    let _ = std::fs::write(address_file(), &address);
-    Ok(Embedded {
-        address,
-        member: Some(member),
-        is_shared: false,
-    })
-}
-
-/// Adds a `.gitignore` to the state directory, unless it already has one.
-fn write_gitignore() {
-    let (name, content) = GITIGNORE;
-    let path = Embedded::directory().join(name);
-    if Embedded::exists()
-        && !path.exists()
-        && let Err(error) = std::fs::write(&path, content)
-    {
-        output::note(&format!(
-            "warning: cannot write {}: {error}. Keep its directory out of version control: it contains secrets",
-            path.display()
-        ));
-    }
-}
-
-/// Returns `true` if the member's engine has running actions.
-fn is_busy(member: &Member) -> bool {
-    let replica = member.replica();
-    let has_running_actions =
-        replica.read(|machine| machine.stacks().any(|stack| stack.running > 0));
-    // A member with zero capacity executes no actions. Any actions that are recorded as running are
-    // then left over from an earlier process.
-    has_running_actions && member.context().config.capacity > 0
-}
-
-/// Exits the process if the replica fails. The command cannot succeed without its member, and would
-/// otherwise hang waiting for a response or for running actions.
-async fn exit_on_fatal_error(replica: Replica, stopped: impl Future<Output = ()>) {
-    let reason = tokio::select! {
-        reason = replica.failed() => reason,
-        // The member is shutting down normally. Return to drop `replica`, because the member cannot
-        // close its files while this handle exists.
-        () = stopped => return,
-    };
-    output::note(&format!(
-        "error: the embedded member stopped after a fatal error: {reason}"
-    ));
-    exit_immediately(FAILURE);
-}
-
-/// Exits without running the storage library's destructors, because its threads may still be
-/// running.
-fn exit_immediately(code: u8) -> ! {
-    signal_hook::low_level::exit(i32::from(code))
-}
-
-fn address_file() -> PathBuf {
-    Embedded::directory().join(ADDRESS_FILE)
-}
-
-fn shared_file() -> PathBuf {
-    Embedded::directory().join(SHARED_FILE)
-}
-
-fn read_address_file() -> Option<String> {
-    let address = std::fs::read_to_string(address_file()).ok()?;
-    let address = address.trim().to_string();
-    (!address.is_empty()).then_some(address)
-}
-
-fn failure(error: MemberError) -> Failure {
-    match (&error, read_address_file()) {
-        (MemberError::Directory(DirectoryError::InUse { .. }), Some(address)) => {
-            Failure::with_hint(
-                error.to_string(),
-                format!(
-                    "wait for the other command to finish, or connect to its member with \
-                 --endpoints {address}"
-                ),
-            )
-        }
-        _ => member_error::failure(error),
     }
 }

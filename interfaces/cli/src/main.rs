@@ -3,6 +3,19 @@
 //!
 //! This crate converts arguments into API requests and responses into text. All decisions about
 //! stacks are taken in other crates.
+//!
+//! Without the feature `server`, the binary is only a client. The modules named `no_server` then
+//! replace the code that runs a member.
+
+#![cfg_attr(
+    not(feature = "server"),
+    allow(dead_code, reason = "the full build reports what neither build uses")
+)]
+
+#[cfg(not(any(feature = "client", feature = "server")))]
+compile_error!(
+    "add `--features server` for a complete binary, or `--features client` for a client"
+);
 
 mod author;
 mod cli;
@@ -11,42 +24,37 @@ mod command;
 mod confirm;
 mod context;
 mod embedded;
-mod encryption_key;
 mod follow;
 mod interrupt;
 mod limits;
-mod member_error;
 #[cfg(feature = "jemalloc")]
 mod memory;
-mod open_files;
-mod providers;
+#[cfg(not(feature = "server"))]
+mod no_server;
 mod run;
 mod sign_on;
 mod size;
 mod submission;
 mod suggestions;
-#[cfg(feature = "openstack")]
-mod tenants;
 mod terraform_arguments;
 mod tls;
 mod token;
-mod traces;
 
 use std::io::Write as _;
 use std::process::ExitCode;
 
 use anneal_output::{self as output, address, duration, exit, log};
+#[cfg(feature = "openstack")]
+use anneal_server::tenants;
+#[cfg(feature = "server")]
+use anneal_server::{encryption_key, member_error, providers, start_process, traces};
+#[cfg(not(feature = "server"))]
+use no_server::{providers, start_process};
 
 fn main() -> ExitCode {
-    open_files::restore();
-    // Providers run this binary again to start helper processes (companions) that outlive the
-    // engine. If this process is such a helper, run the helper instead of the CLI.
-    if let Some(code) = anneal_provider::companion_main().or_else(anneal_terraform::companion_main)
-    {
+    if let Some(code) = start_process() {
         return code;
     }
-    open_files::raise();
-    encryption_key::take();
     let code = run::run(std::env::args_os());
     // Ignore flush errors: the reader may already have closed the pipe.
     let _ = std::io::stdout().flush();

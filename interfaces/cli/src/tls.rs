@@ -34,7 +34,7 @@ impl ClientPem {
 
     /// Builds the client TLS configuration.
     pub(crate) fn into_client_config(self) -> ClientTlsConfig {
-        anneal_provider::choose_tls();
+        anneal_provider_core::choose_tls();
         let tls = ClientTlsConfig::new().ca_certificate(Certificate::from_pem(self.ca));
         match self.identity {
             Some((cert, key)) => tls.identity(Identity::from_pem(cert, key)),

@@ -208,6 +208,11 @@ pub fn note(text: &str) {
     }
 }
 
+/// Like [`note`], for a warning.
+pub fn warn(problem: &str) {
+    note(&format!("warning: {problem}"));
+}
+
 /// Returns `true` if standard output is an interactive terminal.
 pub fn is_interactive() -> bool {
     io::stdout().is_terminal() && std::env::var_os("TERM").is_none_or(|term| term != "dumb")

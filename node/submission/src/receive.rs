@@ -30,8 +30,6 @@ const TEMPLATE_FLAG: &str = "--max-template-bytes";
 /// Size of the buffers that hold an incomplete upload, in bytes. A single growing buffer would be
 /// copied repeatedly.
 const PIECE_BYTES: usize = 1024 * 1024;
-/// Maximum length of a stack name in characters, as in Heat.
-const NAME_LIMIT: usize = 255;
 /// Maximum length of the author (`by`) in characters.
 pub const AUTHOR_LIMIT: usize = 255;
 /// Namespace used when a request specifies none.
@@ -104,8 +102,7 @@ pub fn namespace(given: &str) -> Result<&str, SubmitError> {
     if given.is_empty() {
         return Ok(DEFAULT_NAMESPACE);
     }
-    // Allow a leading digit, because a namespace can be an OpenStack project id.
-    check("namespace", given, |first| first.is_ascii_alphanumeric())?;
+    anneal_request::check_namespace(given).map_err(invalid_name)?;
     Ok(given)
 }
 
@@ -154,27 +151,11 @@ pub fn author(given: &str) -> Result<Option<anneal_statemachine::id::Text>, Subm
 /// Returns an error if the name does not start with a letter, is too long, or contains characters
 /// other than letters, digits, `_`, `.` and `-`.
 pub fn check_name(subject: &str, name: &str) -> Result<(), SubmitError> {
-    check(subject, name, |first| first.is_ascii_alphabetic())
+    anneal_request::check_name(subject, name).map_err(invalid_name)
 }
 
-fn check(subject: &str, name: &str, is_valid_first: fn(char) -> bool) -> Result<(), SubmitError> {
-    let starts_valid = name.chars().next().is_some_and(is_valid_first);
-    let chars_valid = name
-        .chars()
-        .all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-'));
-    if starts_valid && chars_valid && name.len() <= NAME_LIMIT {
-        return Ok(());
-    }
-    let shown: String = name.chars().take(NAME_LIMIT).collect();
-    let first = if is_valid_first('0') {
-        "a letter or digit"
-    } else {
-        "a letter"
-    };
-    Err(SubmitError::Argument(format!(
-        "invalid {subject} `{shown}`: the name must start with {first}, contain only letters, \
-         digits, `_`, `.` or `-`, and have at most {NAME_LIMIT} characters"
-    )))
+fn invalid_name(error: anneal_request::InvalidName) -> SubmitError {
+    SubmitError::Argument(error.to_string())
 }
 
 /// Returns whether the request is a delete or a rollback. Neither comes with a template.

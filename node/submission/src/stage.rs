@@ -3,6 +3,7 @@
 
 use std::{iter::Peekable, vec};
 
+pub use anneal_request::MAX_IMPORT_STATE_BYTES;
 use anneal_statemachine::command::{Blob, Consent, Difference, PlanItem, SetResource, item_cost};
 use anneal_statemachine::id::Text;
 use anneal_store::replica::COMMAND_BYTES;
@@ -22,8 +23,7 @@ const ITEM_OVERHEAD: usize = 160;
 /// Maximum size of content that cannot be split, in bytes. This module underestimates encoded
 /// sizes, so the limit leaves a margin below the maximum command size.
 const MAX_UNSPLITTABLE_BYTES: usize = COMMAND_BYTES - (4 << 20);
-/// Maximum total size of the provider state of all objects that one change imports, in bytes.
-pub const MAX_IMPORT_STATE_BYTES: usize = MAX_UNSPLITTABLE_BYTES;
+const _: () = assert!(MAX_IMPORT_STATE_BYTES == MAX_UNSPLITTABLE_BYTES);
 
 /// A chunk of a large stack change, staged in its own log entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -8,13 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anneal_seal::Seals;
-use rustix::time::{ClockId, clock_gettime};
+use rustix::time::clock_gettime;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::identity::ObjectClaim;
+use crate::os::BOOT_CLOCK;
 
 /// A point in time on `CLOCK_BOOTTIME`, the monotonic clock that keeps running while the machine is
 /// suspended.
@@ -31,7 +32,7 @@ impl BootTime {
 
     /// Returns the current time.
     pub fn now() -> Self {
-        let now = clock_gettime(ClockId::Boottime);
+        let now = clock_gettime(BOOT_CLOCK);
         let (seconds, nanos) = (now.tv_sec.unsigned_abs(), now.tv_nsec.unsigned_abs());
         Self {
             boot_ms: seconds * 1_000 + nanos / 1_000_000,

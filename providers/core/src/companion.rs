@@ -8,6 +8,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::{fs, io};
 
+use crate::os;
+
 /// The executable that providers run to start helper processes: a guard for each command, and a
 /// supervisor for each long-running process.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,7 +23,7 @@ impl Companion {
     /// on disk.
     pub fn this_program() -> Self {
         Self {
-            program: PathBuf::from("/proc/self/exe"),
+            program: os::this_program(),
         }
     }
 }
@@ -43,7 +45,7 @@ const CREDENTIAL_VARIABLES: [&str; 5] = [
 ///
 /// Returns an error if the descriptors cannot be listed.
 fn close_inherited_descriptors(kept: Option<RawFd>) -> io::Result<()> {
-    let entries: io::Result<Vec<_>> = fs::read_dir("/proc/self/fd")?
+    let entries: io::Result<Vec<_>> = fs::read_dir(os::DESCRIPTORS_DIR)?
         .map(|entry| Ok(entry?.file_name()))
         .collect();
     let entries = entries?;

@@ -32,6 +32,7 @@ pub mod internal;
 pub mod log_file;
 pub mod mime;
 pub mod name;
+pub mod os;
 pub mod path;
 pub mod process_id;
 pub mod provider;

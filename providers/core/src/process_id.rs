@@ -5,8 +5,10 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use rustix::process::{Pid, Signal};
 use serde::{Deserialize, Serialize};
+
+use crate::os::{open_process, pidfd_send_signal};
 
 /// The identity of a process on this host, which stays unique even if the pid is reused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,7 +50,7 @@ impl ProcessId {
         // Open a pidfd first, and only then verify the start time with `is_alive`. A pidfd always
         // refers to the same process, so reuse of the pid after the check cannot redirect the
         // signal.
-        let Ok(handle) = pidfd_open(pid, PidfdFlags::empty()) else {
+        let Ok(handle) = open_process(pid) else {
             return false;
         };
         self.is_alive() && pidfd_send_signal(handle, signal).is_ok()

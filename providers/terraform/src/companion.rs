@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use anneal_provider_core::companion::without_descriptors;
 
 use crate::supervisor::{LAUNCH_SUBCOMMAND, START_SUBCOMMAND, SUPERVISE_SUBCOMMAND, start_main};
+use crate::supervisor::{WATCH_SUBCOMMAND, watch_main};
 use crate::supervisor::{launch_main, socket_dir_descriptor, supervisor_main};
 
 /// Runs a hidden subcommand if the process was started with one, and returns its exit code.
@@ -24,6 +25,7 @@ pub fn companion_main() -> Option<ExitCode> {
         START_SUBCOMMAND => Some(without_descriptors(socket_dir_descriptor(), || {
             start_main(rest)
         })),
+        WATCH_SUBCOMMAND => Some(watch_main(rest)),
         _ => None,
     }
 }

@@ -7,7 +7,8 @@ use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::path::{Component, Path, PathBuf};
 
 use anneal_provider_core::Sandbox;
-use rustix::fs::{CWD, Mode, OFlags, PROC_SUPER_MAGIC, ResolveFlags, fstatfs, openat2};
+use anneal_provider_core::os::{PATH_ONLY, Reach, is_in_proc, open_without_magic_links};
+use rustix::fs::{CWD, OFlags};
 use rustix::io::Errno;
 
 /// The subdirectory of the host directory that holds the working directories of stacks.
@@ -78,7 +79,7 @@ impl FileAccess {
         if self.sandbox.allows_host_access() {
             fs::metadata(path)
         } else {
-            self.resolve(path, OFlags::PATH)?.metadata()
+            self.resolve(path, PATH_ONLY)?.metadata()
         }
     }
 
@@ -108,27 +109,19 @@ impl FileAccess {
     }
 
     fn resolve(&self, path: &Path, flags: OFlags) -> io::Result<File> {
-        // Reject links such as `/proc/self/fd/N`. This thread could follow them to the member's
-        // open files even after switching to the namespace's user.
-        let mut resolve = ResolveFlags::NO_MAGICLINKS;
+        let mut reach = Reach::Anywhere;
         let (mut top, mut path) = (None, path.to_owned());
         if self.sandbox.is_confined() {
             let mut tops = self.tops.iter();
             let found = tops.find_map(|top| Some((top, path.strip_prefix(top).ok()?)));
             let (directory, inner) = found.ok_or_else(|| self.outside())?;
             (top, path) = (Some(File::open(directory)?), Path::new(".").join(inner));
-            resolve |= ResolveFlags::BENEATH;
+            reach = Reach::Beneath;
         }
         let start = top.as_ref().map_or(CWD, |it| it.as_fd());
-        let open = || {
-            openat2(
-                start,
-                &path,
-                flags | OFlags::CLOEXEC,
-                Mode::empty(),
-                resolve,
-            )
-        };
+        // Reject links such as `/proc/self/fd/N`. This thread could follow them to the member's
+        // open files even after switching to the namespace's user.
+        let open = || open_without_magic_links(start, &path, flags, reach);
         let opened = self.sandbox.as_user(|| {
             let mut tries = std::iter::repeat_with(open).take(RESOLVE_TRIES);
             tries
@@ -136,7 +129,7 @@ impl FileAccess {
                 .unwrap_or(Err(Errno::AGAIN))
         });
         match opened.map_err(|failure| io::Error::other(failure.message))? {
-            Ok(file) if fstatfs(&file)?.f_type != PROC_SUPER_MAGIC => Ok(file.into()),
+            Ok(file) if !is_in_proc(&file)? => Ok(file.into()),
             Ok(_) => Err(Errno::ACCESS.into()),
             Err(Errno::XDEV) => Err(self.outside()),
             Err(Errno::NOSYS) => Err(io::Error::other("isolation requires Linux 5.6 or later")),

@@ -10,6 +10,7 @@ mod calls;
 mod launch;
 mod layout;
 pub(crate) mod message;
+mod orphan;
 mod output;
 mod plugin;
 mod process;
@@ -21,6 +22,7 @@ mod write_lock;
 pub(crate) use calls::{decode_record, read_record, remove_unneeded};
 pub(crate) use launch::{launch_main, supervisor_main};
 pub(crate) use layout::{SupervisorDir, connect_supervisor};
+pub(crate) use orphan::watch_main;
 pub use plugin::Lifetime;
 pub(crate) use process::{PluginProcess, command, socket_dir_descriptor, start_main};
 pub(crate) use serve::{ACKNOWLEDGE, AWAIT, BLOCKED, END, OUTCOME, START};
@@ -35,3 +37,6 @@ pub(crate) const SUPERVISE_SUBCOMMAND: &str = "keep-provider";
 /// The hidden subcommand that executes a provider plugin. Ensures that the plugin is killed when
 /// the supervisor exits.
 pub(crate) const START_SUBCOMMAND: &str = "start-provider";
+
+/// The hidden subcommand that kills an orphaned plugin, on systems whose kernel cannot.
+pub(crate) const WATCH_SUBCOMMAND: &str = "watch-provider";

@@ -15,6 +15,12 @@ pub fn binary() -> &'static Path {
     BINARY.get_or_init(|| locate("anneal", "anneal"))
 }
 
+/// Returns the client that `make client-test` has built. If there is one, tests use it instead of
+/// [`binary`] for their commands against a cluster.
+pub fn client() -> Option<PathBuf> {
+    std::env::var_os("ANNEAL_TEST_CLIENT").map(PathBuf::from)
+}
+
 /// Returns the path of the test Terraform provider, building it if necessary like [`binary`] does.
 pub fn provider() -> &'static Path {
     static PROVIDER: OnceLock<PathBuf> = OnceLock::new();

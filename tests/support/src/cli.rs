@@ -7,7 +7,7 @@ use std::{
 
 use serde_json::Value;
 
-use crate::{Variables, binary};
+use crate::{Variables, binary, client};
 
 /// Environment variables that would change which cluster the command contacts or how it formats
 /// output.
@@ -76,7 +76,7 @@ impl Anneal {
     /// `dir`.
     pub fn against(endpoints: &str, dir: &Path) -> Self {
         Self {
-            binary: None,
+            binary: client(),
             dir: dir.to_owned(),
             endpoints: Some(endpoints.to_owned()),
             variables: Variables::new(),

@@ -9,7 +9,7 @@ mod ports;
 mod process;
 mod wait;
 
-pub use binaries::{binary, failpoints, provider, write_executable};
+pub use binaries::{binary, client, failpoints, provider, write_executable};
 pub use cli::{Anneal, CommandOutput, isolated_command};
 pub use daemon::Daemon;
 pub use ports::{free_address, free_port};

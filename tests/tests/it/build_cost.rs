@@ -102,7 +102,7 @@ fn demo_build_omits_expensive_dependencies() {
         "--prefix=none",
     ];
     let full = cargo(&tree);
-    let demo = cargo(&[&tree[..], &["--no-default-features"]].concat());
+    let demo = cargo(&[&tree[..], &["--no-default-features", "--features=server"]].concat());
     for name in [
         "anneal-openstack",
         "opentelemetry_sdk",

@@ -1,5 +1,6 @@
 //! `anneal cluster`: membership and cluster-wide administration.
 
+#[cfg(feature = "server")]
 mod backup;
 mod pause;
 mod remove;
@@ -14,6 +15,8 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
+#[cfg(not(feature = "server"))]
+use super::no_server::backup;
 use crate::cli::{OutputFormat, RequestTimeout, WaitArgs, WaitMode};
 use crate::client_error::failure;
 use crate::context::CliContext;

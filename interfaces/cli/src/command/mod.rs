@@ -3,6 +3,7 @@
 pub(crate) mod change;
 pub(crate) mod cluster;
 pub(crate) mod completion;
+#[cfg(feature = "server")]
 pub(crate) mod config;
 pub(crate) mod configuration;
 pub(crate) mod down;
@@ -17,13 +18,17 @@ mod login;
 pub(crate) mod manual;
 mod mistakes;
 mod namespaces;
+#[cfg(not(feature = "server"))]
+mod no_server;
 mod plan;
 mod policy;
 pub(crate) mod provider;
 pub(crate) mod resource;
 mod root;
 mod secret;
+#[cfg(feature = "server")]
 pub(crate) mod serve;
+#[cfg(feature = "server")]
 pub(crate) mod settings;
 pub(crate) mod stack;
 mod stack_name;
@@ -45,6 +50,8 @@ use crate::context::CliContext;
 use crate::exit::Outcome;
 use crate::limits::TemplateLimits;
 
+#[cfg(not(feature = "server"))]
+pub(crate) use no_server::{config, heat, serve, settings};
 pub(crate) use plan::is_configuration_plan;
 pub(crate) use root::Cli;
 pub(crate) use target::Target;
@@ -99,7 +106,7 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Provider(provider::Provider),
     /// Move live stacks from or to OpenStack Heat
-    #[cfg(feature = "openstack")]
+    #[cfg(any(feature = "openstack", not(feature = "server")))]
     #[command(subcommand)]
     Heat(heat::Heat),
     /// Manage the policies of namespaces
@@ -156,7 +163,7 @@ impl Command {
             Self::Cluster(cluster) => cluster.call_timeout(),
             Self::Engine(engine) => engine.call_timeout(),
             Self::Provider(provider) => provider.call_timeout(),
-            #[cfg(feature = "openstack")]
+            #[cfg(any(feature = "openstack", not(feature = "server")))]
             Self::Heat(heat) => heat.call_timeout(),
             Self::Namespace(namespace) => namespace.call_timeout(),
             Self::Secret(secret) => secret.call_timeout(),
@@ -220,7 +227,7 @@ impl Command {
             Self::Cluster(cluster) => cluster.run(ctx).await,
             Self::Engine(engine) => engine.run(ctx).await,
             Self::Provider(provider) => provider.run(ctx).await,
-            #[cfg(feature = "openstack")]
+            #[cfg(any(feature = "openstack", not(feature = "server")))]
             Self::Heat(heat) => heat.run(ctx).await,
             Self::Tls(tls) => tls.run(ctx),
             Self::Namespace(namespace) => namespace.run(ctx).await,

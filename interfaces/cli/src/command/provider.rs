@@ -9,7 +9,7 @@ mod install;
 use std::time::Duration;
 
 use anneal_client::v1;
-use anneal_provider::{is_hosted, nearest};
+use anneal_provider_core::{is_hosted, nearest};
 use clap::{Args, Subcommand};
 use serde_json::Value;
 
@@ -192,7 +192,7 @@ fn parse_schema(found: &v1::ProviderType) -> Outcome<Value> {
 
 async fn types(ctx: &CliContext) -> Outcome<Vec<v1::ProviderType>> {
     if !ctx.has_endpoints() {
-        return Ok(providers::types());
+        return providers::types();
     }
     let session = ctx.open(Purpose::RequestOnly).await?;
     let types = session

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anneal_node::submit::check_name;
+use anneal_request::check_name;
 
 use super::target::DEFAULT_TEMPLATE;
 use crate::exit::{Failure, Outcome};

@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 
 use anneal_client::{Client, StackName};
-use anneal_node::submit::check_name;
+use anneal_request::check_name;
 use anneal_tfconfig::run::{is_configuration, is_module_file};
 
 use super::configuration::{self, Variables, find_stack};

@@ -10,7 +10,7 @@ use anneal_certificates::host::Host;
 use anneal_certificates::pair::{CertificateFiles, IssuedCertificate};
 use anneal_certificates::subject::{self, CA_FILE_STEM, CertificateSubject, ROLES};
 use anneal_certificates::{describe, now, pem};
-use anneal_node::submit;
+use anneal_request::check_namespace;
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, Args, Subcommand, value_parser};
 use serde::Serialize;
@@ -244,7 +244,7 @@ impl Client {
     fn run(self, ctx: &CliContext) -> Outcome {
         let namespaces = self.namespaces.0;
         for namespace in &namespaces {
-            submit::namespace(namespace).map_err(|error| Failure::Usage(error.to_string()))?;
+            check_namespace(namespace).map_err(|error| Failure::Usage(error.to_string()))?;
         }
         let subject = CertificateSubject::client(self.name, &self.role, &namespaces);
         let signed = self.signing.sign(&subject)?;
@@ -416,7 +416,7 @@ fn ensure_same_kind(files: &CertificateFiles, subject: &CertificateSubject) -> O
         return Ok(());
     }
     let found = pem::read_certificates(&files.certificate)?;
-    let is_same = |identity: &anneal_node::access::certificate::Identity| {
+    let is_same = |identity: &anneal_x509::Identity| {
         !identity.is_authority && identity.for_servers == subject.is_member()
     };
     match found

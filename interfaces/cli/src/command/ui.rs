@@ -19,7 +19,11 @@ use crate::interrupt::Interrupts;
 use crate::output::{self, Out};
 
 /// Program that opens a file or URL in the user's default browser.
-pub(super) const OPENER: &str = "xdg-open";
+pub(super) const OPENER: &str = if cfg!(target_os = "macos") {
+    "open"
+} else {
+    "xdg-open"
+};
 /// Time that the browser gets to start and load the temporary file that redirects to the web UI.
 /// The file is deleted afterwards.
 const BROWSER_STARTUP_TIME: Duration = Duration::from_secs(5);
@@ -91,7 +95,8 @@ impl Ui {
 /// the user cannot see.
 pub(super) fn has_display() -> bool {
     let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-    (is_set("DISPLAY") || is_set("WAYLAND_DISPLAY")) && !is_set("SSH_CONNECTION")
+    let is_graphical = cfg!(target_os = "macos") || is_set("DISPLAY") || is_set("WAYLAND_DISPLAY");
+    is_graphical && !is_set("SSH_CONNECTION")
 }
 
 /// Opens `url` in a browser. A failure is not fatal, because the URL has already been printed.

@@ -196,16 +196,26 @@ fn output_matches_golden_file() {
     let cluster = CannedCluster::start();
     let directory = directory();
     let mut text = String::new();
+    let is_client = anneal_test_support::client().is_some();
+    let differs_in_client = |line: &str| line == "version" || line.starts_with("validate ");
     for command_line in COMMAND_LINES {
+        if is_client && differs_in_client(command_line) {
+            continue;
+        }
         for output_format in ["table", "json"] {
             let result = run_command(&cluster, directory.path(), command_line, output_format);
             if output_format == "json" {
                 assert_is_json(command_line, &result);
             }
-            text.push_str(&transcript(&cluster, command_line, output_format, &result));
+            let transcript = transcript(&cluster, command_line, output_format, &result);
+            let is_recorded = || include_str!("../golden/answers.txt").contains(&transcript);
+            assert!(!is_client || is_recorded(), "{transcript}");
+            text.push_str(&transcript);
         }
     }
-    compare_with_golden("answers.txt", &text);
+    if !is_client {
+        compare_with_golden("answers.txt", &text);
+    }
 }
 
 #[test]

@@ -4,7 +4,6 @@
 //! the engine protocol, although all of them share one port and one connection pool.
 
 pub(crate) mod address;
-pub mod certificate;
 mod channels;
 mod client;
 pub mod identify;
@@ -16,6 +15,7 @@ mod tls;
 mod unanswered;
 
 pub use address::{Addressee, advertised_level};
+pub use anneal_x509 as certificate;
 pub use channels::{Channels, Purpose};
 pub use client::PeerNetwork;
 pub use level::{ClusterLevel, UnsupportedLevel};

@@ -6,9 +6,10 @@ use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
-use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
+use rustix::process::{Pid, Signal, getppid};
 
 use crate::call::BootTime;
+use crate::os::set_parent_process_death_signal;
 use crate::sandbox::ProgramLimits;
 
 /// The exit code that shells use for a command that cannot be executed.

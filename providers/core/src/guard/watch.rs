@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use anneal_mask::{SecretSet, StreamMask};
 use rustix::process::{
     Pid, Signal, WaitId, WaitIdOptions, WaitOptions, getpid, kill_process, kill_process_group,
-    set_child_subreaper, waitid, waitpid,
+    waitid, waitpid,
 };
 
 use super::output::Tail;
@@ -25,6 +25,7 @@ use super::{
 use crate::call::BootTime;
 use crate::host_lock::HostLock;
 use crate::log_file::LogWriter;
+use crate::os::set_child_subreaper;
 use crate::sandbox::ProcessSandbox;
 use crate::script::hide_script;
 

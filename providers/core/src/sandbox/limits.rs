@@ -10,10 +10,10 @@ use std::{fs, io, thread};
 use rustix::process::{
     Pid, Resource, Rlimit, getppid, getpriority_process, getrlimit, setpriority_process, setrlimit,
 };
-use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use serde::{Deserialize, Serialize};
 
 use super::cgroup::{self, CgroupVisit};
+use crate::os::{keep_last_cpus, sched_getaffinity, sched_setaffinity};
 
 /// Makes the kernel kill a namespace's program before a member that uses up to half of the host's
 /// memory.
@@ -165,13 +165,4 @@ pub(crate) fn regain_cpus() -> io::Result<()> {
         let _ = setpriority_process(id, priority);
     }
     Ok(())
-}
-
-fn keep_last_cpus(count: usize) -> io::Result<()> {
-    let (allowed, mut kept) = (sched_getaffinity(None)?, CpuSet::new());
-    let cpus = (0..CpuSet::MAX_CPU)
-        .rev()
-        .filter(|cpu| allowed.is_set(*cpu));
-    cpus.take(count).for_each(|cpu| kept.set(cpu));
-    Ok(sched_setaffinity(None, &kept)?)
 }

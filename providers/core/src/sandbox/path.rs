@@ -11,10 +11,11 @@ use std::ops::Deref;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::Path;
 
-use rustix::fs::{CWD, Mode, OFlags, PROC_SUPER_MAGIC, ResolveFlags, fstatfs, openat2};
+use rustix::fs::{CWD, OFlags};
 use rustix::io::Errno;
 
 use super::user::is_switched;
+use crate::os::{PATH_ONLY, Reach, is_in_proc, open_without_magic_links};
 
 /// A path whose parent directory has been resolved and is held open, so that a concurrent change to
 /// a symbolic link cannot redirect the path. The caller must not follow the last component.
@@ -49,7 +50,7 @@ impl<'a> PinnedPath<'a> {
     }
 
     fn within(parent: &Path, name: &Path) -> io::Result<Self> {
-        let parent = open(parent, OFlags::PATH | OFlags::DIRECTORY)?;
+        let parent = open(parent, PATH_ONLY | OFlags::DIRECTORY)?;
         let handle = format!("/proc/self/fd/{}", parent.as_raw_fd());
         Ok(Self {
             path: Path::new(&handle).join(name).into(),
@@ -83,9 +84,8 @@ pub(super) fn open_for_reading(path: &Path) -> io::Result<File> {
 }
 
 fn open(path: &Path, flags: OFlags) -> io::Result<OwnedFd> {
-    let flags = flags | OFlags::CLOEXEC;
-    match openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_MAGICLINKS) {
-        Ok(opened) if fstatfs(&opened)?.f_type != PROC_SUPER_MAGIC => Ok(opened),
+    match open_without_magic_links(CWD, path, flags, Reach::Anywhere) {
+        Ok(opened) if !is_in_proc(&opened)? => Ok(opened),
         Ok(_) | Err(Errno::LOOP) => Err(io::Error::new(
             io::ErrorKind::PermissionDenied,
             "the path leads through /proc or a loop of symbolic links",

@@ -9,12 +9,12 @@ use std::{env, fmt, io};
 
 use rustix::fs::Mode;
 use rustix::process::{setsid, umask};
-use rustix::thread::set_no_new_privs;
 use serde::{Deserialize, Serialize};
 
 use super::cgroup::CgroupVisit;
 use super::limits::{ProcessLimits, ProgramLimits};
 use super::user::UnixUser;
+use crate::os::set_no_new_privs;
 
 /// The value of `PATH` for programs that do not inherit the member's environment.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";

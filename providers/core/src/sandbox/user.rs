@@ -10,8 +10,9 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, lchown};
 use std::path::{Path, PathBuf};
 
 use rustix::process::{Gid, Uid, getegid, geteuid, getgid, getgroups, getuid};
-use rustix::thread::{capabilities, set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 use serde::{Deserialize, Serialize};
+
+use crate::os::{has_capabilities, set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 
 const PASSWD_FILE: &str = "/etc/passwd";
 /// The subdirectory of the host directory that holds a home directory for each uid.
@@ -107,7 +108,7 @@ impl UnixUser {
             groups: Vec::new(),
         };
         credentials.install()?;
-        if !capabilities(None)?.effective.is_empty() {
+        if has_capabilities()? {
             return Err(io::Error::other(
                 "Linux capabilities were not dropped when switching users; start Anneal without \
                  the secure bit `no-setuid-fixup`",

@@ -19,6 +19,7 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
+use anneal_provider_core::os::PATH_ONLY;
 use rustix::fs::{Mode, OFlags, open};
 use tonic::transport::Channel;
 
@@ -90,7 +91,7 @@ pub(super) struct ShortPath {
 
 impl ShortPath {
     pub(super) fn to(dir: &Path, is_inherited: bool) -> io::Result<Self> {
-        let flags = OFlags::PATH | OFlags::DIRECTORY;
+        let flags = PATH_ONLY | OFlags::DIRECTORY;
         let flags = if is_inherited {
             flags
         } else {

@@ -14,7 +14,7 @@ use std::time::Duration;
 use anneal_provider_core::{ProcessLimits, ProgramSandbox};
 use bytes::Bytes;
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
+use rustix::process::Pid;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, ChildStdout};
 use tokio::sync::{Notify, watch};
@@ -25,6 +25,7 @@ use tonic::{Request, Status};
 use tonic_prost::ProstCodec;
 
 use super::message::PluginSpec;
+use super::orphan::die_with;
 use super::output::PluginOutput;
 use super::sandboxed::{self, SOCKET_DIR_VARIABLE};
 use super::start_error::{StartError, StartProblem};
@@ -88,9 +89,7 @@ pub(crate) fn start_main(arguments: &[OsString]) -> ExitCode {
     let supervisor = supervisor
         .to_str()
         .and_then(|pid| Pid::from_raw(pid.parse().ok()?));
-    // Have the kernel kill this process when the supervisor exits. No signal is sent if the
-    // supervisor has exited already, so also verify that the supervisor is still the parent.
-    if set_parent_process_death_signal(Some(Signal::KILL)).is_err() || getppid() != supervisor {
+    if !supervisor.is_some_and(die_with) {
         return ExitCode::FAILURE;
     }
     // The C library would run an executable for another architecture as a shell script, so reject

@@ -11,9 +11,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anneal_provider_core::ProgramSandbox;
+use anneal_provider_core::os::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{Gid, Uid};
-use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 
 /// The variable that names the directory for the plugin's socket.
 pub(super) const SOCKET_DIR_VARIABLE: &str = "PLUGIN_UNIX_SOCKET_DIR";

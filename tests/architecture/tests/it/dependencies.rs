@@ -17,6 +17,8 @@ const RULES: &[Rule] = &[
     ("anneal-collections", &[]),
     ("anneal-memory", &[]),
     ("anneal-mask", &[]),
+    ("anneal-request", &[]),
+    ("anneal-x509", &[]),
     ("anneal-atomic-file", &[]),
     (
         "anneal-plan",
@@ -124,7 +126,7 @@ const RULES: &[Rule] = &[
         ],
     ),
     ("anneal-provider-core", &["anneal-mask", "anneal-seal"]),
-    // Only the two top crates may depend on the built-in providers, so that editing one is cheap.
+    // Only the top crates may depend on the built-in providers, so that editing one is cheap.
     (
         "anneal-provider",
         &[
@@ -266,6 +268,7 @@ const RULES: &[Rule] = &[
             "anneal-seal",
             "anneal-statemachine",
             "anneal-telemetry",
+            "anneal-x509",
         ],
     ),
     (
@@ -299,6 +302,7 @@ const RULES: &[Rule] = &[
             "anneal-policy",
             "anneal-proto",
             "anneal-provider-core",
+            "anneal-request",
             "anneal-resource",
             "anneal-statemachine",
             "anneal-store",
@@ -401,7 +405,20 @@ const RULES: &[Rule] = &[
     ),
     (
         "anneal-certificates",
-        &["anneal-atomic-file", "anneal-output", "anneal-store"],
+        &["anneal-atomic-file", "anneal-output", "anneal-x509"],
+    ),
+    (
+        "anneal-server",
+        &[
+            "anneal-client",
+            "anneal-node",
+            "anneal-openstack",
+            "anneal-output",
+            "anneal-provider",
+            "anneal-provisioner",
+            "anneal-template",
+            "anneal-terraform",
+        ],
     ),
     (
         "anneal",
@@ -417,12 +434,15 @@ const RULES: &[Rule] = &[
             "anneal-openstack",
             "anneal-output",
             "anneal-provider",
-            "anneal-provisioner",
+            "anneal-provider-core",
+            "anneal-request",
+            "anneal-server",
             "anneal-template",
             "anneal-terraform",
             "anneal-tfconfig",
             "anneal-tfstate",
             "anneal-tofu",
+            "anneal-x509",
         ],
     ),
     (

@@ -2,6 +2,7 @@
 
 mod audit;
 mod calls;
+mod client;
 mod cluster;
 mod commands;
 mod converter;
@@ -24,6 +25,7 @@ mod provisioners;
 mod remote_state;
 mod retention;
 mod reuse;
+mod secrets;
 mod showing;
 mod templates;
 mod transient;

@@ -10,6 +10,7 @@ use anneal_node::backup;
 use anneal_node::member::{
     self, Config, KeySource, LISTEN, RebootstrapSummary, RetainedCredentials,
 };
+use anneal_server::{encryption_key, member_error};
 use clap::Args;
 use serde::Serialize;
 
@@ -20,7 +21,6 @@ use crate::command::serve;
 use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
 use crate::output::{self, Out, text};
-use crate::{encryption_key, member_error};
 
 /// Arguments of `anneal cluster backup`.
 #[derive(Debug, Args)]

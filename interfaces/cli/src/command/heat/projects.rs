@@ -139,7 +139,7 @@ impl Target {
 
     /// Opens the project's directory of backups, which is below `directory` or the host directory.
     pub(super) async fn migration(&self, directory: Option<&Path>) -> Outcome<Migration<'_>> {
-        let default = || anneal_provider::default_host_dir().join("moves");
+        let default = || anneal_provider_core::default_host_dir().join("moves");
         let name = (self.project()).replace(|c: char| !c.is_ascii_alphanumeric(), "_");
         let directory = directory.map_or_else(default, Path::to_owned).join(name);
         let migration = Migration::new(&self.project, &self.client, &self.namespace, &directory);

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use anneal_client::v1;
-use anneal_provider::{Hosts, TypeSchema, nearest};
+use anneal_provider_core::{Hosts, TypeSchema, nearest};
 use anneal_terraform::install::Address;
 use serde_json::Value;
 
@@ -64,10 +64,7 @@ impl LocalProvider {
     }
 
     async fn choose(source: &Address, versions: &str) -> Outcome<Self> {
-        let registry = providers::registry();
-        let hosts = registry.hosts().cloned();
-        let hosts =
-            hosts.ok_or_else(|| Failure::new("this build does not support Terraform providers"))?;
+        let hosts = providers::plugin_hosts()?;
         let plugin = hosts.choose(&source.to_string(), versions, None).await;
         let plugin = plugin.map_err(Failure::new)?;
         let names = hosts.names(&plugin).await.map_err(Failure::new)?;

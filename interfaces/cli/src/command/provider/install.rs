@@ -3,7 +3,7 @@
 
 use std::str::FromStr;
 
-use anneal_provider::default_host_dir;
+use anneal_provider_core::default_host_dir;
 use anneal_terraform::install::{
     self, Address, Constraint, Error, Installed, Origin, ProviderSources,
 };
@@ -118,7 +118,7 @@ pub(crate) async fn list(ctx: &CliContext) -> Outcome {
 pub(super) fn places() -> Outcome<ProviderSources> {
     let places = ProviderSources::of_this_host(&default_host_dir()).map_err(install_error)?;
     if let Some(problem) = places.warning() {
-        crate::providers::warn(problem);
+        crate::output::warn(problem);
     }
     Ok(places)
 }

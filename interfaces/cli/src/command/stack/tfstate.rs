@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 
 use anneal_client::{Client, Error, Submission, SubmitOptions, Text, v1};
-use anneal_node::submit::MAX_IMPORT_STATE_BYTES;
+use anneal_request::MAX_IMPORT_STATE_BYTES;
 use anneal_terraform::state_file::StateFile;
 use anneal_tfconfig::run::Invocation;
 use anneal_tfstate::{Conversion, ConversionOptions, GeneratedTemplate};
@@ -50,6 +50,8 @@ struct ImportPreview {
 
 impl TfstateImport<'_> {
     pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
+        // The conversion runs supervised plugins, which a client cannot start.
+        crate::providers::plugin_hosts()?;
         let state = self.state()?;
         self.check_size(&state)?;
         let mut conversion = Conversion::new(&state, &self.options(ctx))
@@ -176,7 +178,7 @@ impl TfstateImport<'_> {
                 is_compatible: false,
             },
             has_provider_environment: self.inputs.environments.iter().any(configures_providers),
-            warn: crate::providers::warn,
+            warn: output::warn,
         }
     }
 

@@ -6,7 +6,7 @@ pub(crate) mod pty;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use anneal_test_support::{Daemon, isolated_command};
+use anneal_test_support::{Daemon, client, isolated_command};
 use tempfile::NamedTempFile;
 
 /// Exit code and captured output of a finished command.
@@ -37,8 +37,13 @@ impl From<Output> for CliOutput {
     }
 }
 
-/// Returns an isolated `Command` for the `anneal` binary.
+/// Returns an isolated `Command` for the `anneal` binary, or for the client in `make client-test`.
 pub(crate) fn command() -> Command {
+    client().map_or_else(server_command, isolated_command)
+}
+
+/// Like [`command`], but never selects the client.
+pub(crate) fn server_command() -> Command {
     isolated_command(env!("CARGO_BIN_EXE_anneal"))
 }
 
@@ -65,7 +70,7 @@ impl Member {
     /// Starts a member in `directory` with the given engine labels.
     pub(crate) fn start(directory: &Path, labels: &[&str]) -> Self {
         let labels = labels.iter().flat_map(|label| ["--label", label]);
-        let mut serve = command();
+        let mut serve = server_command();
         serve.args(["serve", "--data-dir", "data"]).args(labels);
         Self::spawn(serve.current_dir(directory))
     }

@@ -1,14 +1,14 @@
 //! Tests the status output and the recovery hints after the cluster has lost its quorum.
 
 use super::{Project, assert_says};
-use crate::program::{Member, command};
+use crate::program::{Member, server_command};
 
 #[test]
 fn dead_engine_is_unreachable_and_no_new_member_is_advised() {
     let project = Project::in_cluster("");
     let first = &project.member.as_ref().expect("a member").address;
     let join = |name: &str| {
-        let mut serve = command();
+        let mut serve = server_command();
         serve.args(["serve", "--join", first, "--host-id", name, "--data-dir"]);
         Member::spawn(serve.arg(project.path(name)))
     };

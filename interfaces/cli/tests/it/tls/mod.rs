@@ -6,7 +6,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use crate::program::{CliOutput, Member, anneal_in, command};
+use crate::program::{CliOutput, Member, anneal_in, command, server_command};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, date_time_ymd};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -104,7 +104,7 @@ fn suggested_next_commands_work() {
         "{client}"
     );
 
-    let mut serve = command();
+    let mut serve = server_command();
     serve
         .current_dir(dir)
         .args(["serve", "--data-dir", "data"])

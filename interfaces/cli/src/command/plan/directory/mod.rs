@@ -8,12 +8,13 @@ mod guard;
 mod print;
 mod reviewed;
 mod running;
+#[cfg(feature = "server")]
+mod stackless;
 
 use std::path::{self, Path, PathBuf};
 
 use anneal_client::ConfigurationPlan;
 use anneal_client::v1::plan_document::Kind;
-use anneal_node::submit::SubmitError;
 
 pub(super) use self::apply::{apply, apply_saved, refuse_duplicates};
 use self::change::Change;
@@ -22,6 +23,8 @@ pub(super) use self::print::{rejection, write_text};
 pub(super) use self::reviewed::{check_request, check_review};
 use super::{Plan, cluster_id, file};
 use crate::cli::OutputChoice;
+#[cfg(not(feature = "server"))]
+use crate::command::no_server::stackless;
 use crate::context::CliContext;
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
@@ -85,7 +88,7 @@ impl Plan {
             plan_on_member(ctx, &mut change, destination.as_deref()).await?
         } else {
             change.consult_backend(None).await?;
-            let plan = plan_without_stack(ctx, &change)?;
+            let plan = stackless::plan(ctx, &change.request)?;
             if change.request.terraform_state.is_none() && ctx.compatible.is_none() {
                 crate::output::note(NO_STATE_NOTE);
             }
@@ -126,28 +129,6 @@ async fn plan_on_member(
     .await;
     session.close().await;
     outcome
-}
-
-/// Computes the plan for a stack that does not exist yet. Planning runs in this process, so no
-/// member is needed and no local state is written.
-fn plan_without_stack(ctx: &CliContext, change: &Change) -> Outcome<ConfigurationPlan> {
-    let (request, limits) = (&change.request, ctx.template_limits());
-    let state = request.terraform_state.as_ref().map(|it| &it.data[..]);
-    let planned = tokio::task::block_in_place(|| {
-        anneal_node::configuration::preview_without_stack(&request.header, state, &limits)
-    });
-    let planned = planned.map_err(|error| match error {
-        SubmitError::Invalid(it) => print::errors(&it.problems, it.total - it.problems.len()),
-        other => Failure::new(other.to_string()),
-    })?;
-    let mut plan = ConfigurationPlan::default();
-    plan.summary = planned.summary;
-    plan.resources = planned.resources;
-    plan.document = planned.document.into();
-    let mut documents = planned.extra_documents.into_iter();
-    let messages = documents.find(|(kind, _)| *kind == Kind::Messages);
-    crate::output::stream::plan(&messages.unwrap_or_default().1)?;
-    Ok(plan)
 }
 
 /// Converts `path` to an absolute path, so that it stays valid after the command changes its

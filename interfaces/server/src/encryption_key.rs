@@ -28,6 +28,6 @@ pub(crate) fn take() {
 }
 
 /// Returns the key that was set in the environment, if any.
-pub(crate) fn from_env() -> Option<KeySource> {
+pub fn from_env() -> Option<KeySource> {
     ENV_KEY.get().cloned().map(KeySource::Text)
 }

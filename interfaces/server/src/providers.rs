@@ -7,18 +7,20 @@ use std::sync::Arc;
 use anneal_client::v1;
 #[cfg(feature = "openstack")]
 use anneal_openstack::OpenStackProvider;
-use anneal_provider::{Companion, Registry};
+use anneal_output::exit::{Failure, Outcome};
+use anneal_output::warn;
+use anneal_provider::{Companion, Hosts, Registry};
 use anneal_provisioner::BuiltInProvisioners;
 use anneal_terraform::TerraformProviders;
 
 /// Returns a registry of all built-in providers, for a single command. Some providers need helper
 /// processes, which they start by re-executing this binary under an internal name.
-pub(crate) fn registry() -> Registry {
+pub fn registry() -> Registry {
     with_all(TerraformProviders::for_command)
 }
 
 /// Like [`registry`], but a restarted member finds its plugins still running.
-pub(crate) fn for_member() -> Registry {
+pub fn for_member() -> Registry {
     with_all(TerraformProviders::with_warning_handler)
 }
 
@@ -42,15 +44,10 @@ fn built_in(plugins: NewPlugins) -> Registry {
     registry
 }
 
-/// Reports a problem with Terraform's settings on standard error, or in a member's log.
-pub(crate) fn warn(problem: &str) {
-    crate::output::note(&format!("warning: {problem}"));
-}
-
 /// Returns the built-in providers for a member that authenticates users with OpenStack Keystone.
 /// The OpenStack provider can then act on behalf of those users.
 #[cfg(feature = "openstack")]
-pub(crate) fn for_tenants_of(keystone: &anneal_openstack::Keystone) -> Registry {
+pub fn for_tenants_of(keystone: &anneal_openstack::Keystone) -> Registry {
     let registry = built_in(TerraformProviders::with_warning_handler);
     with_openstack(registry, OpenStackProvider::with_keystone(keystone))
 }
@@ -63,18 +60,23 @@ fn with_openstack(mut registry: Registry, provider: OpenStackProvider) -> Regist
     registry
 }
 
-/// Returns the built-in resource types in the format of the cluster API.
-pub(crate) fn types() -> Vec<v1::ProviderType> {
+/// Returns the host of Terraform's plugins, for a single command.
+pub fn plugin_hosts() -> Outcome<Arc<dyn Hosts>> {
+    let hosts = registry().hosts().cloned();
+    hosts.ok_or_else(|| Failure::new("this build does not support Terraform providers"))
+}
+
+/// Returns the built-in resource types in the format of the cluster API. Only the client's
+/// counterpart of this function fails.
+pub fn types() -> Outcome<Vec<v1::ProviderType>> {
     let registry = registry();
-    registry
-        .listed()
-        .map(|schema| v1::ProviderType {
-            provider: provider_of(&schema.name).into(),
-            r#type: schema.name.clone(),
-            description: schema.description.clone(),
-            schema_json: schema.json().to_string(),
-        })
-        .collect()
+    let types = registry.listed().map(|schema| v1::ProviderType {
+        provider: provider_of(&schema.name).into(),
+        r#type: schema.name.clone(),
+        description: schema.description.clone(),
+        schema_json: schema.json().to_string(),
+    });
+    Ok(types.collect())
 }
 
 /// Returns the provider name of a type, which is the part before the last `::`.

@@ -15,7 +15,7 @@ use opentelemetry_sdk::{Resource, trace::SdkTracerProvider};
 use tokio::{runtime::Handle, task::spawn_blocking};
 
 use super::{endpoint, first_env_var, non_empty_env_var};
-use crate::exit::{Failure, Outcome};
+use anneal_output::exit::{Failure, Outcome};
 
 const PROTOCOLS: [&str; 2] = [
     "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL",
@@ -27,14 +27,14 @@ const GRPC_PORT: &str = ":4317";
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Records spans and sends them to the collector.
-pub(crate) struct Traces(SdkTracerProvider);
+pub struct Traces(SdkTracerProvider);
 
 /// Starts recording spans if a collector endpoint is configured.
 ///
 /// # Errors
 ///
 /// Returns an error if the protocol is unsupported or the exporter cannot be created.
-pub(crate) fn start(address: &str) -> Outcome<Option<Traces>> {
+pub fn start(address: &str) -> Outcome<Option<Traces>> {
     let Some(endpoint) = endpoint() else {
         return Ok(None);
     };
@@ -56,7 +56,7 @@ pub(crate) fn start(address: &str) -> Outcome<Option<Traces>> {
 
 impl Traces {
     /// Flushes the remaining spans and shuts down the exporter.
-    pub(crate) async fn shutdown(self) {
+    pub async fn shutdown(self) {
         let sent = spawn_blocking(move || self.0.shutdown_with_timeout(FLUSH_TIMEOUT));
         if let Ok(Err(reason)) = sent.await {
             tracing::warn!("failed to flush traces on shutdown: {reason}");

@@ -1,6 +1,6 @@
 //! Parses the identity fields of an X.509 certificate.
 //!
-//! This module performs no I/O and verifies neither signatures nor validity periods. The TLS layer
+//! This crate performs no I/O and verifies neither signatures nor validity periods. The TLS layer
 //! verifies certificates that are received over a connection.
 
 use std::net::IpAddr;

@@ -23,7 +23,7 @@ const SERVER_ROLE: &str = "heat_stack_user";
 
 /// Identity source for the users of an OpenStack cloud.
 #[derive(Debug)]
-pub(crate) struct KeystoneIdentities(pub(crate) Arc<Keystone>);
+pub struct KeystoneIdentities(pub Arc<Keystone>);
 
 #[async_trait]
 impl Identities for KeystoneIdentities {

@@ -2,14 +2,14 @@
 
 use anneal_node::{member::MemberError, replica::StartError};
 
-use crate::exit::Failure;
+use anneal_output::exit::Failure;
 
 const CORRUPTION_HINT: &str = "if the other members are healthy, start a new member with an empty \
     data directory and --join HOST:PORT, then run `anneal cluster replace` for the old member; if \
     this is the only member, restore a backup with `anneal cluster restore`";
 
 /// Converts the reason for which a running member stopped into a CLI failure.
-pub(crate) fn fatal(reason: &str) -> Failure {
+pub fn fatal(reason: &str) -> Failure {
     let hint = if mentions_corruption(reason) {
         CORRUPTION_HINT
     } else {
@@ -22,7 +22,7 @@ pub(crate) fn fatal(reason: &str) -> Failure {
 }
 
 /// Converts a member's startup error into a CLI failure with a hint.
-pub(crate) fn failure(error: MemberError) -> Failure {
+pub fn failure(error: MemberError) -> Failure {
     use anneal_node::storage::directory::DirectoryError;
     if let MemberError::LeftBehind(reason) = error {
         return Failure::Excluded(reason);

@@ -2,8 +2,8 @@
 //! packages to install if any are missing. Otherwise the build would fail with an obscure panic in
 //! a dependency's build script.
 //!
-//! The check lives in this crate because it has no workspace dependencies, so it is built before
-//! the RocksDB bindings.
+//! The check lives in this crate because it has no dependencies, so it is built before the RocksDB
+//! bindings, and because the client, which needs no C++, does not contain it.
 
 use std::{
     env, fs,

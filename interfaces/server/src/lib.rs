@@ -1,0 +1,29 @@
+//! What the `anneal` binary needs to run a member: the bundled providers, the settings of the
+//! process, Keystone identities and trace export. The client is built without this crate.
+//!
+//! This crate knows nothing about commands or their flags.
+
+pub mod encryption_key;
+pub mod member_error;
+mod open_files;
+pub mod providers;
+#[cfg(feature = "openstack")]
+pub mod tenants;
+pub mod traces;
+
+use std::process::ExitCode;
+
+/// Prepares the process for running a member. Must be the first call in `main`.
+///
+/// Providers run the binary again to start helper processes (companions) that outlive the engine. If
+/// this process is such a helper, runs the helper and returns its exit code.
+pub fn start_process() -> Option<ExitCode> {
+    open_files::restore();
+    if let Some(code) = anneal_provider::companion_main().or_else(anneal_terraform::companion_main)
+    {
+        return Some(code);
+    }
+    open_files::raise();
+    encryption_key::take();
+    None
+}
