@@ -22,7 +22,10 @@ use anneal_api::access::{
 };
 use anneal_proto::v1::ErrorDetail;
 use anneal_statemachine::access::Role;
-use anneal_store::attribution::{self, Attribution};
+use anneal_store::{
+    attribution::{self, Attribution},
+    replica::Roster,
+};
 use anneal_telemetry::{metrics::METRICS, traces::TracedCall};
 use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame, SizeHint};
@@ -37,6 +40,7 @@ use tower::{Layer, Service};
 use super::{
     browser::SignedIn,
     connections::{ConnectionLimitReached, Connections, OpenCall},
+    misdirected,
     sign_on::SignOn,
 };
 
@@ -54,6 +58,7 @@ pub(super) struct AuthLayer {
     pub(super) authenticator: Authenticator,
     /// The member's advertised `HOST:PORT`.
     pub(super) address: Arc<str>,
+    pub(super) roster: Roster,
     /// The external identity service, if configured.
     pub(super) identities: Option<Arc<dyn Identities>>,
     pub(super) sign_on: SignOn,
@@ -117,7 +122,10 @@ impl AuthLayer {
         if request.uri().path() == SIGN_IN && request.extensions().get::<SignedIn>().is_none() {
             request.extensions_mut().insert(Arc::clone(&credentials));
         }
-        if needs != RequiredAccess::Member {
+        if needs == RequiredAccess::Member {
+            let members = || self.roster.addresses();
+            misdirected::close(request, &self.address, members, &self.connections);
+        } else {
             let from = connection.addresses.remote_addr();
             let attribution =
                 Attribution::new(|| caller.name(), caller.is_member, from, request.headers());

@@ -43,6 +43,9 @@ pub struct Config {
     pub signal_url: Option<String>,
     /// Existing members (`HOST:PORT`) to contact when joining a cluster.
     pub join: Vec<String>,
+    /// Advertised addresses (`HOST:PORT`) of the members that form the cluster, including this
+    /// member. All of them must have the same list. An alternative to `join`.
+    pub initial_members: Vec<String>,
     /// Member ids and new addresses (`HOST:PORT`) of members that have moved.
     pub peers: Vec<(u64, String)>,
     /// Whether to remain a learner after joining instead of becoming a voter.
@@ -107,6 +110,7 @@ impl Config {
             advertise: None,
             signal_url: None,
             join: Vec::new(),
+            initial_members: Vec::new(),
             peers: Vec::new(),
             learner: false,
             host_id: None,
@@ -133,6 +137,11 @@ impl Config {
             allows_local_directory: false,
         }
     }
+
+    /// Returns the configured addresses at which the member looks for its cluster.
+    pub(super) fn contacts(&self) -> impl Iterator<Item = &String> {
+        self.join.iter().chain(&self.initial_members)
+    }
 }
 
 /// Validates a configuration without opening the data directory or binding the port.
@@ -147,6 +156,7 @@ pub async fn check(config: &Config) -> Result<(), MemberError> {
     anneal_provider::choose_tls();
     read_tls(config)?;
     check_exposure(config)?;
+    super::formation::check(config)?;
     if let Some(key) = &config.encryption {
         super::encryption::read_keys(key).await?;
     }

@@ -6,6 +6,7 @@ use std::{
     collections::HashMap,
     net::SocketAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 
 use anneal_api::access::caller::CallCredentials;
@@ -140,6 +141,18 @@ impl Connections {
     /// Closes the connection that has been idle longest, if any.
     pub(super) fn evict_idle(&self) {
         self.table().close_longest_idle();
+    }
+
+    /// Closes a connection after `delay`, even if calls are open.
+    pub(super) fn close_after(&self, info: &TcpConnectInfo, delay: Duration) {
+        let table = self.table();
+        let connection = address_pair(info).and_then(|addresses| table.connections.get(&addresses));
+        if let Some(close) = connection.map(|connection| connection.close.clone()) {
+            tokio::spawn(async move {
+                tokio::time::sleep(delay).await;
+                close.cancel();
+            });
+        }
     }
 
     /// Registers the start of a call on a connection.

@@ -19,6 +19,8 @@ pub(super) enum NotReadyReason {
     NoLeader,
     #[error("this member has not caught up with the leader yet")]
     Behind,
+    #[error("this member does not vote yet, or most initial members have not joined")]
+    Forming,
 }
 
 /// Returns why the member is currently not ready, or `None` if the member is ready.
@@ -27,11 +29,30 @@ pub(super) fn not_ready_reason(context: &Context) -> Option<NotReadyReason> {
         Some(NotReadyReason::ShuttingDown)
     } else if !context.replica.has_active_leader() {
         Some(NotReadyReason::NoLeader)
+    } else if is_forming(context) {
+        Some(NotReadyReason::Forming)
     } else if !context.replica.has_caught_up() {
         Some(NotReadyReason::Behind)
     } else {
         None
     }
+}
+
+/// Whether a member with an `--initial-member` list has no vote, or is part of too few voters.
+///
+/// An orchestrator stops a member if the other members are ready, so each ready member must count
+/// towards the quorum. Clients must also stay away from a founder that has the only copy of the
+/// data, because the founder would create a new cluster if it lost that copy.
+fn is_forming(context: &Context) -> bool {
+    let listed = context.config.initial_members.len();
+    if listed == 0 {
+        return false;
+    }
+    let me = context.replica.member_id();
+    let membership = context.replica.membership();
+    let mut configs = membership.get_joint_config().iter();
+    !configs.all(|voters| voters.contains(&me) && 2 * voters.len() > listed)
+        || membership.get_node(&me).is_none()
 }
 
 /// Keeps the reported health status up to date until the member stops.
@@ -43,7 +64,7 @@ pub(super) async fn report(context: Context, reporter: HealthReporter) {
             // Keep the previous status while lagging behind the leader. A member must catch up to
             // become ready, but stays ready if it falls behind later.
             Some(NotReadyReason::Behind) => serving,
-            Some(NotReadyReason::ShuttingDown | NotReadyReason::NoLeader) => false,
+            Some(_) => false,
         };
         if is_ready != serving {
             serving = is_ready;

@@ -14,7 +14,7 @@ use tonic_health::ServingStatus;
 use super::{
     Config, Context, MemberError, accept::accept, admission::AdmissionService,
     auth_layer::AuthLayer, browser::BrowserAuth, connections::Connections, health, port::PortLayer,
-    recheck, reflection, sign_on::SignOn, web,
+    recheck, reflection, sign_on::SignOn, waiting::WaitingMember, web,
 };
 
 /// Interval between HTTP/2 pings on a silent connection. Without pings, a vanished client would
@@ -59,6 +59,31 @@ impl Listener {
         }))
     }
 
+    /// Answers as a member without a cluster, and returns only after a failure. Dropping the future
+    /// closes the accepted connections, but keeps the port bound.
+    pub(super) async fn serve_waiting(&self, member: WaitingMember) -> MemberError {
+        let socket = match self.socket.try_clone().and_then(TcpListener::from_std) {
+            Ok(socket) => socket,
+            Err(source) => {
+                let address = self.address.clone();
+                return MemberError::Listen { address, source };
+            }
+        };
+        let connections = Connections::from_file_limit();
+        let routes = member.router(connections.clone());
+        let close_all = CancellationToken::new();
+        let _closes_on_drop = close_all.clone().drop_guard();
+        let tls = self.tls.clone();
+        let incoming = accept(socket, tls, KEEPALIVE_INTERVAL, connections, close_all);
+        let serving = server()
+            .add_routes(routes.into())
+            .serve_with_incoming(incoming);
+        MemberError::Part(match serving.await {
+            Ok(()) => "the listener stopped unexpectedly".into(),
+            Err(error) => format!("the listener failed: {error}"),
+        })
+    }
+
     /// Serves the peer, health and reflection services together with `routes`.
     ///
     /// The returned task ends after the member has stopped and the last call has finished.
@@ -96,6 +121,7 @@ impl Listener {
             connections: connections.clone(),
             authenticator: Authenticator::new(replica.clone(), self.tls.clone(), policy, verifier),
             address: context.address.as_str().into(),
+            roster: replica.roster().clone(),
             identities: config.identities.clone(),
             sign_on,
         };
@@ -120,8 +146,7 @@ impl Listener {
             connections,
             close_all.clone(),
         );
-        let serving = Server::builder()
-            .accept_http1(true)
+        let serving = server()
             .layer(PortLayer {
                 auth,
                 cluster_id: replica.addressee().cluster_id.clone(),
@@ -129,9 +154,6 @@ impl Listener {
                 browsers,
                 work: Handle::current(),
             })
-            .http2_adaptive_window(Some(true))
-            .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
-            .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
             .add_routes(routes.routes())
             .serve_with_incoming_shutdown(incoming, stop.cancelled_owned());
         let health = control.spawn(health::report(context.clone(), reporter));
@@ -139,6 +161,14 @@ impl Listener {
         let serving = tokio::spawn(supervise_server(context.clone(), control.spawn(serving)));
         Ok((serving, close_all))
     }
+}
+
+fn server() -> Server {
+    Server::builder()
+        .accept_http1(true)
+        .http2_adaptive_window(Some(true))
+        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
+        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
 }
 
 /// Waits for the server task, and fails the member if the server exits unexpectedly.

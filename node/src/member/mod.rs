@@ -15,6 +15,7 @@ mod control;
 mod credentials;
 mod directories;
 mod encryption;
+mod formation;
 mod health;
 mod held;
 mod identity;
@@ -23,6 +24,7 @@ mod key_command;
 mod languages;
 mod listener;
 mod log_recovery;
+mod misdirected;
 mod offload;
 mod parts;
 mod port;
@@ -37,6 +39,7 @@ mod roster_exchange;
 mod scrape;
 mod sign_on;
 mod transport;
+mod waiting;
 mod watch;
 mod web;
 
@@ -77,7 +80,7 @@ pub use rebootstrap::{RebootstrapError, RebootstrapSummary, recover, restore, re
 pub use anneal_runtime::{engine::Part, host::Host};
 pub use anneal_store::network::TlsFiles;
 
-use self::{control::ControlRuntime, listener::Listener};
+use self::{control::ControlRuntime, listener::Listener, waiting::WaitingMember};
 
 /// Time allowed for transferring leadership at shutdown. After this timeout, the remaining members
 /// hold a normal election.
@@ -221,6 +224,39 @@ async fn resume_identity(
     Ok(Some((identity, roster)))
 }
 
+/// Creates and persists the identity of a new data directory. Must run before any log entry is
+/// written.
+async fn initialize(
+    log: &LogStore,
+    config: &Config,
+    address: &str,
+    channels: &Channels,
+    listener: Option<&Listener>,
+) -> Result<Identity, MemberError> {
+    if log.last().is_some() {
+        return Err(MemberError::Nameless);
+    }
+    let identity = if !config.initial_members.is_empty() {
+        let waiting = WaitingMember {
+            address: address.to_owned(),
+            initial_members: config.initial_members.clone(),
+        };
+        let listener = listener.ok_or_else(|| {
+            MemberError::NotLetIn("an initial member needs a listen address".into())
+        })?;
+        tokio::select! {
+            identity = formation::create_or_join(config, address, channels) => identity?,
+            error = listener.serve_waiting(waiting) => return Err(error),
+        }
+    } else if config.join.is_empty() {
+        identity::founder_identity()
+    } else {
+        identity::join(config, address, channels).await?
+    };
+    log.set_identity(&identity)?;
+    Ok(identity)
+}
+
 impl Member {
     /// Starts a member from its data directory.
     ///
@@ -230,6 +266,7 @@ impl Member {
         anneal_provider::choose_tls();
         let tls = config::read_tls(&config)?;
         config::check_exposure(&config)?;
+        formation::check(&config)?;
         let directory = Arc::new(DataDirectory::open(&config.data_dir)?);
         let encryption = Encryption::open(&config).await?;
         let control = ControlRuntime::start()?;
@@ -248,7 +285,8 @@ impl Member {
         let (identity, roster) = match existing {
             Some(existing) => existing,
             None => {
-                let identity = identity::initialize(&log, &config, &address, &channels).await?;
+                let identity = initialize(&log, &config, &address, &channels, bound.as_ref());
+                let identity = Box::pin(identity).await?;
                 let roster = Roster::open(addressee(&identity), log)?;
                 (identity, roster)
             }

@@ -204,7 +204,7 @@ fn reject(request: &Request<Body>, rejection: Status) -> Response<TrackedBody> {
     anneal_heat::error_response(rejection).map(|body| TrackedBody::new(body, None))
 }
 
-fn is_grpc(request: &Request<Body>) -> bool {
+pub(super) fn is_grpc<B>(request: &Request<B>) -> bool {
     let content = request.headers().get(CONTENT_TYPE);
     content.is_some_and(|content| content.as_bytes().starts_with(GRPC_CONTENT_TYPE))
 }

@@ -213,7 +213,7 @@ pub(super) async fn check_with_peers(
 /// Returns the peer addresses from the member's configuration.
 fn configured_addresses(config: &Config) -> impl Iterator<Item = String> {
     let peers = config.peers.iter().map(|(_, address)| address);
-    peers.chain(&config.join).cloned()
+    peers.chain(config.contacts()).cloned()
 }
 
 /// Returns the error message for a member whose cluster was re-bootstrapped without it.
@@ -360,7 +360,7 @@ async fn try_exchange(
     let peers = peers.filter(|(id, _)| *id == member_id);
     let mut addresses = vec![roster.sighting(member_id).address, listed.to_owned()];
     addresses.extend(peers.map(|(_, address)| address.clone()));
-    addresses.extend(context.config.join.iter().cloned());
+    addresses.extend(context.config.contacts().cloned());
     let mut contacted = BTreeSet::from([String::new(), context.address.clone()]);
     for address in addresses {
         if !contacted.insert(address.clone()) {

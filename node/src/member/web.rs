@@ -9,8 +9,10 @@ use axum::{
 
 use super::{Context, health::not_ready_reason, scrape};
 
+/// Path of the check that succeeds while the process works.
+pub(super) const LIVENESS_PATH: &str = "/livez";
 /// Paths that need no authentication, because they reveal no cluster data.
-pub(super) const PUBLIC_PATHS: [&str; 2] = ["/livez", "/readyz"];
+pub(super) const PUBLIC_PATHS: [&str; 2] = [LIVENESS_PATH, "/readyz"];
 /// Path of the metrics endpoint, which requires the viewer role.
 pub(super) const METRICS_PATH: &str = "/metrics";
 
@@ -18,7 +20,7 @@ pub(super) fn router(context: &Context) -> Router {
     let ready = context.clone();
     let metrics_context = context.clone();
     Router::new()
-        .route(PUBLIC_PATHS[0], get(async || "ok\n"))
+        .route(LIVENESS_PATH, get(async || "ok\n"))
         .route(PUBLIC_PATHS[1], get(async move || readiness(&ready)))
         .route(METRICS_PATH, get(async move || metrics(&metrics_context)))
 }
