@@ -108,7 +108,8 @@ impl Client {
                 plan_document::Kind::Record => record.extend_from_slice(&part.data),
                 plan_document::Kind::ShowJson => show_json.extend_from_slice(&part.data),
                 plan_document::Kind::Messages => messages.extend_from_slice(&part.data),
-                plan_document::Kind::Unspecified => {}
+                // A newer member may send a form that this client did not request.
+                _ => {}
             }
         }
         Ok(ConfigurationPlan {

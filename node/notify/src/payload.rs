@@ -36,6 +36,7 @@ fn describe(notification: &StoredNotification) -> (&'static str, &'static str) {
         WebhookEvent::PlanPending => ("plan.pending", "has a plan to review"),
         WebhookEvent::Converged if is_deleted => ("stack.deleted", "was deleted"),
         WebhookEvent::Converged => ("stack.converged", "converged"),
+        _ => ("stack.event", "has a new event"),
     }
 }
 
@@ -82,7 +83,7 @@ fn chat_message(namespace: &str, notification: &StoredNotification) -> String {
         WebhookEvent::Unverified => Some(format!("stack check {stack}")),
         WebhookEvent::Held => Some(format!("stack approve {stack}")),
         WebhookEvent::PlanPending => Some(format!("review show {}", notification.review_id)),
-        WebhookEvent::Converged => None,
+        _ => None,
     };
     let predicate = describe(notification).1;
     let mut text = format!(
@@ -132,6 +133,18 @@ fn code(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// `WebhookEvent` is non-exhaustive, so the compiler does not notice a missing arm.
+    #[test]
+    fn every_event_has_its_own_type() {
+        for event in (0..).map_while(|number| WebhookEvent::try_from(number).ok()) {
+            let notification = StoredNotification {
+                event: event.into(),
+                ..StoredNotification::default()
+            };
+            assert_ne!(describe(&notification).0, "stack.event", "{event:?}");
+        }
+    }
 
     #[test]
     fn chat_message_escapes_markup_in_names() {

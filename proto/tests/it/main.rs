@@ -1,4 +1,5 @@
 //! Integration tests of the protocol definitions.
 
+mod defaults;
 mod python;
 mod released;

@@ -89,12 +89,23 @@ impl Occupant {
 /// A second object with an instance's ownership tag, left by a create request that completed after
 /// the engine had repeated the request.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Duplicate {
     /// The id of the second object.
     pub physical_id: String,
     /// Whether the instance certainly created the object. If not, the engine reports the object but
     /// never deletes it.
     pub is_proven: bool,
+}
+
+impl Duplicate {
+    /// Describes a second object. Set `is_proven` only if the engine may delete the object.
+    pub fn new(physical_id: impl Into<String>, is_proven: bool) -> Self {
+        Self {
+            physical_id: physical_id.into(),
+            is_proven,
+        }
+    }
 }
 
 /// Whether a resource of this cluster manages an object that another resource's delete would

@@ -31,10 +31,8 @@ impl Flow<'_> {
         let service = self.descriptor().collection.service;
         let is_tag_copied = matches!(service, Service::Volume | Service::Image);
         let to_duplicate = |object: &Value| {
-            Ok(Duplicate {
-                physical_id: id(object)?.to_owned(),
-                is_proven: !is_tag_copied || own.is_some_and(|own| is_same_request(own, object)),
-            })
+            let is_proven = !is_tag_copied || own.is_some_and(|own| is_same_request(own, object));
+            Ok(Duplicate::new(id(object)?, is_proven))
         };
         let others = tagged.iter().filter(|object| !is_own(object));
         others.map(to_duplicate).collect()

@@ -251,10 +251,7 @@ async fn repeated_create_is_listed_as_a_duplicate() {
             },
             aim: None,
         };
-        let expected = Duplicate {
-            physical_id: late.physical_id.clone(),
-            is_proven: true,
-        };
+        let expected = Duplicate::new(&late.physical_id, true);
         let duplicates = cloud.provider.duplicates(&ctx, request).await;
         assert_eq!(duplicates, Ok(vec![expected]), "{type_name}");
         cloud.delete(&name, type_name, &late).await;

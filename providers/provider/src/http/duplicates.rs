@@ -99,9 +99,9 @@ impl HttpProvider {
         });
         // Only a tag in the object itself is proof. The server may ignore the filter in the `find`
         // request, or match the filter as a prefix.
-        let duplicates = found.into_iter().map(|candidate| Duplicate {
-            is_proven: can_delete && candidate.of_any_attempt == Some(true),
-            physical_id: candidate.id,
+        let duplicates = found.into_iter().map(|candidate| {
+            let is_proven = can_delete && candidate.of_any_attempt == Some(true);
+            Duplicate::new(candidate.id, is_proven)
         });
         Ok(duplicates.collect())
     }
