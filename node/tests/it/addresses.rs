@@ -2,8 +2,13 @@
 
 use crate::cluster::{config, propose, register, registered, start, until_leading, until_voters};
 use anneal_node::{Config, Member};
+use anneal_store::network::identify::identify;
 use anneal_test_support::{eventually_async, free_address};
 use tempfile::TempDir;
+use tokio::{
+    net::{TcpListener, TcpStream},
+    sync::watch,
+};
 
 /// Starts a cluster of three voters, with the first as leader. Also registers a fake engine, so
 /// that the cluster has some committed data.
@@ -158,4 +163,57 @@ async fn peers_use_the_advertised_address() {
     })
     .await;
     stop(vec![first, second]).await;
+}
+
+/// Acts like a DNS name: each new connection goes to the current `target`, and stays with it.
+async fn forward(name: TcpListener, target: watch::Receiver<String>) {
+    while let Ok((mut caller, _)) = name.accept().await {
+        let target = target.borrow().clone();
+        tokio::spawn(async move {
+            let mut member = TcpStream::connect(target).await?;
+            tokio::io::copy_bidirectional(&mut caller, &mut member).await
+        });
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn name_that_led_to_another_member_is_resolved_again() {
+    let directories = directories();
+    let first = start(config(directories[0].path(), &[])).await;
+    let second = start(config(directories[1].path(), &[first.address()])).await;
+    let name = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut named = config(directories[2].path(), &[first.address()]);
+    named.advertise = Some(name.local_addr().unwrap().to_string());
+    let target = watch::Sender::new(named.listen.clone().unwrap());
+    tokio::spawn(forward(name, target.subscribe()));
+    let third = start(named.clone()).await;
+    until_voters(first.replica(), 3).await;
+    let id = third.replica().member_id();
+    let address = named.advertise.as_deref().unwrap();
+    eventually_async("the second member knows the name", async || {
+        second.replica().roster().sighting(id).address == address
+    })
+    .await;
+
+    let own_port = target.send_replace(second.address().to_owned());
+    third.shutdown().await.unwrap();
+    let answers_as = async |member: &Member| {
+        let member_id = member.replica().member_id();
+        eventually_async("the name leads to the member", async || {
+            let peer = identify(first.replica().channels(), address).await;
+            peer.is_ok_and(|peer| peer.member_id == member_id)
+        })
+        .await;
+    };
+    answers_as(&second).await;
+
+    target.send_replace(own_port);
+    let third = start(named.clone()).await;
+    answers_as(&third).await;
+    propose(&[&first, &second, &third], register(1, "after")).await;
+    eventually_async("the member catches up", async || {
+        registered(third.replica(), 1)
+    })
+    .await;
+    stop(vec![first, second, third]).await;
 }

@@ -14,6 +14,7 @@ mod engine_chains;
 mod engine_converge;
 mod engine_failover;
 mod external_objects;
+mod formation;
 mod golden;
 mod group_members;
 mod heat_groups;

@@ -7,7 +7,7 @@ use tokio::{
 };
 
 /// Sends a request with `headers` and returns the raw response.
-async fn send(address: &str, request: &str, headers: &[&str]) -> String {
+pub(crate) async fn send(address: &str, request: &str, headers: &[&str]) -> String {
     let mut stream = TcpStream::connect(address)
         .await
         .expect("failed to connect");
@@ -25,7 +25,7 @@ async fn send(address: &str, request: &str, headers: &[&str]) -> String {
     response
 }
 
-fn status(response: &str) -> &str {
+pub(crate) fn status(response: &str) -> &str {
     response.split(' ').nth(1).unwrap_or_default()
 }
 
