@@ -128,6 +128,9 @@ debug-binary: setup
 	$(call first-build,debug)
 	@$(BUILD) --locked --all-features -p anneal -p anneal-test-features --bin anneal
 
+chart-test: $(if $(ANNEAL),,debug-binary) ## Test the Helm chart with a real Kubernetes control plane (needs root and micromamba; ONLY=word selects scenarios)
+	@scripts/chart-test.sh "$(or $(ANNEAL),$(DEBUG_BINARY))" $$ONLY
+
 # Runs only the Python package's tests (ONLY=wheel filters by file name).
 test-python: debug-binary
 	@scripts/test-python.sh "$(DEBUG_BINARY)" "$$ONLY"

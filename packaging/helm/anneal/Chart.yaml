@@ -1,0 +1,6 @@
+apiVersion: v2
+name: anneal
+description: A three-member Anneal cluster
+type: application
+version: 0.3.0
+appVersion: 0.3.0

@@ -1,0 +1,37 @@
+# See docs/guides/kubernetes.md. values.schema.json rejects any other key.
+
+# Required. The image that `make container` builds, as pushed to your registry.
+image: ""
+# Names of Secrets with the registry's credentials.
+imagePullSecrets: []
+
+# Required. A Secret with ca.crt, and the members' certificate and key as tls.crt and tls.key.
+tlsSecret: ""
+# A Secret with encryption.key, which encrypts the data on the volumes.
+encryptionKeySecret: ""
+# A Secret whose keys become environment variables, such as AWS_SECRET_ACCESS_KEY.
+credentialsSecret: ""
+
+# Further environment variables. Each flag of `anneal serve` has a variable, such as
+# ANNEAL_SIGNAL_URL.
+env: {}
+
+# The volume of each member. Kubernetes rejects a change after the installation.
+storage:
+  size: 10Gi
+  # Empty selects the default storage class.
+  className: ""
+
+# A member rejects submissions that would exceed its memory limit.
+resources:
+  requests:
+    cpu: 500m
+    memory: 2Gi
+  limits:
+    memory: 2Gi
+
+# Members never share a value of this node label. Use topology.kubernetes.io/zone to survive the
+# loss of a zone, or "" to try the chart on a single node.
+spreadAcross: kubernetes.io/hostname
+nodeSelector: {}
+tolerations: []
