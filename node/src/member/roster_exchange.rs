@@ -360,7 +360,7 @@ async fn try_exchange(
     let peers = peers.filter(|(id, _)| *id == member_id);
     let mut addresses = vec![roster.sighting(member_id).address, listed.to_owned()];
     addresses.extend(peers.map(|(_, address)| address.clone()));
-    addresses.extend(context.config.contacts().cloned());
+    addresses.extend(context.config.join.iter().cloned());
     let mut contacted = BTreeSet::from([String::new(), context.address.clone()]);
     for address in addresses {
         if !contacted.insert(address.clone()) {

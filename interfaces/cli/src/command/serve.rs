@@ -34,11 +34,11 @@ use crate::{encryption_key, log, output, providers, traces};
 /// Arguments of `anneal serve`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "With an empty data directory and no --join, the member bootstraps a single-member \
-     cluster. A data directory that already belongs to a cluster restarts as that member, \
-     regardless of the flags.\n\nSIGTERM starts a graceful shutdown, and a second SIGTERM \
-     exits immediately. SIGHUP reloads the TLS certificates. ANNEAL_LOG sets the filter for \
-     the log on standard error, such as debug or info,anneal_node=debug."
+    after_help = "With an empty data directory and no --join or --initial-member, the member \
+     bootstraps a single-member cluster. A data directory that already belongs to a cluster \
+     restarts as that member, regardless of the flags.\n\nSIGTERM starts a graceful shutdown, \
+     and a second SIGTERM exits immediately. SIGHUP reloads the TLS certificates. ANNEAL_LOG sets \
+     the filter for the log on standard error, such as debug or info,anneal_node=debug."
 )]
 pub(crate) struct Serve {
     #[command(flatten)]
@@ -65,6 +65,11 @@ pub(crate) struct Serve {
     /// Join the cluster through this existing member. May be repeated
     #[arg(long, value_name = "HOST:PORT", value_parser = crate::cli::parse_endpoint)]
     join: Vec<String>,
+
+    /// Advertised address of a member that forms the cluster, instead of --join. Repeat for every
+    /// such member, including this member, in the same order on all of them
+    #[arg(long = "initial-member", value_name = "HOST:PORT", value_parser = advertised_address, conflicts_with = "test_clock")]
+    initial_members: Vec<String>,
 
     /// New address of a member that has moved, needed if no reachable member knows it. May be
     /// repeated
@@ -301,6 +306,7 @@ impl Serve {
         config.advertise = self.advertise;
         config.signal_url = self.signal_url;
         config.join = self.join;
+        config.initial_members = self.initial_members;
         config.peers = self.peers;
         config.raise_level_after = self.raise_level_after.0;
         config.learner = self.learner;
