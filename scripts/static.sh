@@ -35,6 +35,7 @@ fi
 [ "$(uname -m)" != aarch64 ] || export JEMALLOC_SYS_WITH_LG_PAGE=16
 
 built=$("${build[@]}" | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -n 1)
-# Cargo writes every variant of the binary to the same path.
+# Cargo writes every variant of the binary to the same path, where a client must not stay.
 install -m 755 "$built" "$binary"
+[ $# = 0 ] || rm "$built"
 echo "$binary"

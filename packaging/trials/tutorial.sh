@@ -12,7 +12,7 @@ page=$(dirname "$0")/tutorial.md server=${1:-anneal}
 mkdir ~/tutorial
 cd ~/tutorial
 
-fail() { tail -n 40 ~/actual ./*.log >&2 || true; echo "tutorial: $*" >&2; exit 1; }
+fail() { tail -n 15 ~/actual ./*.log >&2 || true; echo "tutorial: $*" >&2; exit 1; }
 eventually() {
   local deadline=$((SECONDS + 60))
   until "$@" >/dev/null 2>&1; do
@@ -27,20 +27,26 @@ run() {
   # On a busy machine, another member may have been elected.
   [ "$1" != 'kill -9 %1' ] || eventually anneal cluster transfer-leader 1
   echo "\$ $1" >>~/actual
-  eval "${1/#anneal serve/$server serve}" >>~/actual 2>&1 </dev/null || fail "failed: $1"
-  [[ $1 != *' &' ]] || eventually has_voters $((++members))
+  if [[ $1 == *' &' ]]; then
+    eval "${1/#anneal/$server}" >>jobs.log </dev/null
+    eventually has_voters $((++members))
+  else
+    eval "$1" >>~/actual 2>&1 </dev/null || fail "failed: $1"
+  fi
 }
 
-# Removes what depends on timing or on the machine, and the shell's report of the killed job.
+# Removes what depends on timing or on the machine, a note about the client's extra member, and the
+# shell's report of the killed job.
 normalize() {
-  sed -E -e '/^([0-9]{4}-[0-9]{2}-[0-9]{2}T|[0-9]+ of [0-9]+ settled|note: refreshing|.*: line [0-9]+: +[0-9]+ Killed)/d' \
+  sed -E -e '/^([0-9]{4}-[0-9]{2}-[0-9]{2}T|[0-9]+ of [0-9]+ settled|note: refreshing)/d' \
+    -e '/^note: this plan creates stack .* on the cluster at 127.0.0.1:7400/d; /: line [0-9]+: +[0-9]+ Killed/d' \
     -e 's/^([0-9]+ +127\.0\.0\.1:[0-9]+) .*/\1/; s/[0-9a-f]{32}/ID/g; s/ +/ /g; s/ $//' "$1"
 }
 
 if [ $# = 1 ]; then
   export ANNEAL_ENDPOINTS=127.0.0.1:7400
   # The subshell keeps this member out of the tutorial's job numbers.
-  ("$server" serve --data-dir m0 --listen $ANNEAL_ENDPOINTS 2>m0.log &)
+  ("$server" serve --data-dir m0 --listen $ANNEAL_ENDPOINTS >m0.log 2>&1 &)
   eventually anneal cluster status
 fi
 
