@@ -393,8 +393,8 @@ impl Client {
         .await
     }
 
-    /// Like [`Self::show_stack`], but the member may omit the outputs, parameters, description,
-    /// language and operations. Evaluating large outputs is most of the cost of showing a stack.
+    /// Like [`Self::show_stack`], but the member may omit the outputs and parameters. Evaluating
+    /// large outputs is most of the cost of showing a stack.
     ///
     /// # Errors
     ///

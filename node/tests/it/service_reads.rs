@@ -71,6 +71,16 @@ async fn hidden_parameter_values_are_masked_unless_requested() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn stack_status_omits_only_outputs_and_parameters() {
+    let world = TestServer::new().await;
+    world.up_and_converge("web", &template(SECRETS)).await;
+    let mut shown = world.show("web").await;
+    assert!(!shown.outputs.is_empty() && !shown.parameters.is_empty());
+    (shown.outputs, shown.parameters) = Default::default();
+    assert_eq!(world.client.stack_status(&web()).await.unwrap(), shown);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn listings_are_paginated_in_name_order() {
     let world = TestServer::new().await;
     world.up_and_converge("web", &values(2500)).await;

@@ -275,7 +275,7 @@ pub(crate) async fn may_be_stack(ctx: &CliContext, name: &str) -> bool {
     let Ok(session) = ctx.open(Purpose::RequestOnly).await else {
         return true;
     };
-    let found = configuration::find_status(&session.client, &ctx.stack(name)).await;
+    let found = configuration::find_stack(&session.client, &ctx.stack(name)).await;
     session.close().await;
     !matches!(found, Ok(None))
 }

@@ -193,7 +193,7 @@ pub(crate) async fn deletion_state(
     stack: &StackName,
     wait_mode: WaitMode,
 ) -> Outcome<DeletionState> {
-    let result = client.show_stack(stack, Read::default()).await;
+    let result = client.stack_status(stack).await;
     Ok(if result.is_ok_and(|stack| stack.status == "deleting") {
         DeletionState(true, watch_before_delete(client, stack, wait_mode).await?)
     } else {

@@ -1,7 +1,7 @@
 //! Prints notes that help the user interpret the output of read-only commands. For example, a stack
 //! in local state may show pending actions, although no process is running to execute them.
 
-use anneal_client::{Goal, Read, StackName};
+use anneal_client::{Goal, StackName};
 
 use super::report::continuation_hint;
 use crate::cli::OutputFormat;
@@ -29,7 +29,7 @@ pub(crate) async fn inspect_stack(
 }
 
 async fn note_unfinished_work(session: &Session, stack: &StackName) {
-    let Ok(found) = session.client.show_stack(stack, Read::default()).await else {
+    let Ok(found) = session.client.stack_status(stack).await else {
         return;
     };
     let goal = match found.status.as_str() {

@@ -36,8 +36,8 @@ impl LockNotice {
         if self.is_shown || !reasons.any(|reason| reason.code == "waiting_for_backend_lock") {
             return;
         }
-        // Only `show_stack` names the holder. Without an answer, the notice still explains the wait.
-        let shown = client.show_stack(change.stack, Read::default());
+        // A watch does not name the holder. Without an answer, the notice still explains the wait.
+        let shown = client.stack_status(change.stack);
         let notice = match timeout(LOCK_NOTICE_TIMEOUT, shown).await {
             Ok(Ok(shown)) => (shown.publication)
                 .filter(|publication| publication.status == "locked")

@@ -47,7 +47,7 @@ pub(crate) async fn note_unfinished_work(session: &Session, stack: &StackName, g
 /// Returns `true` if the cluster may still have work to do before `stack` reaches `goal`. Returns
 /// `false` if the stack no longer exists, and `true` after any other read error.
 async fn has_pending_work(session: &Session, stack: &StackName, goal: Goal) -> bool {
-    let result = session.client.show_stack(stack, Read::default()).await;
+    let result = session.client.stack_status(stack).await;
     match (result, goal) {
         (Err(Error::NotFound(_)), _) => false,
         (Ok(stack), Goal::Converged { .. }) => stack.status != "converged",

@@ -24,7 +24,8 @@ use crate::{
     status::{status, storage_error_status, to_status},
 };
 
-/// Header set by a client that needs nothing from the stack's template, such as the outputs.
+/// Header set by a client that needs neither outputs nor parameters. A new field in `StackRef` would
+/// break the struct literals of released Rust programs.
 pub(super) const STATUS_ONLY: &str = "anneal-status-only";
 
 impl Api {
@@ -55,7 +56,8 @@ impl Api {
         snapshot.stack.out_of_date = self.changed_sources(id);
         snapshot.stack.publication = self.replica.read(|state| publication::describe(state, id));
         if is_status_only {
-            return Ok(snapshot.stack);
+            let (stack, _) = stack::describe(snapshot, &self.replica).map_err(to_status)?;
+            return Ok(stack);
         }
         let renderer = self.output_renderer(id, disclosure);
         let parameters = parameters(&renderer, (snapshot.head, values));

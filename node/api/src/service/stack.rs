@@ -5,7 +5,10 @@ pub(super) mod reason;
 
 use anneal_mask::MASK;
 use anneal_planner::configuration::publication;
-use anneal_proto::{stored::v1::publication::Outcome, v1};
+use anneal_proto::{
+    stored::v1::{self as stored, publication::Outcome},
+    v1,
+};
 use anneal_statemachine::{
     StateMachine,
     command::{DriftPolicy, OnFailure, StackAction, StackOptions},
@@ -14,6 +17,7 @@ use anneal_statemachine::{
     row::{DeletedStackRow, StackActionResult, StackRow, StopReason},
     view::Status,
 };
+use anneal_store::replica::Replica;
 use anneal_submission::{Language, StackReader as _, SubmitError, read_parameters, stored_head};
 
 use self::reason::status_reason;
@@ -102,17 +106,24 @@ pub(crate) fn complete(
     snapshot: StackSnapshot,
     renderer: &OutputRenderer<'_>,
 ) -> Result<v1::Stack, SubmitError> {
+    let (mut stack, outputs) = describe(snapshot, renderer.replica)?;
+    stack.outputs = renderer.outputs(&outputs);
+    Ok(stack)
+}
+
+/// Like [`complete`], but returns the outputs without evaluating them.
+pub(super) fn describe(
+    snapshot: StackSnapshot,
+    replica: &Replica,
+) -> Result<(v1::Stack, Vec<stored::Output>), SubmitError> {
     let mut stack = snapshot.stack;
-    let head = snapshot
-        .head
-        .map(|head| stored_head(renderer.replica, head));
+    let head = snapshot.head.map(|head| stored_head(replica, head));
     let head = head.transpose()?.unwrap_or_default();
     stack.operations = Language::of(&head).operations();
-    stack.outputs = renderer.outputs(&head.outputs);
     stack.cloudformation = !head.written.is_empty();
     stack.language = anneal_definition::head_language(&head.template).unwrap_or_default();
     stack.description = head.description;
-    Ok(stack)
+    Ok((stack, head.outputs))
 }
 
 /// Returns the stack's last action and its status.

@@ -18,7 +18,7 @@ pub(crate) use self::environment::{warn_about_local_effects, warn_about_unused_v
 pub(crate) use self::flags::{PipelineFlags, PlanFlags, StateFlags, Variables};
 pub(crate) use self::output::{Output, fetch_outputs, format_outputs, print_outputs};
 pub(crate) use self::stack::{
-    check_deletion_by_name, enter, existing_stack, find_stack, find_status, refused, related_hint,
+    check_deletion_by_name, enter, existing_stack, find_stack, refused, related_hint,
     require_lasting_state, select_stack,
 };
 use super::target::no_configuration;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use anneal_client::{Client, Error, Read, StackName, v1};
+use anneal_client::{Client, Error, StackName, v1};
 use anneal_tfconfig::identity::{
     Choice, Refusal, Related, Selection, StackIdentity, Storage, conflicting_workspace,
     state_directory, state_directory_problem,
@@ -46,18 +46,9 @@ pub(crate) fn require_lasting_state(ctx: &CliContext, identity: &StackIdentity) 
     ))
 }
 
-/// Returns the stack `name`, or `None` if no such stack exists.
+/// Returns the stack `name` without its outputs and parameters, or `None` if no such stack exists.
 pub(crate) async fn find_stack(client: &Client, name: &StackName) -> Outcome<Option<v1::Stack>> {
-    if_found(client.show_stack(name, Read::default()).await)
-}
-
-/// Like [`find_stack`], but returns only what [`Client::stack_status`] does.
-pub(crate) async fn find_status(client: &Client, name: &StackName) -> Outcome<Option<v1::Stack>> {
-    if_found(client.stack_status(name).await)
-}
-
-fn if_found(result: Result<v1::Stack, Error>) -> Outcome<Option<v1::Stack>> {
-    match result {
+    match client.stack_status(name).await {
         Ok(stack) => Ok(Some(stack)),
         Err(Error::NotFound(_)) => Ok(None),
         Err(error) => Err(failure(error)),

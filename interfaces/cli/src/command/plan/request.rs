@@ -2,9 +2,7 @@
 
 use std::path::PathBuf;
 
-use anneal_client::{
-    Client, Error, Goal, PlanOptions, Read, StackName, Submission, SubmitOptions, v1,
-};
+use anneal_client::{Client, Error, Goal, PlanOptions, StackName, Submission, SubmitOptions, v1};
 
 use super::protection::ProtectedResources;
 use crate::cli::{OutputFormat, TemplateInputs, WaitMode};
@@ -140,7 +138,7 @@ impl PlanRequest {
             None => {
                 // Ignore errors here. If the cluster is unavailable, the plan request that follows
                 // reports the error.
-                let stack = session.client.show_stack(self.stack(), Read::default());
+                let stack = session.client.stack_status(self.stack());
                 let options = stack.await.ok().and_then(|stack| stack.options);
                 options.is_some_and(|options| options.observe_interval_ms == Some(0))
             }

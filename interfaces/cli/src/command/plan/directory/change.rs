@@ -18,7 +18,7 @@ use self::start::Start;
 use super::{absolute, refuse_duplicates, running};
 use crate::cli::OutputChoice;
 use crate::command::change::Imports;
-use crate::command::configuration::{self, PlanFlags, find_stack, find_status};
+use crate::command::configuration::{self, PlanFlags, find_stack};
 use crate::command::plan::args::ChangeArgs;
 use crate::command::plan::file::SavedPlan;
 use crate::command::target;
@@ -209,7 +209,7 @@ impl Change {
         if settings.publishing.is_none()
             && found.exists
             && location.is_remote()
-            && (find_status(client, &stack).await?).is_some_and(|stack| stack.publication.is_some())
+            && (find_stack(client, &stack).await?).is_some_and(|stack| stack.publication.is_some())
         {
             let request = publishing::request(location, v1::publishing::Mode::Unspecified);
             settings.publishing = Some(request.map_err(Failure::new)?);

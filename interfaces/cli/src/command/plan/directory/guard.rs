@@ -5,7 +5,7 @@ use anneal_client::{Client, Read, StackName, v1};
 use anneal_tfconfig::origin::{BackendPrecondition, Clearance, Origin, Stage, Survey};
 
 use crate::client_error::failure;
-use crate::command::configuration::{find_status, refused};
+use crate::command::configuration::{find_stack, refused};
 use crate::exit::Outcome;
 use crate::output;
 
@@ -22,7 +22,7 @@ pub(super) async fn check(
 ) -> Outcome<Clearance> {
     let name = StackName::within(&header.namespace, &header.name);
     let stack = match client.filter(|_| !precondition.creates_stack) {
-        Some(client) => find_status(client, &name).await?,
+        Some(client) => find_stack(client, &name).await?,
         None => None,
     };
     let survey = Box::pin(Survey::take(origin, header, precondition, stack, stage)).await;
