@@ -208,6 +208,10 @@ upgrade-test: chaos-build ## Test a rolling upgrade from the last release, and a
 		--members $(MEMBERS) --learners $(LEARNERS) --only kill_leader,kill_follower,kill_all,restart,hand,one_more \
 		--report "$(CARGO_TARGET_DIR)/upgrade-$(SEED).json" --keep "$(CARGO_TARGET_DIR)/upgrade-$(SEED)"
 
+semver: ## Check the public Rust API against the last release with cargo-semver-checks
+	@scripts/setup.sh git python3
+	@CARGO="$(CARGO)" scripts/semver.sh
+
 mutants: setup ## Run mutation tests: the tests must detect every injected bug (ONLY=name,name)
 	@$(BUILD) --locked -p anneal-tests --bin mutants
 	@"$(CARGO_TARGET_DIR)/debug/mutants" $(if $(ONLY),--only "$(ONLY)") --directory "$(CARGO_TARGET_DIR)/mutants" \
