@@ -139,3 +139,15 @@ fn test_module_declaration_does_not_hide_the_code_after_it() {
     let source = format!("{code}#[cfg(test)]\nmod tests {{\n}}\n");
     assert_eq!(without_test_module(&source), code);
 }
+
+/// `anneal` on crates.io is an unrelated project, and the public crates are used from Git.
+#[test]
+fn no_crate_can_be_published() {
+    // Cargo reports `publish = false` as an empty list of registries.
+    let violations: Vec<_> = array(&METADATA["packages"])
+        .filter(|package| !package["publish"].as_array().is_some_and(Vec::is_empty))
+        .map(|package| string(&package["manifest_path"]))
+        .map(|manifest| format!("{manifest} lacks `publish.workspace = true`"))
+        .collect();
+    super::assert_no_violations(&violations);
+}
