@@ -86,21 +86,22 @@ client-check: ## Check with Clippy that the client compiles for macOS (needs mic
 install: build ## Install `anneal`, man pages and completions under PREFIX (default: /usr/local for root, otherwise ~/.local)
 	@scripts/install.sh "$(CARGO_TARGET_DIR)/release/anneal" "$(PREFIX)"
 
-# Every package has the same static binary. To package an existing binary, set STATIC=path, or
-# ANNEAL=path if the binary is dynamically linked.
+# To package an existing binary, set ANNEAL=path (Debian package, wheel) or STATIC=path (tarball,
+# wheel). The Debian package is dynamically linked, so that it gets glibc's plugins and updates.
 PACKAGES = $(CARGO_TARGET_DIR)/packages
+deb = scripts/deb.sh "$(or $(ANNEAL),$(CARGO_TARGET_DIR)/release/anneal)" "$(PACKAGES)"
 PREBUILT = $(or $(STATIC),$(ANNEAL))
-# Prints the path of the package. Usage: FORMAT
-package = binary=$(or $(PREBUILT),$$(CARGO="$(CARGO)" scripts/static.sh)) && scripts/$(1).sh "$$binary" "$(PACKAGES)"
 
-deb: ## Build a Debian package with the systemd unit, man pages and completions, and print its path
+deb: $(if $(ANNEAL),,build) ## Build a Debian package with the systemd unit, man pages and completions, and print its path
+	@$(deb)
+
 tarball: ## Build a tarball with a statically linked Linux binary, and print its path
 wheel: ## Build a Python wheel that contains a statically linked `anneal`, and print its path
-deb tarball wheel: $(if $(PREBUILT),,setup)
-	@$(call package,$@)
+tarball wheel: $(if $(PREBUILT),,setup)
+	@binary=$(or $(PREBUILT),$$(CARGO="$(CARGO)" scripts/static.sh)) && scripts/$@.sh "$$binary" "$(PACKAGES)"
 
-container: $(if $(PREBUILT),,setup) ## Build a container image with podman, buildah or docker, and print its name (BASE=debian:12-slim)
-	@package=$$($(call package,deb)) && scripts/container.sh "$$package"
+container: $(if $(ANNEAL),,build) ## Build a container image with podman, buildah or docker, and print its name (BASE=debian:12-slim)
+	@package=$$($(deb)) && scripts/container.sh "$$package"
 
 release: $(if $(filter Linux,$(shell uname -s)),setup) ## Build this platform's packages with licence notices, SBOMs and checksums, and print their directory
 	@CARGO="$(CARGO)" scripts/release.sh "$(PACKAGES)"

@@ -5,7 +5,8 @@
 # Usage: release.sh DIRECTORY. The result replaces DIRECTORY/release.
 #
 #   RELEASE_TAG=v1.2.3   fail unless the tag and the changelog match the version
-#   STATIC=path          package this full binary instead of building it
+#   STATIC=path          package this static binary instead of building it
+#   ANNEAL=path          put this binary into the Debian package instead of building it
 #   CLIENT=path          package this client instead of building it
 set -euo pipefail
 fail() { echo "release: $*" >&2; exit 1; }
@@ -24,13 +25,19 @@ trap 'rm -rf "$work"' EXIT
 files=$work/files
 mkdir "$files"
 
-# Usage: package BINARY EXPECTED-VERSION. Checks the binary, and adds its tarball and its SBOM.
-package() {
-  local reported tarball
+# Usage: check BINARY EXPECTED-VERSION. Also writes the binary's SBOM into $work.
+check() {
+  local reported
   reported=$("$1" version)
   [ "$reported" = "$2" ] || fail "$1 is \"$reported\", but this release needs \"$2\""
   if "$1" failpoints >/dev/null 2>&1; then fail "$1 has failpoints, which are for tests only"; fi
   scripts/notices.sh "$1" "$work" --verify
+}
+
+# Usage: package BINARY EXPECTED-VERSION. Adds a tarball and its SBOM.
+package() {
+  local tarball
+  check "$@"
   tarball=$(scripts/tarball.sh "$1" "$files")
   mv "$work/sbom.cdx.json" "${tarball%.tar.gz}.cdx.json"
 }
@@ -52,9 +59,13 @@ package_sources() {
 if [ "$(uname -s)" = Linux ]; then
   static=${STATIC:-$(scripts/static.sh)}
   package "$static" "anneal $version"
-  scripts/deb.sh "$static" "$files" >/dev/null
   scripts/wheel.sh "$static" "$files" >/dev/null
   package_sources
+  [ -n "${ANNEAL:-}" ] || "${CARGO:-cargo}" build --release --locked -p anneal --bin anneal
+  dynamic=${ANNEAL:-${CARGO_TARGET_DIR:-target}/release/anneal}
+  check "$dynamic" "anneal $version"
+  deb=$(scripts/deb.sh "$dynamic" "$files")
+  mv "$work/sbom.cdx.json" "${deb%.deb}.cdx.json"
 fi
 client=${CLIENT:-$(scripts/static.sh client)}
 package "$client" "anneal $version (client)"
