@@ -32,7 +32,7 @@ class Release:
     def follow(self, commands: list[str]) -> None:
         """Runs commands of the guide in order."""
         for command in commands:
-            words = shlex.split(command)
+            words = shlex.split(command, comments=True)
             if words[0] == "export":
                 os.environ.update(word.split("=", 1) for word in words[1:])
             elif words[:4] == [*KUBECTL, "exec"]:

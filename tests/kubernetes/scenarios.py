@@ -101,6 +101,17 @@ def stack_survives_rolling_upgrade(release: Release) -> None:
     run("anneal", "apply", "check", "--yes")
 
 
+def members_stay_ready_under_load(release: Release) -> None:
+    Path("load").mkdir()
+    Path("load/main.tf").write_text('resource "terraform_data" "load" { count = 10000 }')
+    command = "anneal apply load --yes && anneal destroy load --yes"
+    load = subprocess.Popen(["bash", "-c", command], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    while load.poll() is None:
+        assert len(service_endpoints(release.api)) == len(MEMBERS)
+        time.sleep(1)
+    assert load.returncode == 0
+
+
 def renewed_secrets_are_reloaded(release: Release) -> None:
     commands = guide("Install")
     (issue,) = (command for command in commands if "tls member" in command)
@@ -235,6 +246,7 @@ SCENARIOS = [
     bad_values_are_refused,
     cluster_forms_in_every_order,
     stack_survives_rolling_upgrade,
+    members_stay_ready_under_load,
     renewed_secrets_are_reloaded,
     leader_returns_with_new_address,
     all_return_with_new_addresses,
