@@ -87,6 +87,7 @@ impl ApplyContext<'_> {
         };
         let lists = self.state.stack_mut(stack);
         lists.drifted.remove(&id);
+        lists.pending_replacements.remove(&id);
         lists.held.remove(&id);
         lists.early_deletes.remove(&id);
         self.schedule_stack_check(stack);

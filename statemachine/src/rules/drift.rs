@@ -159,13 +159,20 @@ impl ApplyContext<'_> {
         true
     }
 
+    /// Updates the stack's indexes of drift. If `drifted` is set, the row must already be edited.
     pub(crate) fn track_drift(&mut self, id: InstanceId, drifted: bool) {
+        let is_replaced = drifted && !self.state.instance(id).row.has_drifted();
         let stack = self.state.stack_of(id);
-        let list = &mut self.state.stack_mut(stack).drifted;
-        if drifted {
-            list.insert(id)
-        } else {
-            list.remove(&id)
-        };
+        let stack = self.state.stack_mut(stack);
+        for (list, is_listed) in [
+            (&mut stack.drifted, drifted),
+            (&mut stack.pending_replacements, is_replaced),
+        ] {
+            if is_listed {
+                list.insert(id);
+            } else {
+                list.remove(&id);
+            }
+        }
     }
 }

@@ -36,7 +36,7 @@ impl<'s> ResourceBrief<'s> {
     /// Returns whether drift was detected on the current instance and has not been repaired yet.
     pub fn has_drifted(&self) -> bool {
         let current = self.resource.current;
-        current.is_some_and(|id| self.state.instance(id).row.drift.is_some())
+        current.is_some_and(|id| self.state.instance(id).row.has_drifted())
     }
 
     /// Returns the resource type. Requires a lookup in the definition catalogue.

@@ -65,7 +65,7 @@ impl StateMachine {
             blocker: self.state.blocker(stack),
             can_progress: can_progress(&self.state, stack),
             lost_host: self.state.lost_host(stack),
-            drifted: stack.drifted.len(),
+            drifted: stack.drifted.len() - stack.pending_replacements.len(),
             held: stack.held.len(),
         })
     }

@@ -322,6 +322,9 @@ fn insert_instance(
         .ok_or_else(|| dangling(key, stack))?;
     if row.drift.is_some() {
         stack.drifted.insert(id);
+        if !row.has_drifted() {
+            stack.pending_replacements.insert(id);
+        }
     }
     if let Some(flight) = row.in_flight() {
         stack.running += 1;

@@ -42,8 +42,10 @@ pub struct Stack {
     pub retrying: BTreeSet<RetrySubject>,
     /// Resources that have fallen back to their previous definition after a failed replacement.
     pub fallbacks: BTreeSet<ResourceId>,
-    /// Instances with reported but unrepaired drift.
+    /// Instances with reported but unrepaired drift, a mark or a pending replacement.
     pub drifted: BTreeSet<InstanceId>,
+    /// The members of `drifted` that only await their replacement.
+    pub pending_replacements: BTreeSet<InstanceId>,
     /// Instances with an action that needs approval.
     pub held: BTreeSet<InstanceId>,
     /// The number of resources that have become unsettled and have not yet notified all their
@@ -112,6 +114,7 @@ impl Stack {
             retrying: BTreeSet::new(),
             fallbacks: BTreeSet::new(),
             drifted: BTreeSet::new(),
+            pending_replacements: BTreeSet::new(),
             held: BTreeSet::new(),
             unsettling: 0,
             deferred_settles: BTreeSet::new(),

@@ -183,7 +183,7 @@ pub(crate) fn snapshot_resource(
         description: String::new(),
         declared_type: String::new(),
         properties_json: String::new(),
-        drifted: current.is_some_and(|current| current.row.drift.is_some()),
+        drifted: current.is_some_and(|current| current.row.has_drifted()),
         stateful: current.is_some_and(|current| state.is_stateful(current.id)),
         held_action: (current.into_iter().chain(&deposed))
             .find_map(|instance| state.hold_reason(instance.id))

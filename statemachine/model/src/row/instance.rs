@@ -111,6 +111,13 @@ impl InstanceRow {
         !self.is_absent()
     }
 
+    /// Returns whether the object has drifted or is marked unhealthy, and is not being repaired. A
+    /// scheduled replacement is also stored in `drift`, but is pending work.
+    pub fn has_drifted(&self) -> bool {
+        self.drift
+            .is_some_and(|drift| drift != ReportedDrift::Replaced)
+    }
+
     /// Returns whether the instance awaits a replacement that the next plan may cancel. See
     /// [`PlannedActions::replace`](crate::command::PlannedActions::replace).
     pub fn has_planned_replacement(&self) -> bool {

@@ -8,7 +8,7 @@ use crate::hook;
 use crate::id::{InstanceId, RetrySubject, Token};
 use crate::level::Feature;
 use crate::message::Message;
-use crate::permit::{Evidence, GrantUpdate, Permit};
+use crate::permit::{Evidence, GrantUpdate, Permit, may_modify};
 use crate::row::{Action, AssignmentRow, AttributeRow, ObservedState, Output, RowKey, RowValue};
 use crate::rules::failure::FailedAttempt;
 use crate::signal;
@@ -40,7 +40,8 @@ impl ApplyContext<'_> {
         // for an import.
         let is_import = assignment.action == Action::Create && self.state.is_importing(id);
         let is_import_by_id = is_import && self.state.is_importing_by_id(id);
-        let is_quiet = is_unchanged_reread(self.state, id, assignment, &done);
+        let only_verified = is_verification(self.state, id, assignment);
+        let is_quiet = only_verified || is_unchanged_reread(self.state, id, assignment, &done);
         let now_s = self.wall_s();
         let realm = self.holders().realm_of(id, assignment.definition);
         // A create can wait for external signals, which are delivered to the provider in an update
@@ -52,7 +53,7 @@ impl ApplyContext<'_> {
                 wait.action == Action::Create && wait.fingerprint == applied_fingerprint
             });
         self.edit(id, |row| {
-            if assignment.action == Action::Update && !continues_create {
+            if assignment.action == Action::Update && !continues_create && !only_verified {
                 row.updated_s = now_s;
             }
             row.traits.realm = realm;
@@ -334,6 +335,20 @@ impl ApplyContext<'_> {
         }
         self.edit(id, |row| row.outputs = outputs);
     }
+}
+
+/// Returns whether the action was an update that no Terraform plan listed. Without a permit, the
+/// engine has only confirmed that the object needs no change.
+fn is_verification(state: &State, id: InstanceId, assignment: &AssignmentRow) -> bool {
+    let owner = state.instance(id).row.resource;
+    let resource = state.resource(owner);
+    let stack = &state.stack(resource.row.stack).row;
+    // A later plan or a removal may have voided the permit with which the call started.
+    assignment.action == Action::Update
+        && stack.is_configuration()
+        && stack.consent.planned_at < assignment.token.0
+        && resource.definition() == Some(assignment.definition)
+        && !may_modify(state, owner)
 }
 
 /// Returns whether the action reread a read-only resource, such as a data source, and found no
