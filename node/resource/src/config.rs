@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use anneal_definition::{
     Delegated, ParameterValues, delegated,
-    nested::{GROUP_STATE_PREFIX, LAST_SIGNAL_PREFIX, NESTED, RESOLVED_PREFIX, is_sensitive},
+    nested::{
+        GROUP_STATE_PREFIX, LAST_SIGNAL_PREFIX, NESTED, RESOLVED_PREFIX, SENSITIVE_KEY,
+        is_sensitive,
+    },
     provider::{DIRECTORY_KEY, PLUGIN_KEY, ProviderConfig, RESERVED_KEYS},
 };
 use anneal_provider_core::{PLUGIN_SCOPE_KEY, TypeSchema};
@@ -118,7 +121,9 @@ pub fn hidden_parameter_texts(parameters: &ParameterValues) -> Vec<String> {
             // releases did not mark the secret ones, so only a plain number is exempt.
             known @ Value::Object(properties) if name.starts_with(RESOLVED_PREFIX) => {
                 for (property, value) in properties {
-                    if !value.is_number() || is_sensitive(known, property) {
+                    if property != SENSITIVE_KEY
+                        && (!value.is_number() || is_sensitive(known, property))
+                    {
                         texts.extend(texts_of(value));
                     }
                 }
@@ -195,7 +200,7 @@ mod tests {
             (name.to_owned(), hidden)
         });
         let texts = hidden_parameter_texts(&parameters.into());
-        assert_eq!(texts, ["unmarked", "102", "count", "passed", "104"]);
+        assert_eq!(texts, ["unmarked", "102", "passed", "104"]);
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::value::Value;
 
 /// Extra key in the saved property values of a nested template or group. Lists the names of the
 /// properties that are secret.
-const SENSITIVE: &str = "$sensitive";
+pub const SENSITIVE_KEY: &str = "$sensitive";
 
 /// Records which properties in `known` are secret, so that they stay masked when the stack is
 /// recompiled.
@@ -32,14 +32,14 @@ pub fn mark_sensitive_properties(mut known: Json, pointers: &[String]) -> Json {
     };
     let sensitive: Vec<String> = properties.keys().filter(is_sensitive).cloned().collect();
     if !sensitive.is_empty() {
-        properties.insert(SENSITIVE.to_owned(), sensitive.into());
+        properties.insert(SENSITIVE_KEY.to_owned(), sensitive.into());
     }
     known
 }
 
 /// Whether [`mark_sensitive_properties`] has recorded the property `name` as sensitive.
 pub fn is_sensitive(known: &Json, name: &str) -> bool {
-    let names = known.get(SENSITIVE).and_then(Json::as_array);
+    let names = known.get(SENSITIVE_KEY).and_then(Json::as_array);
     names.is_some_and(|names| names.iter().any(|it| it == name))
 }
 
@@ -51,7 +51,7 @@ pub fn with_marks(known: &Json) -> Value {
     let Some(properties) = known.as_object() else {
         return Value::from_json(known);
     };
-    let properties = properties.iter().filter(|(name, _)| *name != SENSITIVE);
+    let properties = properties.iter().filter(|(name, _)| *name != SENSITIVE_KEY);
     let marked = properties.map(|(name, value)| {
         let value = Value::from_json(value).marked(is_sensitive(known, name));
         (name.clone(), value)

@@ -16,8 +16,8 @@ use crate::definition::ParameterValues;
 use crate::source_stack::{BACKEND, FROZEN_STATES, IMPORTED_STATE, RECORD_PREFIX};
 
 pub use bookkeeping::{
-    clear_rejections, is_sensitive, mark_sensitive_properties, reject_on_rollback, reject_resolved,
-    store_resolved, with_marks,
+    SENSITIVE_KEY, clear_rejections, is_sensitive, mark_sensitive_properties, reject_on_rollback,
+    reject_resolved, store_resolved, with_marks,
 };
 pub use deployed::{DeployedGroups, MemberHealth, MemberReferences, reference_text};
 pub use overrides::{
