@@ -29,6 +29,9 @@ pub struct Plan {
     /// Updates and deletions that the refresh discovered. Sorted by address. A refresh-only plan
     /// also lists the objects that only move.
     pub drift: Vec<ResourceChange>,
+    /// The objects whose schema version or attributes their provider has upgraded. Even a no-op must
+    /// store such an object, because the plan has evaluated references with the new attributes.
+    pub upgraded: BTreeSet<InstanceAddress>,
     pub outputs: BTreeMap<Name, OutputChange>,
     /// For each root output, the outputs of child modules that feed its value and have
     /// preconditions. Each is identified by its module and its name.

@@ -173,8 +173,7 @@ impl<'a> Compiler<'a> {
             }
         }
         let mut found = BTreeMap::from_iter(found);
-        for module in (self.provisional_marks.iter()).chain(may_gain_nested_marks(plan, instances))
-        {
+        for module in (self.provisional_marks.iter()).chain(may_gain_marks(plan, instances)) {
             found.remove(module);
         }
         for address in unchecked.into_iter().map(|instance| instance.address) {
@@ -187,12 +186,14 @@ impl<'a> Compiler<'a> {
     }
 }
 
-/// Returns the module instances in which an unknown value may turn out to contain a secret from
-/// within a collection or an object. Terms know only the marks of whole attributes.
-fn may_gain_nested_marks<'a>(
-    plan: &'a Plan,
-    instances: &[Instance<'a>],
-) -> Vec<&'a ModuleInstance> {
+/// Returns the module instances in which an unknown value may turn out to contain a secret that the
+/// terms do not show. Terms know only the marks of constants and of whole attributes.
+///
+/// A skipped object keeps the marks with which it was planned, so those marks must be final. They
+/// are final unless an unknown value meets a secret, which has one of three sources: a call of
+/// `sensitive`, an object of the same module, or an input. `Term::has_secret_operand` covers the
+/// calls, the whole attributes and the constant inputs, and this function covers the rest.
+fn may_gain_marks<'a>(plan: &'a Plan, instances: &[Instance<'a>]) -> Vec<&'a ModuleInstance> {
     let has_inner_marks = |value: &Value| value.children().any(Value::contains_marks);
     let (mut found, mut unknown, mut marked) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
     for instance in instances {
@@ -207,14 +208,14 @@ fn may_gain_nested_marks<'a>(
             found.push(module);
         }
     }
+    // The term of an input such as `a.b.tags["key"]` lacks the mark that its value has.
+    let is_secret = |input: &Input| !input.is_constant && input.value.contains_marks();
     for (module, inputs) in plan
         .interiors
         .values()
         .flat_map(|interior| &interior.inputs)
     {
-        if unknown.contains(module)
-            && (marked.contains(module) || inputs.iter().any(|input| has_inner_marks(&input.value)))
-        {
+        if unknown.contains(module) && (marked.contains(module) || inputs.iter().any(is_secret)) {
             found.push(module);
         }
     }

@@ -222,7 +222,7 @@ struct Compiler<'a> {
     /// The settings that all resources share.
     meta: Meta,
     deferred: BTreeMap<ConfigResource, String>,
-    /// The module instances in which a later plan, which knows more values, may find more marks.
+    /// The module instances in which a later plan, which knows more values, may find other marks.
     provisional_marks: BTreeSet<ModuleInstance>,
 }
 

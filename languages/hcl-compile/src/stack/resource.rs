@@ -35,7 +35,7 @@ impl<'a> Compiler<'a> {
         let members = self.arguments(&site, instance)?;
         let is_partly_unknown =
             || (self.plan.configs.get(*address)).is_none_or(|config| !config.is_wholly_known());
-        if members.values().any(Term::hides_secret) && is_partly_unknown() {
+        if members.values().any(Term::has_secret_operand) && is_partly_unknown() {
             self.provisional_marks.insert(address.module.clone());
         }
         let reserved = self.reserved(&site, instance, &members)?;

@@ -28,9 +28,9 @@ struct Node {
     is_total: bool,
     /// Whether the type of this value, or of a nested value, is unknown until the apply.
     is_untyped: bool,
-    /// Whether an operation has a sensitive operand, but an unmarked estimate. The result may still
-    /// turn out to be sensitive.
-    hides_secret: bool,
+    /// Whether a pending operation has a sensitive operand. Which parts of the result are sensitive
+    /// can then depend on the other operands.
+    has_secret_operand: bool,
 }
 
 pub(crate) enum Kind {
@@ -86,11 +86,9 @@ impl Term {
             Kind::Resource(_) | Kind::Pending(..) | Kind::Blocked(_) => estimate.ty().has_dynamic(),
             _ => parts.iter().any(|part| part.0.is_untyped),
         };
-        let hides_secret = parts.iter().any(|part| {
-            part.0.hides_secret
-                || (matches!(kind, Kind::Pending(..))
-                    && part.estimate().contains_marks()
-                    && !estimate.marks().sensitive)
+        let has_secret_operand = parts.iter().any(|part| {
+            part.0.has_secret_operand
+                || (matches!(kind, Kind::Pending(..)) && part.estimate().contains_marks())
         });
         let height = 1 + parts.iter().map(|part| part.height()).max().unwrap_or(0);
         Self(Rc::new(Node {
@@ -99,7 +97,7 @@ impl Term {
             height,
             is_total,
             is_untyped,
-            hides_secret,
+            has_secret_operand,
         }))
     }
 
@@ -191,8 +189,8 @@ impl Term {
         &self.0.estimate
     }
 
-    pub(crate) fn hides_secret(&self) -> bool {
-        self.0.hides_secret
+    pub(crate) fn has_secret_operand(&self) -> bool {
+        self.0.has_secret_operand
     }
 
     pub(crate) fn height(&self) -> usize {

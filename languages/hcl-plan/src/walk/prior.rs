@@ -17,8 +17,15 @@ impl<'a> Walk<'a> {
                 .collect()
         };
         self.call(tasks, move_request, move_all, update);
+        let mut upgraded = Vec::new();
         self.call(tasks, upgrade_request, Providers::upgrade, |task, value| {
             if let Some(prior) = &task.prior {
+                // Providers also add and normalize attributes without raising the version.
+                if prior.schema_version != task.resource_type.schema.version
+                    || !is_equal(&prior.value, &value)
+                {
+                    upgraded.push(task.address.clone());
+                }
                 let object = ProviderObject {
                     value,
                     private: prior.private.clone(),
@@ -27,6 +34,7 @@ impl<'a> Walk<'a> {
                 update(task, object);
             }
         });
+        self.plan.upgraded.extend(upgraded);
         if self.options.skip_refresh {
             return;
         }
