@@ -1,5 +1,5 @@
-//! What the `anneal` binary needs to run a member: the bundled providers, the settings of the
-//! process, Keystone identities and trace export. The client is built without this crate.
+//! The parts of the `anneal` binary that only a member needs: the bundled providers, process
+//! settings, Keystone identities and trace export. The client is built without this crate.
 //!
 //! This crate knows nothing about commands or their flags.
 

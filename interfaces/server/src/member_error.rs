@@ -39,7 +39,9 @@ pub fn failure(error: MemberError) -> Failure {
             "choose another address with --listen HOST:PORT, or stop the process that is \
              using the port"
         }
-        MemberError::OtherCluster { .. } => "join with an empty data directory, or omit --join",
+        MemberError::OtherCluster { .. } => {
+            "omit --join to keep this data; to join the other cluster, use a new data directory"
+        }
         _ if is_corruption(&error) => CORRUPTION_HINT,
         _ => "",
     };

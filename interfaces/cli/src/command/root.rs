@@ -25,6 +25,12 @@ use crate::duration;
     max_term_width = 100,
     after_help = EXIT_CODES
 )]
+#[cfg_attr(
+    not(feature = "server"),
+    command(
+        long_about = "A client that works with the cluster of --endpoints or ANNEAL_ENDPOINTS"
+    )
+)]
 pub(crate) struct Cli {
     /// Timeout for each request, such as 10s. Note that `plan` and `apply` have their own --timeout,
     /// which limits how long the stack may take to converge

@@ -191,13 +191,17 @@ const TESTED_ELSEWHERE: &[&str] = &[
     "provider install",
 ];
 
+/// The commands for which the client's output differs from the golden file.
+const FULL_BUILD_ONLY: [&str; 3] = ["cluster inspect", "validate", "version"];
+
 #[test]
 fn output_matches_golden_file() {
     let cluster = CannedCluster::start();
     let directory = directory();
     let mut text = String::new();
     let is_client = anneal_test_support::client().is_some();
-    let differs_in_client = |line: &str| line == "version" || line.starts_with("validate ");
+    let differs_in_client =
+        |line: &str| FULL_BUILD_ONLY.iter().any(|start| line.starts_with(start));
     for command_line in COMMAND_LINES {
         if is_client && differs_in_client(command_line) {
             continue;

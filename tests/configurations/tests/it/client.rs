@@ -2,9 +2,11 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
+use std::os::unix::process::ExitStatusExt as _;
+use std::process::Command;
 
 use anneal_test_configurations::Project;
-use anneal_test_support::{Anneal, client};
+use anneal_test_support::{Anneal, TEST_TIMEOUT, client, eventually};
 
 use crate::lifecycle::thing;
 
@@ -151,4 +153,27 @@ fn web_ui_of_a_cluster_is_opened() {
     let url = project.ok(&["ui", "--no-browser"]).out;
     let expected = format!("http://{address}/ui/#code=");
     assert!(url.starts_with(&expected), "{url}");
+}
+
+/// Only systems without a parent-death signal start the watcher, so the test starts it directly.
+#[test]
+#[ignore = "needs the client"]
+fn watcher_kills_a_plugin_whose_owner_has_exited() {
+    let mut owner = Command::new("sleep").arg("600").spawn().unwrap();
+    let mut plugin = Command::new("sh")
+        .args(["-c", r#""$0" watch-provider "$1" $$ & exec sleep 600"#])
+        .arg(client().unwrap())
+        .arg(owner.id().to_string())
+        .spawn()
+        .unwrap();
+    // Several of the watcher's checks find the owner alive.
+    std::thread::sleep(std::time::Duration::from_secs(1));
+    let early_exit = plugin.try_wait().unwrap();
+    owner.kill().unwrap();
+    owner.wait().unwrap();
+    assert_eq!(early_exit, None);
+    eventually("the plugin exits", TEST_TIMEOUT, || {
+        plugin.try_wait().unwrap().ok_or("running".to_owned())
+    });
+    assert_eq!(plugin.wait().unwrap().signal(), Some(9));
 }
