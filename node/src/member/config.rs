@@ -44,7 +44,7 @@ pub struct Config {
     /// Existing members (`HOST:PORT`) to contact when joining a cluster.
     pub join: Vec<String>,
     /// Advertised addresses (`HOST:PORT`) of the members that form the cluster, including this
-    /// member. All of them must have the same list. An alternative to `join`.
+    /// member. All of them must have the same list. `join` takes precedence.
     pub initial_members: Vec<String>,
     /// Member ids and new addresses (`HOST:PORT`) of members that have moved.
     pub peers: Vec<(u64, String)>,

@@ -15,7 +15,7 @@ use std::{
 
 use anneal_proto::{
     log::v1::Identity,
-    v1::{MembersRequest, cluster_client::ClusterClient},
+    v1::{Member, MembersRequest, cluster_client::ClusterClient},
 };
 use anneal_store::network::{Channels, Purpose, identify::identify};
 use tonic::Status;
@@ -49,24 +49,18 @@ enum Step<'a> {
 /// Checks that the `--initial-member` list, if any, is consistent with the other settings.
 pub(super) fn check(config: &Config) -> Result<(), MemberError> {
     let listed = &config.initial_members;
-    if listed.is_empty() {
+    let problem = if listed.is_empty() {
         return Ok(());
-    }
-    let own = config.advertise.as_ref().or(config.listen.as_ref());
-    let problem = if !config.join.is_empty() || config.learner {
-        "--initial-member cannot be combined with --join or --learner".to_owned()
+    } else if config.learner {
+        "--initial-member cannot be combined with --learner"
     } else if listed.iter().collect::<BTreeSet<_>>().len() < listed.len() {
-        "--initial-member lists an address twice".to_owned()
-    } else if own.is_none_or(|own| !listed.contains(own)) {
-        format!(
-            "--initial-member does not list this member's address {}; correct the list, or set \
-             --advertise to a listed address",
-            own.map_or("", String::as_str)
-        )
+        "--initial-member lists an address twice"
+    } else if listed.len() == 1 {
+        "--initial-member lists a single address; repeat the flag for every member"
     } else {
         return Ok(());
     };
-    Err(MemberError::NotLetIn(problem))
+    Err(MemberError::NotLetIn(problem.to_owned()))
 }
 
 /// Returns the identity of the member at `own`, once it can create or join the cluster.
@@ -76,6 +70,12 @@ pub(super) async fn create_or_join(
     channels: &Channels,
 ) -> Result<Identity, MemberError> {
     let listed = &config.initial_members;
+    if !listed.iter().any(|address| address == own) {
+        return Err(MemberError::NotLetIn(format!(
+            "--initial-member does not list this member's address {own}; correct the list, or set \
+             --advertise to a listed address"
+        )));
+    }
     let mut logged: Option<(String, Instant)> = None;
     loop {
         let mut requests = Vec::new();
@@ -85,7 +85,7 @@ pub(super) async fn create_or_join(
         let answers = futures_util::future::join_all(requests).await;
         let reason = match next_step(own, listed, &answers) {
             Step::Create => return Ok(identity::founder_identity()),
-            Step::JoinThrough(peer) => match join(config, own, peer, channels).await? {
+            Step::JoinThrough(peer) => match join(config, own, peer, &answers, channels).await? {
                 Ok(identity) => return Ok(identity),
                 Err(reason) => reason,
             },
@@ -149,40 +149,53 @@ fn next_step<'a>(own: &str, listed: &[String], answers: &[(&'a str, Answer)]) ->
 }
 
 /// Joins the cluster of `peer`. Returns `Ok(Err(reason))` if a later attempt may succeed.
-///
-/// A member that has lost its data waits until its former id is removed. Joining earlier would
-/// add a fourth voter to a cluster of three, which could then lose no further member although all
-/// of its processes report that they are ready.
 async fn join(
     config: &Config,
     own: &str,
     peer: &str,
+    answers: &[(&str, Answer)],
     channels: &Channels,
 ) -> Result<Result<Identity, String>, MemberError> {
     let failed = |status: Status| format!("cannot join through {peer} ({})", root_cause(&status));
-    match member_at(channels, peer, own).await {
-        Ok(None) => {}
-        Ok(Some(id)) => {
-            return Ok(Err(format!(
-                "the data directory is empty, but member {id} has this address. Restore that \
-                 member's storage or, if its data is lost, run `anneal cluster remove {id}`"
-            )));
-        }
+    let members = match list_members(channels, peer).await {
+        Ok(members) => members,
         Err(status) => return Ok(Err(failed(status))),
+    };
+    if let Some(reason) = reason_not_to_join(own, answers, &members) {
+        return Ok(Err(reason));
     }
     let admitted = identity::request_admission(config, own, peer, channels).await?;
     Ok(admitted.map_err(failed))
 }
 
-/// Returns the id of the member that the cluster of `peer` lists at `address`.
-async fn member_at(channels: &Channels, peer: &str, address: &str) -> Result<Option<u64>, Status> {
+/// Returns why the member at `own` must not yet join the cluster that has these `members`.
+fn reason_not_to_join(own: &str, answers: &[(&str, Answer)], members: &[Member]) -> Option<String> {
+    // Joining would add a fourth voter to a cluster of three, which could then lose no further
+    // member although all of its processes report that they are ready.
+    if let Some(Member { id, .. }) = members.iter().find(|member| member.address == own) {
+        return Some(format!(
+            "the data directory is empty, but member {id} has this address. Restore that member's \
+             storage or, if its data is lost, run `anneal cluster remove {id}`"
+        ));
+    }
+    // A single stray data directory is a cluster with a leader too. Joining that cluster would give
+    // it a majority of the listed members, while a silent member holds the real data.
+    let is_member = |address: &str| members.iter().any(|member| member.address == address);
+    let included = answers.iter().filter(|(address, _)| is_member(address));
+    let is_majority = 2 * included.count() > answers.len() + 1;
+    let (silent, _) = (answers.iter()).find(|(_, answer)| matches!(answer, Answer::Failed(_)))?;
+    (!is_majority).then(|| {
+        format!("{silent} did not answer, and may belong to another cluster than the other members")
+    })
+}
+
+async fn list_members(channels: &Channels, peer: &str) -> Result<Vec<Member>, Status> {
     let channel = channels.get(peer, Purpose::Calls);
     let channel = channel.map_err(|error| Status::invalid_argument(error.to_string()))?;
     let mut client = ClusterClient::new(channel);
     let reply = tokio::time::timeout(LIST_TIMEOUT, client.members(MembersRequest::default())).await;
     let reply = reply.map_err(|_| Status::deadline_exceeded("request timed out"))??;
-    let mut members = reply.into_inner().members.into_iter();
-    Ok(members.find_map(|member| (member.address == address).then_some(member.id)))
+    Ok(reply.into_inner().members)
 }
 
 #[cfg(test)]
@@ -243,18 +256,32 @@ mod tests {
     }
 
     #[test]
+    fn member_joins_a_minority_only_if_every_member_has_answered() {
+        let may_join = |b: Answer, addresses: &[&str]| {
+            let members = addresses.iter().map(|address| Member {
+                address: (*address).to_owned(),
+                ..Member::default()
+            });
+            let answers = [("b", b), ("c", in_cluster("x", true))];
+            reason_not_to_join("a", &answers, &Vec::from_iter(members)).is_none()
+        };
+        assert!(!may_join(Answer::Failed(String::new()), &["c"]));
+        assert!(may_join(Answer::Failed(String::new()), &["b", "c"]));
+        assert!(may_join(waiting("b", ALL), &["c"]));
+        assert!(!may_join(waiting("b", ALL), &["a", "c"]));
+    }
+
+    #[test]
     fn inconsistent_settings_are_rejected() {
         let with = |edit: fn(&mut Config)| {
             let mut config = Config::new("unused");
-            config.advertise = Some("b".into());
             config.initial_members = list(ALL);
             edit(&mut config);
             check(&config)
         };
         assert!(with(|_| {}).is_ok());
-        assert!(with(|config| config.advertise = None).is_err());
+        assert!(with(|config| config.initial_members = list(&["b"])).is_err());
         assert!(with(|config| config.initial_members.push("a".into())).is_err());
-        assert!(with(|config| config.join.push("a".into())).is_err());
         assert!(with(|config| config.learner = true).is_err());
     }
 }

@@ -236,7 +236,9 @@ async fn initialize(
     if log.last().is_some() {
         return Err(MemberError::Nameless);
     }
-    let identity = if !config.initial_members.is_empty() {
+    let identity = if !config.join.is_empty() {
+        identity::join(config, address, channels).await?
+    } else if !config.initial_members.is_empty() {
         let waiting = WaitingMember {
             address: address.to_owned(),
             initial_members: config.initial_members.clone(),
@@ -248,10 +250,8 @@ async fn initialize(
             identity = formation::create_or_join(config, address, channels) => identity?,
             error = listener.serve_waiting(waiting) => return Err(error),
         }
-    } else if config.join.is_empty() {
-        identity::founder_identity()
     } else {
-        identity::join(config, address, channels).await?
+        identity::founder_identity()
     };
     log.set_identity(&identity)?;
     Ok(identity)
@@ -286,7 +286,12 @@ impl Member {
             Some(existing) => existing,
             None => {
                 let identity = initialize(&log, &config, &address, &channels, bound.as_ref());
-                let identity = Box::pin(identity).await?;
+                // The wait may be due to a wrong certificate, which the operator then replaces.
+                let reload = renew::forever(tls.clone(), encryption.clone(), Arc::default());
+                let identity = tokio::select! {
+                    identity = Box::pin(identity) => identity?,
+                    never = reload => match never {},
+                };
                 let roster = Roster::open(addressee(&identity), log)?;
                 (identity, roster)
             }

@@ -3,6 +3,7 @@
 
 use std::{
     collections::HashMap,
+    convert::Infallible,
     path::PathBuf,
     sync::Arc,
     time::{Duration, SystemTime},
@@ -30,6 +31,15 @@ pub(super) async fn run(
     reload_requested: Arc<Notify>,
     stop: CancellationToken,
 ) {
+    (stop.run_until_cancelled(forever(tls, encryption, reload_requested))).await;
+}
+
+/// Like [`run`], for a member that is still starting.
+pub(super) async fn forever(
+    tls: Option<Tls>,
+    encryption: Encryption,
+    reload_requested: Arc<Notify>,
+) -> Infallible {
     let mut certificates = tls.map(|tls| CertificateMonitor {
         tls,
         last_error: String::new(),
@@ -39,10 +49,7 @@ pub(super) async fn run(
         if let Some(certificates) = &mut certificates {
             certificates.warn_about_expiry();
         }
-        let waited = tokio::select! {
-            () = stop.cancelled() => return,
-            waited = timeout(POLL_INTERVAL, reload_requested.notified()) => waited,
-        };
+        let waited = timeout(POLL_INTERVAL, reload_requested.notified()).await;
         let is_forced = waited.is_ok();
         if let Some(certificates) = &mut certificates {
             certificates.reload(is_forced).await;

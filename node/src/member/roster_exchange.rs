@@ -127,6 +127,7 @@ pub(super) async fn check_with_peers(
     loop {
         let listed = membership.nodes().map(|(_, node)| node.address.clone());
         let known = configured_addresses(config)
+            .chain(config.initial_members.iter().cloned())
             .chain(listed)
             .chain(roster.addresses());
         let next: Vec<String> = known
@@ -210,10 +211,11 @@ pub(super) async fn check_with_peers(
     }
 }
 
-/// Returns the peer addresses from the member's configuration.
+/// Returns the addresses that the operator has named as members of this member's cluster. An initial
+/// member is not among them, because one stray data directory would then stop the real majority.
 fn configured_addresses(config: &Config) -> impl Iterator<Item = String> {
     let peers = config.peers.iter().map(|(_, address)| address);
-    peers.chain(config.contacts()).cloned()
+    peers.chain(&config.join).cloned()
 }
 
 /// Returns the error message for a member whose cluster was re-bootstrapped without it.

@@ -141,3 +141,28 @@ async fn founder_that_stopped_before_the_first_join_resumes_its_cluster() {
         member.shutdown().await.unwrap();
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stray_data_directory_does_not_stop_the_majority() {
+    let mut machines = Machines::new();
+    let [first, second, third] = [0, 1, 2].map(|n| machines.launch(n));
+    let (first, second, third) = tokio::join!(started(first), started(second), started(third));
+    until_voters(first.replica(), 3).await;
+    let cluster = cluster_id(&first);
+    for member in [third, second, first] {
+        member.shutdown().await.unwrap();
+    }
+    machines.directories[2] = tempfile::tempdir().unwrap();
+    let stray = start(config(machines.directories[2].path(), &[])).await;
+    stray.shutdown().await.unwrap();
+
+    let stray = started(machines.launch(2)).await;
+    let [first, second] = [0, 1].map(|n| machines.launch(n));
+    let (first, second) = tokio::join!(started(first), started(second));
+    machines.until_status(0, "/readyz", "200").await;
+    machines.until_status(2, "/readyz", "503").await;
+    assert_eq!(cluster_id(&first), cluster);
+    for member in [stray, second, first] {
+        member.shutdown().await.unwrap();
+    }
+}
