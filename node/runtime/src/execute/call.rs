@@ -9,10 +9,11 @@ use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::task::{Context, Poll, Waker};
 
+use anneal_definition::provider::DATA_SOURCE_PREFIX;
 use anneal_provider_core::{
-    Applied, ApplyRequest, BootTime, CallContext, Failure, FailureClass, FailureEffect,
-    IgnoredPaths, ImportRequest, LookUpRequest, Observed, PlanRequest, PlannedAction, PropertyPath,
-    Provider, ReadRequest,
+    ActionKind, Aim, Applied, ApplyRequest, BootTime, CallContext, Failure, FailureClass,
+    FailureEffect, IgnoredPaths, ImportRequest, LookUpRequest, Observed, PlanRequest,
+    PlannedAction, PropertyPath, Provider, ReadRequest, is_hosted,
 };
 use futures_util::FutureExt;
 
@@ -160,6 +161,11 @@ async fn apply_without_update(
     else {
         return ProviderResponse::Applied(provider.apply(ctx, request).await);
     };
+    let is_plugin_object = is_hosted(type_name) && !type_name.starts_with(DATA_SOURCE_PREFIX);
+    // After `resource resolve`, only the id is known, and an update must import the object.
+    if is_plugin_object && prior.private.is_empty() {
+        return ProviderResponse::WouldUpdate(Vec::new());
+    }
     let plan = provider.plan(PlanRequest {
         type_name,
         prior: Some(prior),
@@ -168,15 +174,43 @@ async fn apply_without_update(
         config: &ctx.config,
     });
     ProviderResponse::Applied(match plan.await.map(|planned| planned.action) {
-        Err(failure) => Err(Failure {
-            verdict: FailureEffect::NothingDone,
-            ..failure
-        }),
+        Err(failure) => Err(without_effect(failure)),
         Ok(PlannedAction::Replace { because }) => Ok(Applied::NeedsReplace { because }),
+        // That plan started from the stored state. A plugin's update would refresh the object and
+        // revert its drift, so only read the object.
+        Ok(PlannedAction::Nothing) if is_plugin_object => {
+            let aim = Some(Aim::new(ActionKind::Update, Some(properties)));
+            let request = ReadRequest {
+                type_name,
+                prior,
+                aim,
+            };
+            return unchanged_object(provider.read(ctx, request).await);
+        }
         Ok(PlannedAction::Nothing) => provider.apply(ctx, request).await,
         Ok(PlannedAction::Update { changed }) => return ProviderResponse::WouldUpdate(changed),
         Ok(PlannedAction::Create) => return ProviderResponse::WouldUpdate(Vec::new()),
     })
+}
+
+/// Converts a read to the result of an update that must not modify the object.
+fn unchanged_object(read: Result<Observed, Failure>) -> ProviderResponse {
+    ProviderResponse::Applied(match read {
+        Err(failure) => Err(without_effect(failure)),
+        Ok(Observed::Absent { .. }) => Ok(Applied::Gone),
+        Ok(Observed::Present(found)) if found.as_aimed => Ok(Applied::Done(found.made)),
+        Ok(Observed::Present(found)) => {
+            let paths = found.differences.into_iter().map(|changed| changed.path);
+            return ProviderResponse::WouldUpdate(paths.collect());
+        }
+    })
+}
+
+fn without_effect(failure: Failure) -> Failure {
+    Failure {
+        verdict: FailureEffect::NothingDone,
+        ..failure
+    }
 }
 
 /// Runs a provider method that has no side effects, bounded by the lease and the call's deadline.
