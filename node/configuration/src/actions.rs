@@ -118,7 +118,11 @@ pub(crate) fn managed(
             planned.import = object.map(|it| export(change, it)).transpose()?;
         }
         let is_idle = change.action == Action::NoOp && change.previous_address.is_none();
-        if !is_idle || planned.drift.is_some() || planned.import.is_some() {
+        let is_flagged = (stored.current.get(&*planned.name))
+            .is_some_and(|instance| instance.has_new_attributes);
+        planned.is_outdated =
+            planned.instance.is_some() && (is_flagged || plan.upgraded.contains(&change.address));
+        if !is_idle || planned.drift.is_some() || planned.is_outdated || planned.import.is_some() {
             instances.push(planned);
         }
     }
@@ -148,6 +152,7 @@ fn existing(
         instance: stored.instance(address).map(|instance| instance.id),
         action,
         drift: None,
+        is_outdated: false,
         import: None,
     }
 }
@@ -225,6 +230,7 @@ pub(crate) fn outdated_data_sources(
             instance: Some(instance.id),
             action: InstanceAction::Update,
             drift: Some(RecordedDrift::Changed),
+            is_outdated: false,
             import: None,
         })
     });

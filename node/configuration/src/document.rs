@@ -7,11 +7,12 @@ use anneal_hcl_config::InputValues;
 use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
 use anneal_hcl_plan::{Action, Context, DeposedObject, Plan, StateObject};
 use anneal_hcl_syntax::Diagnostic;
+use anneal_hcl_value::Value;
 use anneal_planner::configuration::{PlannedInstance, StoredStack};
 use anneal_proto::v1::{self, plan_document::Kind};
 use anneal_tfplan::{json, messages, render};
 
-use crate::stored::{Stored, assign_types, managed_address};
+use crate::stored::{Stored, assign_types, managed_address, mark_attributes};
 
 /// Returns the replaced objects that still await their deletion, except for those in `postponed`.
 pub(crate) fn deposed(
@@ -78,6 +79,35 @@ pub(crate) fn counts(plan: &Plan, instances: &[PlannedInstance]) -> v1::PreviewS
         deferred: plan.deferred.keys().map(ToString::to_string).collect(),
         ..v1::PreviewSummary::default()
     }
+}
+
+/// Masks each unmarked argument that the engine found to contain a secret when it applied the
+/// object. Call this only to display the plan.
+///
+/// The stored marks are those of the last plan. They lack a secret that was copied through the
+/// `output` of a `terraform_data`, or that an unknown value selected.
+pub(crate) fn mask_stored_secrets(plan: &mut Plan, stored: &Stored<'_>) {
+    let changes = plan.resources.iter_mut().chain(&mut plan.drift);
+    for change in changes.filter(|change| !change.before.is_null()) {
+        let address = change.previous_address.as_ref();
+        let address = address.or_else(|| plan.hidden_moves.get(&change.address));
+        let is_shown = change.action != Action::NoOp || address.is_some();
+        let instance = is_shown.then(|| stored.instance(address.unwrap_or(&change.address)));
+        let Some(instance) = instance.flatten() else {
+            continue;
+        };
+        let is_unmarked = |object: &Value, name: &str| {
+            (object.get(name)).is_some_and(|value| !value.is_null() && !value.contains_marks())
+        };
+        let names = Vec::from_iter(instance.secret_attributes.iter().filter(|name| {
+            (instance.properties.as_ref()).is_some_and(|applied| applied.contains_key(*name))
+                && is_unmarked(&change.before, name)
+        }));
+        let kept = (names.iter().copied()).filter(|name| is_unmarked(&change.after, name));
+        change.after = mark_attributes(&change.after, kept);
+        change.before = mark_attributes(&change.before, names.into_iter());
+    }
+    plan.mark_copied_secrets();
 }
 
 /// Renders the plan. `notes` are included in the rendered text, because CI pipelines publish only

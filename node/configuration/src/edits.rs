@@ -234,6 +234,7 @@ impl Step<'_> {
                 _ => InstanceAction::Unchanged,
             },
             drift: None,
+            is_outdated: false,
             import: None,
         }
     }

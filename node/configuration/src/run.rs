@@ -183,7 +183,7 @@ impl Run<'_> {
         // If planning has to be retried, the next attempt reuses the data source results. Pass no
         // results if there were warnings, because only a real read reports the warnings again.
         let reads = (!has_warnings).then_some(&record.run.data_sources);
-        let checked = match self.check_inputs(&session, (&plan, &state), &record, reads) {
+        let checked = match self.check_inputs(&session, &plan, &record, reads) {
             Ok(checked) => checked,
             Err(retry) => return Ok(Attempt::Incomplete(retry)),
         };
@@ -247,6 +247,10 @@ impl Run<'_> {
             );
             plan.mark_copied_secrets();
             plan.imports_state = self.request.terraform_state.is_some();
+            extra_documents = document::extras(self.configuration, context, inputs, &plan, stored);
+            if !self.configuration.terraform_json {
+                document::mask_stored_secrets(&mut plan, stored);
+            }
             let omits_instances = plan.omitted.instances > 0;
             document = document::write(
                 self.configuration,
@@ -256,7 +260,6 @@ impl Run<'_> {
                 omits_instances,
                 &notes,
             )?;
-            extra_documents = document::extras(self.configuration, context, inputs, &plan, stored);
             resources = match &changes {
                 Some(changes) => resources::list(&plan, &changes.instances),
                 None => {

@@ -390,7 +390,7 @@ pub(crate) fn assign_types(state: &mut State, stored: &Stored<'_>, providers: &d
     }
 }
 
-fn mark_attributes<'a>(value: &Value, names: impl Iterator<Item = &'a String>) -> Value {
+pub(crate) fn mark_attributes<'a>(value: &Value, names: impl Iterator<Item = &'a String>) -> Value {
     let paths = names.map(|name| Path(vec![Step::Attribute(name.as_str().into())]));
     value.mark_paths(&paths.map(|it| (it, Marks::SENSITIVE)).collect::<Vec<_>>())
 }

@@ -150,7 +150,7 @@ impl Provider {
             if let Some(title) = json.as_object_mut().and_then(|state| state.remove("title")) {
                 json["name"] = title;
             }
-            if (request.version, schema.version) == (1, 2) {
+            if (request.version, schema.version) == (1, 2) || mode() == "normalize" {
                 json["comment"] = "upgraded".into();
             }
             let state = Value::from_state(json.to_string().as_bytes(), &ty);

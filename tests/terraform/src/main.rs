@@ -13,7 +13,7 @@
 //! | `REHEARSAL_CREDENTIALS` | file read at configuration; once its contents change, calls fail to authenticate |
 //! | `REHEARSAL_LOGIN` | if set, `rehearsal_login` issues tokens that expire (see [`login`]) |
 //! | `REHEARSAL_LEGACY` | if set, plans and results claim to come from the legacy SDK |
-//! | `REHEARSAL_MODE` | file read on every call: `null_plan`, `rename_in_plan`, `defer_read`, `null_upgrade`, `reject_import`, `keep_password`, `renew`, `account=ID` for the account in ARNs, or `comment=TEXT` for the comment that reads return |
+//! | `REHEARSAL_MODE` | file read on every call: `null_plan`, `rename_in_plan`, `defer_read`, `null_upgrade`, `normalize`, `reject_import`, `keep_password`, `renew`, `account=ID` for the account in ARNs, or `comment=TEXT` for the comment that reads return |
 //! | `REHEARSAL_NEEDS_SCHEMA` | if set, a process serves resources only after it has sent its schemas |
 //! | `REHEARSAL_SCHEMA_VERSION` | schema version of `rehearsal_thing`; 1 by default |
 //! | `REHEARSAL_CALLS` | file to which each call appends the process ID and method name |

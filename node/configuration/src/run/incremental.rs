@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anneal_hcl_compile::late::LATE_KEY;
 use anneal_hcl_compile::{InstanceRecord, input_digests};
 use anneal_hcl_config::address::{ConfigResource, ModuleInstance};
-use anneal_hcl_plan::{Plan, State};
+use anneal_hcl_plan::Plan;
 use anneal_hcl_value::{Name, Value};
 use anneal_planner::configuration::{ModuleRecords, ModuleShape, Retry, StoredModule, StoredStack};
 
@@ -53,15 +53,15 @@ impl<'a> Run<'a> {
     pub(super) fn check_inputs(
         &self,
         session: &Session<'_>,
-        (plan, prior): (&Plan, &State),
+        plan: &Plan,
         record: &Record,
         reads: Option<&Results>,
     ) -> Result<CheckedInputs, Retry> {
         let (mut digests, stack) = (input_digests(session.context, plan), session.stored.stack);
-        if !digests.is_empty() {
-            for module in with_outdated_objects(plan, prior) {
-                digests.remove(module);
-            }
+        // An apply cannot store the upgrade of an object whose action is running or was lost. A plan
+        // that skipped the object's module would then read the old attributes.
+        for address in plan.upgraded.iter().filter(|_| !stack.is_converged) {
+            digests.remove(&address.module);
         }
         let Some(omitted) = &stack.omitted else {
             return Ok(CheckedInputs(digests));
@@ -142,20 +142,6 @@ impl<'a> Run<'a> {
         let earlier = self.progress().map(|progress| progress.represented.clone());
         earlier.unwrap_or_default()
     }
-}
-
-/// Returns the module instances in which an object of `prior` has another schema version than its
-/// provider. An apply that leaves such an object unchanged does not store the upgraded attributes,
-/// so the module must get no record: a plan that skipped it would read the old attributes.
-fn with_outdated_objects<'p>(
-    plan: &'p Plan,
-    prior: &'p State,
-) -> impl Iterator<Item = &'p ModuleInstance> {
-    let outdated = plan.resources.iter().filter(|change| {
-        let object = prior.resources.get(&change.address);
-        object.is_some_and(|object| object.schema_version != change.schema.version)
-    });
-    outdated.map(|change| &change.address.module)
 }
 
 /// Returns whether this plan is simple enough to be computed incrementally. Moves, imports,

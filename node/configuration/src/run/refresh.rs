@@ -59,6 +59,7 @@ fn add_drift(
         instance: Some(stored.id),
         action: InstanceAction::Unchanged,
         drift: (drift.action == Action::Update).then_some(RecordedDrift::Changed),
+        is_outdated: false,
         import: None,
     };
     if drift.action == Action::Delete {

@@ -85,9 +85,11 @@ pub(super) fn planned_actions(
             // A definition other than the applied one causes an update by itself.
             InstanceAction::Update if new.is_some_and(|new| !is_applied(replica, id, new)) => {}
             InstanceAction::Update => actions.update.push(id),
-            // The object has drifted but needs no change. Schedule an update anyway: it leaves the
-            // object untouched, and stores the refreshed attributes for the dependents to read.
-            InstanceAction::Unchanged if planned.drift.is_some() => actions.update.push(id),
+            // The object needs no change. Schedule an update anyway: it leaves the object untouched,
+            // and stores the refreshed or upgraded attributes for the dependents to read.
+            InstanceAction::Unchanged if planned.drift.is_some() || planned.is_outdated => {
+                actions.update.push(id);
+            }
             _ => {}
         }
     }

@@ -3,7 +3,7 @@
 //!
 //! The first attempt skips every module instance that may be unchanged. If the
 //! `ConfigurationPlanner` turns out to need some of them, it returns their names, and the next
-//! attempt includes them. Any error causes a fallback to a full plan.
+//! attempt includes them. Any error is logged, and causes a fallback to a full plan.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -93,7 +93,7 @@ impl ConfigurationSources<'_> {
             && size >= minimum
             && self.replica.is_converged(current.id);
         let omitted = is_eligible.then(|| OmittedModules::find(self.replica, current))?;
-        Some((omitted.ok()??, minimum))
+        Some((or_full_plan(job, "list the modules", omitted)??, minimum))
     }
 
     /// Plans the job while skipping unchanged modules. Returns `None` if a full plan is required.
@@ -109,7 +109,8 @@ impl ConfigurationSources<'_> {
             if omitted.instances() < minimum {
                 break;
             }
-            let stack = self.read_stack(job, Some(&omitted)).ok()??;
+            let stack = self.read_stack(job, Some(&omitted));
+            let stack = or_full_plan(job, "read the stack", stack)??;
             if is_ordered && self.include_dependencies(&stack, &mut omitted)? {
                 continue;
             }
@@ -117,7 +118,8 @@ impl ConfigurationSources<'_> {
                 minimum: incremental.minimum,
                 progress: previous.as_ref().map(|retry| &*retry.progress),
             };
-            match self.attempt(job, Some(&stack), Some(incremental)).ok()? {
+            let attempt = self.attempt(job, Some(&stack), Some(incremental));
+            match or_full_plan(job, "plan", attempt)? {
                 Attempt::Complete(prepared) => {
                     is_ordered = !prepared.plan.blocks.by_name.is_empty();
                     if !is_ordered || !self.include_dependencies(&stack, &mut omitted)? {
@@ -208,6 +210,34 @@ impl ConfigurationSources<'_> {
         };
         Err(mismatch(part))
     }
+}
+
+/// Logs the failure of a `step` of an incremental plan, and returns `None` for it.
+fn or_full_plan<T>(job: &Job<'_>, step: &str, result: Result<T, SubmitError>) -> Option<T> {
+    let log = |error: &SubmitError| {
+        let (stack, cause) = (&job.received.header.name, cause(error));
+        tracing::info!(%stack, step, %cause, "incremental plan failed; planning in full");
+    };
+    result.inspect_err(log).ok()
+}
+
+/// Describes `error` without its message, which can quote a value of the configuration.
+fn cause(error: &SubmitError) -> String {
+    match error {
+        SubmitError::Invalid(invalid) => {
+            let mut problems = invalid.problems.iter();
+            return match problems.find(|problem| problem.severity == "error" && problem.line > 0) {
+                Some(problem) => format!("error at {}:{}", problem.source, problem.line),
+                None => "error in the configuration or its state".to_owned(),
+            };
+        }
+        SubmitError::PlanStale { .. } | SubmitError::PlanOutdated(_) => "stale plan",
+        SubmitError::Unavailable(details) => details.reason,
+        SubmitError::TooLarge(_) | SubmitError::NoMemory { .. } => "limit exceeded",
+        SubmitError::Internal(_) => "internal error",
+        _ => "rejected change",
+    }
+    .to_owned()
 }
 
 fn mismatch(part: &str) -> SubmitError {

@@ -206,6 +206,8 @@ pub struct StoredInstance {
     /// The idempotency key of the instance's create, if its engine stopped before it had a result.
     pub lost_create: Option<String>,
     pub drift: Option<RecordedDrift>,
+    /// Whether every plan must read the object, until an action has stored its attributes.
+    pub has_new_attributes: bool,
 }
 
 /// The result of the last drift check, if the object differed.
@@ -223,7 +225,7 @@ pub struct ConfigurationPlan {
     /// Declared resources that keep their stored definitions, because the plan defers them or does
     /// not target them.
     pub retained: BTreeSet<String>,
-    /// The instances that the plan changes or renames, and those that have drifted.
+    /// The instances that the plan changes or renames, and those that have drifted or are outdated.
     pub instances: Vec<PlannedInstance>,
     /// The [`StoredInstance::id`]s of the pending deletions that are outside the plan's targets.
     pub postponed: BTreeSet<u64>,
@@ -291,6 +293,9 @@ pub struct PlannedInstance {
     pub action: InstanceAction,
     /// Whether the refresh found that the object differs from its stored state, or is gone.
     pub drift: Option<RecordedDrift>,
+    /// Whether the stored object is out of date although the object has not drifted, for example
+    /// because its provider has upgraded the state.
+    pub is_outdated: bool,
     /// The id and the exported state of an object to import before the action.
     pub import: Option<(String, Bytes)>,
 }

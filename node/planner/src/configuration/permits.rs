@@ -19,12 +19,17 @@ pub(super) fn to_plan(
     let planned = &plan.instances;
     let retained = stored.iter().filter(|instance| instance.is_retained);
     let retained: HashSet<u64> = retained.map(|instance| instance.id).collect();
+    let lost = stored
+        .iter()
+        .filter(|instance| instance.lost_create.is_some());
+    let lost: HashSet<u64> = lost.map(|instance| instance.id).collect();
     // A `removed` block can order the deletion of an object that had `destroy = false`. Its permit
     // travels with the directive, because the permit alone would make the engine forget the object.
     let mut releases = Vec::new();
     let mut items = Vec::new();
     for instance in planned {
-        let item = PlanItem::new(instance.name.as_str(), permitted(instance));
+        let has_lost_create = instance.instance.is_some_and(|id| lost.contains(&id));
+        let item = PlanItem::new(instance.name.as_str(), permitted(instance, has_lost_create));
         let is_deleted = instance.action == InstanceAction::Delete
             && instance.drift != Some(RecordedDrift::Vanished);
         match instance
@@ -91,13 +96,16 @@ pub(super) fn to_plan(
     }
 }
 
-fn permitted(planned: &PlannedInstance) -> ActionSet {
-    // An update completes an import, or a create whose result was lost.
+fn permitted(planned: &PlannedInstance, has_lost_create: bool) -> ActionSet {
+    // An update completes an import, or a create of this plan whose result was lost.
     let create = ActionSet::CREATE | ActionSet::UPDATE;
     match planned.action {
         InstanceAction::Unchanged => {
             ActionSet::UPDATE.when(planned.import.is_some() || planned.drift.is_some())
         }
+        // The lost create may turn out to have made an object with other values. The plan does not
+        // show the update of that object, so the update is held.
+        InstanceAction::Create if has_lost_create => ActionSet::CREATE,
         InstanceAction::Create => create,
         InstanceAction::Update => ActionSet::UPDATE,
         InstanceAction::Replace { .. } => create | ActionSet::REPLACE,

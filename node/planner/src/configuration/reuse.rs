@@ -20,7 +20,7 @@ use anneal_provider_core::Sandbox;
 use anneal_resource::credentials;
 use anneal_statemachine::{
     command::Difference,
-    row::{InstanceConsent, InstanceRow},
+    row::{InstanceConsent, InstanceExtras, InstanceRow, Role},
 };
 use anneal_store::replica::Replica;
 use anneal_submission::{
@@ -350,19 +350,55 @@ fn instances_digest(replica: &Replica, stack: Option<&CurrentStack>) -> blake3::
     hasher.finalize()
 }
 
+/// The patterns name every field, so that a new field fails to compile until it is classified. Hash
+/// the field if plans read it, and the state machine can change it without advancing `last_change`.
 fn add_instance(bytes: &mut Vec<u8>, row: &InstanceRow) {
-    bytes.extend(row.last_change.to_le_bytes());
-    // Drift, marks and holds are recorded without advancing `last_change`.
-    let has_notes = row.drift.is_some() || row.consent.extras != InstanceConsent::default().extras;
-    let flags = [
-        row.marked_healthy,
-        row.on_hold,
-        row.cascade_replace,
-        has_notes,
-    ];
-    bytes.extend(flags.map(u8::from));
+    let InstanceRow {
+        last_change,
+        drift,
+        marked_healthy,
+        on_hold,
+        cascade_replace,
+        // `outputs_changed` only passes permits on to dependents.
+        consent:
+            InstanceConsent {
+                outputs_changed: _,
+                extras: notes,
+            },
+        extras,
+        // These fields change only together with `last_change`.
+        origin: _,
+        traits: _,
+        physical_id: _,
+        definition: _,
+        fingerprint: _,
+        outputs: _,
+        observed: _,
+        seen_present: _,
+        delete_begun: _,
+        tainted: _,
+        had_lost_call: _,
+        assignment: _,
+        created_s: _,
+        updated_s: _,
+        // These fields follow a new revision, or an action on this or another instance of the stack.
+        resource: _,
+        requires: _,
+        effect: _,
+    } = row;
+    let InstanceExtras {
+        role,
+        // These fields follow an action on the instance.
+        host: _,
+        id_scope: _,
+        signal_wait: _,
+    } = &**extras;
+    bytes.extend(last_change.to_le_bytes());
+    let has_notes =
+        drift.is_some() || *role != Role::Current || *notes != InstanceConsent::default().extras;
+    bytes.extend([*marked_healthy, *on_hold, *cascade_replace, has_notes].map(u8::from));
     if has_notes {
-        let notes = format!("{:?}", (row.drift, &row.consent.extras));
+        let notes = format!("{:?}", (drift, role, notes));
         bytes.extend(blake3::hash(notes.as_bytes()).as_bytes());
     }
 }

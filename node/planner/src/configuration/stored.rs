@@ -183,6 +183,7 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
                 _ if row.consent.has_new_attributes => Some(RecordedDrift::Changed),
                 Some(ReportedDrift::Marked | ReportedDrift::Replaced) | None => None,
             },
+            has_new_attributes: row.consent.has_new_attributes,
             ..StoredInstance::default()
         };
         Some(ListedInstance {

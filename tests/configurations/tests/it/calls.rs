@@ -12,7 +12,7 @@ fn count_reads(project: &Project) -> usize {
 }
 
 #[track_caller]
-fn wait_until(condition: &str, holds: impl Fn() -> bool) {
+pub(crate) fn wait_until(condition: &str, holds: impl Fn() -> bool) {
     eventually(condition, TEST_TIMEOUT, || {
         holds().then_some(()).ok_or_else(String::new)
     });

@@ -3,6 +3,7 @@
 //! In `verify` mode, the member also computes a full plan for each incremental plan, and the
 //! command fails if the two differ.
 
+mod secrets;
 mod upgrade;
 
 use anneal_test_configurations::{Project, ROOT};

@@ -6,6 +6,7 @@ use std::process::{Child, Stdio};
 use anneal_test_configurations::{Project, ROOT};
 use anneal_test_support::{TEST_TIMEOUT, eventually};
 
+use crate::calls::wait_until;
 use crate::lifecycle::{applied, assert_applies, release, spawn_apply, start_hanging_apply, thing};
 use crate::order::{clear_fault, fault};
 
@@ -209,6 +210,60 @@ fn plan_uses_the_object_of_a_create_that_outlived_the_command() {
         is_replaced.then_some(()).ok_or(format!("{actions:?}"))
     });
     assert_applies(&project, &[], &["create a", "delete a", "create a"]);
+}
+
+#[test]
+fn update_is_held_if_a_planned_create_finds_the_object_of_an_earlier_create() {
+    let project = Project::new("").with_provider();
+    project.write("../hang", "");
+    let hang = project.path("../hang");
+    let body = format!("value = 1\nfault = \"hang@create\"\nwhile_file = {hang:?}");
+    project.write("main.tf", &thing("a", &body));
+    let mut apply = spawn_apply(&project);
+    wait_until("a is created", || project.cloud.names() == ["a"]);
+    apply.kill().unwrap();
+    apply.wait().unwrap();
+    project.edit("value = 1", "value = 2");
+    assert_eq!(project.actions(&[]), ["rehearsal_thing.a: create"]);
+    let mut apply = project.anneal().command(&["apply", "--yes"]);
+    let mut apply = apply.stdout(Stdio::piped()).spawn().unwrap();
+    let events = || project.ok(&["stack", "events", ROOT]).out;
+    let mut lines = BufReader::new(apply.stdout.as_mut().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap().contains("revision 2")));
+    release(&project);
+    assert_eq!(
+        apply.wait_with_output().unwrap().status.code(),
+        Some(3),
+        "{}",
+        events()
+    );
+    assert_eq!(project.cloud.take_changes(), ["create a"]);
+    assert_eq!(project.actions(&[]), ["rehearsal_thing.a: update"]);
+    assert_applies(&project, &[], &["update a"]);
+}
+
+#[test]
+fn pending_replacement_is_not_drift_and_its_cancellation_is_not_an_update() {
+    let database = thing("database", "place = \"x\"");
+    let project = applied(std::slice::from_ref(&database));
+    let network = "resource \"terraform_data\" \"network\" {\n\
+                   provisioner \"local-exec\" { command = \"false\" }\n}\n";
+    let moved = thing("database", "place = terraform_data.network.id");
+    project.write("main.tf", &(moved + network));
+    project.fails(&["apply", "--yes"]);
+    let json = |args: &[&str]| -> serde_json::Value {
+        serde_json::from_str(&project.ok(&[args, &["-o", "json"]].concat()).out).unwrap()
+    };
+    let resource = json(&["resource", "show", ROOT, "rehearsal_thing.database"]);
+    assert_ne!(resource["drifted"], true);
+    assert_eq!(json(&["stack", "show", ROOT])["drifted"], 0);
+
+    project.write("main.tf", &database);
+    project.take_calls();
+    assert_applies(&project, &[], &[]);
+    assert!(!project.take_calls().contains_key("ApplyResourceChange"));
+    let events = project.ok(&["stack", "events", ROOT]).out;
+    assert!(!events.contains("updated"), "{events}");
 }
 
 #[test]

@@ -1,10 +1,10 @@
-//! Tests incremental plans after a provider upgrade.
+//! Tests that an apply stores the objects whose state has changed without an action.
+
+use anneal_test_configurations::{Project, ROOT};
 
 use super::{create, last_omitted, served};
 
-#[test]
-fn module_is_not_omitted_while_its_objects_need_an_upgrade() {
-    let main = r#"
+const MAIN: &str = r#"
 terraform {
   required_providers {
     rehearsal = { source = "hashicorp/rehearsal", version = "1.0.0" }
@@ -12,26 +12,88 @@ terraform {
 }
 module "old" { source = "./part" }
 module "plain" { source = "./plain" }
-output "step" { value = "first" }
 "#;
-    let part = r#"
-resource "rehearsal_thing" "thing" { name = "thing" }
+
+const PART: &str = r#"
+resource "rehearsal_thing" "thing" {
+  name  = "thing"
+  value = 1
+}
 output "comment" { value = rehearsal_thing.thing.comment }"#;
+
+const READERS: &str = r#"
+resource "terraform_data" "reader" { input = module.old.comment }
+output "comments" { value = [module.old.comment, terraform_data.reader.output] }"#;
+
+fn applied() -> Project {
     let project = served("verify").with_provider();
     project.write("plain/main.tf", r#"resource "terraform_data" "item" {}"#);
-    project.write("part/main.tf", part);
-    project.write("main.tf", main);
+    project.write("part/main.tf", PART);
+    project.write("main.tf", MAIN);
     create(&project);
-    project.assert_no_changes();
-    assert_eq!(last_omitted(&project), 2);
+    project.cloud.take_changes();
+    project
+}
 
+fn select_new_schema(project: &Project) {
     project.install_provider("1.1.0", "REHEARSAL_SCHEMA_VERSION=2");
     project.edit("1.0.0", "1.1.0");
-    project.edit("first", "second");
-    let applied = project.apply().out;
-    assert!(!applied.contains("rehearsal_thing.thing"), "{applied}");
-    project.edit(r#""second""#, "module.old.comment");
-    let plan = project.ok(&["plan"]).out;
-    assert!(plan.contains(r#""second" -> "upgraded""#), "{plan}");
-    assert_eq!(last_omitted(&project), 1);
+}
+
+#[track_caller]
+fn assert_stored(project: &Project, comment: &str) {
+    assert_eq!(
+        project.output("comments"),
+        serde_json::json!([comment, comment])
+    );
+    assert_eq!(project.cloud.take_changes(), [""; 0]);
+    project.assert_no_changes();
+    assert_eq!(last_omitted(project), 2);
+}
+
+#[test]
+fn apply_without_changes_stores_upgraded_objects() {
+    let project = applied();
+    select_new_schema(&project);
+    project.assert_no_changes();
+    project.apply();
+    project.assert_no_changes();
+    assert_eq!(last_omitted(&project), 2);
+    let events = project.ok(&["stack", "events", ROOT]).out;
+    assert!(!events.contains("updated"), "{events}");
+
+    project.write("readers.tf", READERS);
+    project.apply();
+    assert_stored(&project, "upgraded");
+}
+
+#[test]
+fn dependents_get_attributes_that_are_upgraded_without_a_new_schema_version() {
+    let project = applied();
+    project.write("readers.tf", READERS);
+    project.write("../mode", "normalize");
+    project.ok(&["apply", "--yes", "--refresh"]);
+    assert_stored(&project, "upgraded");
+}
+
+#[test]
+fn storing_an_upgrade_does_not_revert_drift_that_the_plan_has_not_read() {
+    let project = applied();
+    select_new_schema(&project);
+    project.cloud.set_value("thing", 9);
+    let error = project.fails(&["apply", "--yes", "-refresh=false"]);
+    assert!(error.contains("approve"), "{error}");
+    assert_eq!(project.cloud.take_changes(), [""; 0]);
+    project.apply();
+    assert_eq!(project.cloud.take_changes(), ["update thing"]);
+}
+
+#[test]
+fn module_is_omitted_again_after_a_refresh_only_apply() {
+    let project = applied();
+    project.write("../mode", "comment=refreshed");
+    project.ok(&["apply", "--yes", "-refresh-only"]);
+    project.write("readers.tf", READERS);
+    project.apply();
+    assert_stored(&project, "refreshed");
 }
