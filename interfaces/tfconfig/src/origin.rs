@@ -28,10 +28,11 @@ pub(crate) const RECORDS: &str = "anneal-applied";
 /// Describes `./.anneal` in messages.
 pub const LOCAL_STATE: &str = "the local state in .anneal";
 
-/// How to continue with a stack that is in `./.anneal`.
-pub const LOCAL_STATE_HINT: &str = "to use that state, unset ANNEAL_ENDPOINTS and ANNEAL_STATE_DIR\n  \
-    to move the stack, export it from there with `anneal stack export --tfstate`, and apply with \
-    --import-state=FILE\n  to create new objects instead, pass --start-empty";
+/// How to continue with a stack that is in `./.anneal`. A client cannot read that state.
+pub const LOCAL_STATE_HINT: &str = "to use that state, unset ANNEAL_ENDPOINTS and ANNEAL_STATE_DIR, \
+    and use the full build of anneal\n  to move the stack, export it from there with `anneal stack \
+    export --tfstate FILE --show-secrets`, and apply with --import-state=FILE\n  to create new \
+    objects instead, pass --start-empty";
 
 /// How to apply a review whose precondition cannot be checked in the working directory.
 pub const REVIEW_HINT: &str = "nothing was changed; Terraform's state must be read again, so run this \

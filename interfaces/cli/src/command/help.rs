@@ -77,7 +77,8 @@ pub(crate) fn with_overview(root: Command) -> Command {
     text.push_str(if cfg!(feature = "server") {
         "\nState is kept in ./.anneal, unless --endpoints HOST:PORT selects a cluster.\n"
     } else {
-        "\nThis build is only a client. Select a cluster with --endpoints HOST:PORT.\n"
+        "\nThis build is only a client, without local state, serve, config and heat.\nSelect a \
+         cluster with --endpoints HOST:PORT.\n"
     });
     text.push_str("For details, run `anneal COMMAND -h` or `anneal help all`.");
     root.override_help(text)

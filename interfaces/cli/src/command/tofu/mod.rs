@@ -159,7 +159,8 @@ impl Tofu<'_> {
             let is_elsewhere = ctx.has_endpoints() || state_directory().is_some();
             if is_elsewhere && Embedded::exists_in(Path::new(".")) {
                 let message = "this configuration has no stack, except perhaps in ./.anneal";
-                let hint = "to use that state, unset ANNEAL_ENDPOINTS and ANNEAL_STATE_DIR";
+                let hint = "to use that state, unset ANNEAL_ENDPOINTS and ANNEAL_STATE_DIR, and \
+                            use the full build of anneal";
                 return Err(Failure::with_hint(message, hint));
             }
             let location = tokio::task::block_in_place(|| state_location(&self.invocation()));

@@ -1,7 +1,7 @@
 //! Prints the plans and diagnostics of a configuration, which may come from a remote member.
 
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, Error, v1};
-use anneal_tfconfig::origin::creation_note;
+use anneal_tfconfig::origin::{LOCAL_STATE, LOCAL_STATE_HINT, creation_note};
 
 use super::change::{Change, has_setting};
 use crate::cli::OutputChoice;
@@ -23,11 +23,14 @@ const UNUSED_STATE: &str = "The plan therefore proposes to create objects that T
 pub(super) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) -> Outcome {
     let mut out = Out::new();
     let hint = change.selection_hint().map(|hint| format!("\n  {hint}"));
-    let advice = match change.related_advice() {
+    let advice = |state: &str| match change.related_advice() {
         Some(hint) => format!("The plan may therefore duplicate that stack's objects.\n  {hint}"),
+        None if state.starts_with(LOCAL_STATE) => {
+            format!("The plan may therefore duplicate its objects.\n  {LOCAL_STATE_HINT}")
+        }
         None => format!("{UNUSED_STATE}{}", hint.unwrap_or_default()),
     };
-    let note = |state| format!("the plan does not use {state}.\n{advice}");
+    let note = |state: String| format!("the plan does not use {state}.\n{}", advice(&state));
     let mut note = change.unused_state().map(note);
     let refusal = change
         .refuse_other_place()
