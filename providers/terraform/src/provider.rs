@@ -229,6 +229,7 @@ impl PluginProvider {
         ctx: &CallContext,
         request: ReadRequest<'_>,
         lost_update: Option<ApplyResourceChangeResponse>,
+        may_use_planned_read: bool,
     ) -> Result<Observed, Failure> {
         let stored = StoredObject::from_private(request.prior.private)?;
         let properties = request
@@ -269,6 +270,9 @@ impl PluginProvider {
             }
             None => resource.load_for_read(&stored).await?,
         };
+        if let Some(Some(object)) = may_use_planned_read.then(|| resource.planned_read(&known)) {
+            return resource.observe(object, wanted).await;
+        }
         let Some(object) = resource.refresh_owned(&known).await? else {
             return Ok(Observed::absent());
         };
@@ -413,7 +417,8 @@ impl Provider for PluginProvider {
     }
 
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
-        self.refresh(ctx, request, None).await
+        // A read with an aim stands in for an update that changes nothing. A drift check has none.
+        (self.refresh(ctx, request, None, request.aim.is_some())).await
     }
 
     async fn accept_changes(
@@ -462,7 +467,7 @@ impl Provider for PluginProvider {
                 .aim
                 .is_some_and(|aim| aim.action == ActionKind::Update);
             return self
-                .refresh(ctx, request, response.filter(|_| is_update))
+                .refresh(ctx, request, response.filter(|_| is_update), false)
                 .await;
         }
         let wanted = request.aim.and_then(|aim| aim.properties);

@@ -3,7 +3,9 @@
 //!
 //! Only this module changes a grant, and [`ApplyContext::update_grants`] is its only entry point.
 
-use crate::command::{Approval, Consent, ConsentScope, DeletionPolicy, Difference, StackAction};
+use crate::command::{
+    Approval, Consent, ConsentScope, DeletionPolicy, Difference, DriftPolicy, StackAction,
+};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, Revision, StackId, Text};
@@ -19,6 +21,7 @@ use crate::permit::{
 };
 use crate::row::{ActionSet, Cause, Grant, GrantSource, Origin};
 use crate::rules::cascade::cascade_source;
+use crate::rules::drift::drift_policy;
 use crate::rules::hold::hold_reason;
 use crate::rules::legacy;
 use crate::state::State;
@@ -410,19 +413,18 @@ fn renew_grant(context: &mut ApplyContext<'_>, id: ResourceId) {
     let is_leftover = current.is_some_and(is_failed_create);
     let has_object = current.is_some_and(|row| row.seen_present && !row.consent.is_missing);
     let is_missing = |old| context.state.instance(old).row.consent.is_missing;
-    let may_clean_up = is_leftover
-        && !resource.deposed().any(is_missing)
-        && !context
-            .state
-            .stack(resource.row.stack)
-            .row
-            .is_configuration();
-    let create = ActionSet::CREATE.when(is_leftover || !has_object);
-    grant(
-        context,
-        id,
-        ActionSet::UPDATE | create | ActionSet::REPLACE.when(may_clean_up),
-    );
+    let stack = context.state.stack(resource.row.stack);
+    let is_configuration = stack.row.is_configuration();
+    let may_clean_up = is_leftover && !resource.deposed().any(is_missing) && !is_configuration;
+    let may_create = is_leftover || !has_object;
+    // A planned update still has its permit. Any other update of a configuration only stores an
+    // object, and must not revert drift that the stack's policy leaves alone.
+    let is_healed = |instance| drift_policy(context.state, instance) == DriftPolicy::Heal;
+    let may_update = !is_configuration || may_create || resource.current.is_some_and(is_healed);
+    let actions = ActionSet::UPDATE.when(may_update)
+        | ActionSet::CREATE.when(may_create)
+        | ActionSet::REPLACE.when(may_clean_up);
+    grant(context, id, actions);
 }
 
 fn approve(context: &mut ApplyContext<'_>, stack: StackId, approval: &Approval) {

@@ -100,9 +100,8 @@ fn permitted(planned: &PlannedInstance, has_lost_create: bool) -> ActionSet {
     // An update completes an import, or a create of this plan whose result was lost.
     let create = ActionSet::CREATE | ActionSet::UPDATE;
     match planned.action {
-        InstanceAction::Unchanged => {
-            ActionSet::UPDATE.when(planned.import.is_some() || planned.drift.is_some())
-        }
+        // Storing a refreshed object needs no permit. With one, later drift would be reverted.
+        InstanceAction::Unchanged => ActionSet::UPDATE.when(planned.import.is_some()),
         // The lost create may turn out to have made an object with other values. The plan does not
         // show the update of that object, so the update is held.
         InstanceAction::Create if has_lost_create => ActionSet::CREATE,

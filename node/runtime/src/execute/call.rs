@@ -13,7 +13,7 @@ use anneal_definition::provider::DATA_SOURCE_PREFIX;
 use anneal_provider_core::{
     ActionKind, Aim, Applied, ApplyRequest, BootTime, CallContext, Failure, FailureClass,
     FailureEffect, IgnoredPaths, ImportRequest, LookUpRequest, Observed, PlanRequest,
-    PlannedAction, PropertyPath, Provider, ReadRequest, is_hosted,
+    PlannedAction, Prior, PropertyPath, Provider, ReadRequest, is_hosted,
 };
 use futures_util::FutureExt;
 
@@ -166,43 +166,63 @@ async fn apply_without_update(
     if is_plugin_object && prior.private.is_empty() {
         return ProviderResponse::WouldUpdate(Vec::new());
     }
-    let plan = provider.plan(PlanRequest {
-        type_name,
-        prior: Some(prior),
-        properties,
-        unknown: &[],
-        config: &ctx.config,
-    });
-    ProviderResponse::Applied(match plan.await.map(|planned| planned.action) {
-        Err(failure) => Err(without_effect(failure)),
-        Ok(PlannedAction::Replace { because }) => Ok(Applied::NeedsReplace { because }),
-        // That plan started from the stored state. A plugin's update would refresh the object and
-        // revert its drift, so only read the object.
-        Ok(PlannedAction::Nothing) if is_plugin_object => {
-            let aim = Some(Aim::new(ActionKind::Update, Some(properties)));
-            let request = ReadRequest {
-                type_name,
-                prior,
-                aim,
-            };
-            return unchanged_object(provider.read(ctx, request).await);
+    let plan_from = async |prior: Prior<'_>| {
+        let plan = provider.plan(PlanRequest {
+            type_name,
+            prior: Some(prior),
+            properties,
+            unknown: &[],
+            config: &ctx.config,
+        });
+        plan.await.map(|planned| planned.action)
+    };
+    let failed = |failure| ProviderResponse::Applied(Err(without_effect(failure)));
+    let mut action = match plan_from(prior).await {
+        Ok(action) => action,
+        Err(failure) => return failed(failure),
+    };
+    // That plan started from the stored state, which may lack both drift and accepted changes. A
+    // plugin's update would refresh the object and revert its drift, so only read the object.
+    if is_plugin_object {
+        let aim = Some(Aim::new(ActionKind::Update, Some(properties)));
+        let read = ReadRequest {
+            type_name,
+            prior,
+            aim,
+        };
+        let is_stored_current = matches!(action, PlannedAction::Nothing);
+        match provider.read(ctx, read).await {
+            Err(failure) => return failed(failure),
+            Ok(Observed::Present(found)) if found.as_aimed => {
+                // A type without an external object reads its stored state, and compares nothing.
+                if !is_stored_current {
+                    let refreshed = Prior {
+                        attributes: Some(&found.made.attributes),
+                        private: &found.made.private,
+                        ..prior
+                    };
+                    action = match plan_from(refreshed).await {
+                        Ok(action) => action,
+                        Err(failure) => return failed(failure),
+                    };
+                }
+                if matches!(action, PlannedAction::Nothing) {
+                    return ProviderResponse::Applied(Ok(Applied::Done(found.made)));
+                }
+            }
+            Ok(_) if !is_stored_current => {}
+            Ok(Observed::Absent { .. }) => return ProviderResponse::Applied(Ok(Applied::Gone)),
+            Ok(Observed::Present(found)) => {
+                let paths = found.differences.into_iter().map(|changed| changed.path);
+                return ProviderResponse::WouldUpdate(paths.collect());
+            }
         }
-        Ok(PlannedAction::Nothing) => provider.apply(ctx, request).await,
-        Ok(PlannedAction::Update { changed }) => return ProviderResponse::WouldUpdate(changed),
-        Ok(PlannedAction::Create) => return ProviderResponse::WouldUpdate(Vec::new()),
-    })
-}
-
-/// Converts a read to the result of an update that must not modify the object.
-fn unchanged_object(read: Result<Observed, Failure>) -> ProviderResponse {
-    ProviderResponse::Applied(match read {
-        Err(failure) => Err(without_effect(failure)),
-        Ok(Observed::Absent { .. }) => Ok(Applied::Gone),
-        Ok(Observed::Present(found)) if found.as_aimed => Ok(Applied::Done(found.made)),
-        Ok(Observed::Present(found)) => {
-            let paths = found.differences.into_iter().map(|changed| changed.path);
-            return ProviderResponse::WouldUpdate(paths.collect());
-        }
+    }
+    ProviderResponse::Applied(match action {
+        PlannedAction::Replace { because } => Ok(Applied::NeedsReplace { because }),
+        PlannedAction::Nothing => provider.apply(ctx, request).await,
+        PlannedAction::Update { changed } => return ProviderResponse::WouldUpdate(changed),
+        PlannedAction::Create => return ProviderResponse::WouldUpdate(Vec::new()),
     })
 }
 

@@ -25,7 +25,7 @@ impl Resource<'_> {
 
     /// Returns `known` as the plan of this command read it, if the plan found the object in the
     /// expected account.
-    fn planned_read(&self, known: &ExistingObject) -> Option<ExistingObject> {
+    pub(crate) fn planned_read(&self, known: &ExistingObject) -> Option<ExistingObject> {
         let source = self.session.read_source.as_ref();
         let source = source.filter(|_| known.unconfirmed.is_none())?;
         let response = source.get(&self.read_request(known, &known.state).ok()?)?;

@@ -39,6 +39,18 @@ fn refused_create_and_delete_are_not_retried() {
 }
 
 #[test]
+fn retry_repeats_a_planned_update() {
+    let project = Project::new("").with_provider().served();
+    project.write("main.tf", &thing("a", ""));
+    assert_applies(&project, &[], &["create a"]);
+    project.write("main.tf", &thing("a", &fault(&project, "update")));
+    assert_fails_once(&project);
+    clear_fault(&project);
+    project.ok(&["resource", "retry", ROOT, "rehearsal_thing.a", "--wait"]);
+    assert_eq!(project.cloud.take_changes(), ["update a"]);
+}
+
+#[test]
 fn tainted_object_is_kept_once_its_taint_is_cleared() {
     let project = with_tainted_object();
     assert_eq!(project.actions(&[]), ["rehearsal_thing.a: delete,create"]);

@@ -3,6 +3,9 @@
 use anneal_test_configurations::{Project, ROOT};
 
 use super::{create, last_omitted, served};
+use crate::calls::wait_until;
+
+const THING: &str = "module.old.rehearsal_thing.thing";
 
 const MAIN: &str = r#"
 terraform {
@@ -83,9 +86,45 @@ fn storing_an_upgrade_does_not_revert_drift_that_the_plan_has_not_read() {
     project.cloud.set_value("thing", 9);
     let error = project.fails(&["apply", "--yes", "-refresh=false"]);
     assert!(error.contains("approve"), "{error}");
+    project.fails(&["resource", "retry", ROOT, THING, "--wait"]);
     assert_eq!(project.cloud.take_changes(), [""; 0]);
     project.apply();
     assert_eq!(project.cloud.take_changes(), ["update thing"]);
+}
+
+#[test]
+fn storing_an_upgrade_accepts_ignored_changes() {
+    let project = applied();
+    let ignoring = "value = 1\n  lifecycle { ignore_changes = [value] }";
+    project.write("part/main.tf", &PART.replace("value = 1", ignoring));
+    project.apply();
+    select_new_schema(&project);
+    project.cloud.set_value("thing", 9);
+    project.ok(&["apply", "--yes", "-refresh=false"]);
+    assert_eq!(project.cloud.take_changes(), [""; 0]);
+}
+
+#[test]
+fn storing_a_refresh_does_not_revert_drift_that_appears_during_the_apply() {
+    let project = applied();
+    let gate = r#"
+resource "terraform_data" "gate" {
+  provisioner "local-exec" { command = "touch DIR/waiting; until [ -e DIR/go ]; do sleep 0.05; done" }
+}"#;
+    let signals = tempfile::tempdir().unwrap();
+    let gate = gate.replace("DIR", signals.path().to_str().unwrap());
+    let gated = "value = 2\n  depends_on = [terraform_data.gate]";
+    project.write("part/main.tf", &(PART.replace("value = 1", gated) + &gate));
+    project.cloud.set_value("thing", 2);
+    std::thread::scope(|scope| {
+        let apply = scope.spawn(|| project.fails(&["apply", "--yes", "--refresh"]));
+        wait_until("the gate waits", || signals.path().join("waiting").exists());
+        project.cloud.set_value("thing", 9);
+        std::fs::write(signals.path().join("go"), "").unwrap();
+        let error = apply.join().unwrap();
+        assert!(error.contains("approve"), "{error}");
+    });
+    assert_eq!(project.cloud.take_changes(), [""; 0]);
 }
 
 #[test]
