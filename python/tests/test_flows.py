@@ -102,18 +102,20 @@ class Scripts(unittest.TestCase):
             def count(ctx, name):
                 for number in (1, 2):
                     yield f"{number} of 2"
+                    input()  # until the terminal has shown the message
             with anneal.flow("report") as f: count("a")
             f.wait()
             """
         path = write_script("report", body)
         terminal, child_end = pty.openpty()
-        with subprocess.Popen([sys.executable, str(path)], stderr=child_end) as running:
+        with subprocess.Popen([sys.executable, str(path)], stdin=subprocess.PIPE, stderr=child_end, bufsize=0) as running:
             os.close(child_end)
             output = b""
             # The read fails once the child has closed its end of the terminal.
             with contextlib.suppress(OSError):
                 while part := os.read(terminal, 4096):
                     output += part
+                    running.stdin.write(b"\n" * part.count(b"\n"))
         os.close(terminal)
         assert running.returncode == 0, output
         assert output.decode().splitlines() == ["count(a)  1 of 2", "count(a)  2 of 2", "count(a)  done"]

@@ -264,7 +264,8 @@ fn cluster_recovers_from_single_survivor() {
         pending.iter().all(|(name, _)| name == "late"),
         "{pending:?}"
     );
-    cluster.anneal().ok(&["cluster", "resume"]);
+    // If the probe has already found no object, repeating the create needs a confirmation.
+    cluster.anneal().ok(&["cluster", "resume", "--yes"]);
     up(&cluster, "shop", &["a", "b", "c"], &[]);
     fs::write(objects_dir.join("gate"), "").expect("the gate opens");
     cluster.anneal().ok(&["up", "slow", "-f", slow]);
