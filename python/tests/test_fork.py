@@ -106,6 +106,14 @@ def test_fork_support_of_grpcio_does_not_block_a_fork(anywhere: Sandbox) -> None
     assert anywhere.lines("journal") == ["parent", "child"]
 
 
+def test_child_runs_no_thread_of_grpcio(sandbox: Sandbox) -> None:
+    body = """
+        run("parent")
+        join(fork(lambda: print(len(os.listdir("/proc/self/task")), os.environ.get("GRPC_ENABLE_FORK_SUPPORT"))))
+        """
+    assert run(sandbox, body) == "1 None\n"
+
+
 def test_child_does_not_wait_for_the_open_flow_of_its_parent(sandbox: Sandbox) -> None:
     body = """
         started, released = threading.Event(), threading.Event()

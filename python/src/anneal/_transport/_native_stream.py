@@ -7,6 +7,7 @@ another worker. A forked child never uses or finalizes the grpcio objects that i
 from __future__ import annotations
 
 import ctypes
+import functools
 import os
 import sys
 import weakref
@@ -31,6 +32,7 @@ _OPTIONS = [
     # A shared subchannel would carry its backoff, which grows to two minutes, from one reconnection to the next.
     ("grpc.use_local_subchannel_pool", 1),
 ]
+_FORK_SUPPORT = "GRPC_ENABLE_FORK_SUPPORT"
 _CALLS: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
@@ -46,11 +48,28 @@ def is_safe() -> bool:
     # grpcio's blocking calls would stop all green threads.
     if "gevent.monkey" in sys.modules or "eventlet" in sys.modules:
         return False
-    return not is_forked() and os.environ.get("GRPC_ENABLE_FORK_SUPPORT", "0").lower() in ("0", "false")
+    return not is_forked() and os.environ.get(_FORK_SUPPORT, "0").lower() in ("0", "false")
+
+
+@functools.cache
+def _disable_fork_handlers() -> None:
+    """Initialize grpcio's native core without fork handlers, which it installs unless the variable is set.
+
+    The handlers stop the core's threads for every fork, and start them in the child, which shares the parent's sockets.
+    """
+    if _FORK_SUPPORT in os.environ:
+        return
+    os.environ[_FORK_SUPPORT] = "0"
+    try:
+        # The core reads its settings once, for the first channel. A channel without calls never connects.
+        grpc.insecure_channel("127.0.0.1:0").close()
+    finally:
+        os.environ.pop(_FORK_SUPPORT, None)
 
 
 def open_stream(address: str, tls: Tls | None, metadata: Sequence[tuple[str, str]], method: str, requests: Iterable[Any]) -> Any:
     """Open a bidirectional stream on a connection that lives as long as the stream."""
+    _disable_fork_handlers()
     # By itself, grpcio would apply `http_proxy` to loopback addresses too.
     uses_proxy = proxy_for(address.rpartition(":")[0].strip("[]")) is not None
     options = [*_OPTIONS, ("grpc.enable_http_proxy", int(uses_proxy))]
