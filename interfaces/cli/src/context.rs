@@ -159,6 +159,18 @@ impl CliContext {
         }
     }
 
+    /// Returns `true` if local state exists that this build can open.
+    pub(crate) fn has_local_state() -> bool {
+        cfg!(feature = "server") && Embedded::exists()
+    }
+
+    /// Opens the local state for reading, even if endpoints are configured.
+    pub(crate) async fn open_local_state(&self) -> Outcome<Session> {
+        let embedded = Embedded::open_or_create(Purpose::RequestOnly, self.template_limits).await?;
+        self.connect_to_embedded(embedded, Purpose::RequestOnly)
+            .await
+    }
+
     /// Returns `true` if a member responds at the default endpoint.
     async fn default_member_is_running(&self) -> bool {
         let probe = async {

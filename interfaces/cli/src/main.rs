@@ -29,6 +29,7 @@ mod interrupt;
 mod limits;
 #[cfg(feature = "jemalloc")]
 mod memory;
+mod misspelling;
 #[cfg(not(feature = "server"))]
 mod no_server;
 mod run;

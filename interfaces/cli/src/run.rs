@@ -11,7 +11,7 @@ use crate::cli::OutputChoice;
 use crate::command::{Cli, Command, help, settings, tofu};
 use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
-use crate::{exit, log, suggestions, terraform_arguments};
+use crate::{exit, log, misspelling, suggestions, terraform_arguments};
 
 /// Default timeout for a single request to a member. `--timeout` overrides this value.
 const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -305,6 +305,7 @@ fn change_directory(directory: &Path, command: &Command) -> Outcome<PathBuf> {
 
 /// Runs the command of `cli`, or else `compatible` with the options of `cli`.
 fn execute(mut cli: Cli, compatible: Option<Invocation>) -> Outcome {
+    misspelling::check_selectors(&Vec::from_iter(std::env::args_os())).map_err(Failure::Usage)?;
     if cli.common.output == OutputChoice::TerraformJson {
         if !cli.command.has_terraform_json() {
             return Err(exit::unsupported_terraform_json());

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import difflib
 import os
 import queue
 import re
@@ -36,6 +37,8 @@ _STATUS_TTL_SECONDS = 1.0
 # The resolver would wrap a larger number around to another port.
 _MAX_PORT = 65_535
 _MAX_TOKEN_BYTES = 64 << 10
+# Allows one wrong character in the name of a variable.
+_MISSPELLING_SIMILARITY = 0.93
 _SUBMIT = "/anneal.v1.Stacks/Submit"
 _STATUS = "/anneal.v1.Cluster/Status"
 # A submission with this base revision changes no stack. It only fetches the stored response for its request id.
@@ -333,13 +336,22 @@ def connect(endpoints: str | Sequence[str] | None = None, namespace: str | None 
     global _default_cluster  # noqa: PLW0603 - process-wide default
     if _default_cluster and not endpoints:
         return cached_cluster(tuple(_default_cluster.endpoints), namespace or _default_cluster.namespace, token or _default_cluster.token)
-    configured = endpoints or os.environ.get("ANNEAL_ENDPOINTS") or _embedded.default_address()
+    configured = endpoints or _selector("ANNEAL_ENDPOINTS") or _embedded.default_address()
     addresses = tuple(address.strip() for address in (configured.split(",") if isinstance(configured, str) else configured))
-    effective_namespace = namespace or os.environ.get("ANNEAL_NAMESPACE") or "default"
+    effective_namespace = namespace or _selector("ANNEAL_NAMESPACE") or "default"
     cluster = cached_cluster(addresses, effective_namespace, token or _token_from_environment())
     if endpoints:
         _default_cluster = cluster
     return cluster
+
+
+def _selector(name: str) -> str | None:
+    """Return a variable that selects the state. A misspelt variable is an error, because flows would run again elsewhere."""
+    if name not in os.environ:
+        others = [other for other in os.environ if abs(len(other) - len(name)) <= 1 and os.environ[other]]
+        if similar := difflib.get_close_matches(name, others, 1, _MISSPELLING_SIMILARITY):
+            raise ClusterError(f"{similar[0]} is not a variable of Anneal: rename it to {name}, or unset it")
+    return os.environ.get(name)
 
 
 def _token_from_environment() -> str | None:

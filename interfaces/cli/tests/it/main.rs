@@ -28,3 +28,4 @@ mod surface_help;
 mod terminal;
 mod terraform_configuration;
 mod tls;
+mod wrong_state;

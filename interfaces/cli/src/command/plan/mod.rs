@@ -5,6 +5,7 @@ mod args;
 mod directory;
 mod duplicates;
 mod file;
+mod local_state;
 mod protection;
 pub(crate) mod request;
 pub(crate) mod review;

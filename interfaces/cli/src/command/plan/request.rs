@@ -102,10 +102,12 @@ impl PlanRequest {
 
     /// Opens a session. Creates local state only for a request that can create a stack.
     pub(crate) async fn open(&self, ctx: &CliContext, purpose: Purpose) -> Outcome<Session> {
-        match self.submission.verb {
-            v1::Verb::Up => ctx.open_or_create(purpose).await,
-            _ => ctx.open(purpose).await,
-        }
+        let session = match self.submission.verb {
+            v1::Verb::Up => ctx.open_or_create(purpose).await?,
+            _ => ctx.open(purpose).await?,
+        };
+        self.check_local_state(ctx, &session).await?;
+        Ok(session)
     }
 
     pub(crate) fn stack(&self) -> &StackName {

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use super::file::{self, ConfigErrors};
 use super::keys::{ConfigKey, ConfigKeys, ValueKind};
+use crate::misspelling;
 
 /// The source of a value, in increasing order of precedence.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -86,7 +87,10 @@ impl Settings {
                 }
                 (_, Ok(Some(values)), _) => Some((values, Origin::Variable(key.variable()))),
                 (_, _, Some(entry)) => Some((entry.values.clone(), Origin::File(entry.line))),
-                _ => None,
+                _ => {
+                    problems.extend(misspelling::check_unset(&key.variable()).err());
+                    None
+                }
             };
             found.push((key, set));
         }
