@@ -10,8 +10,11 @@ use anneal_hcl_plan::{
 };
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::{Value, json};
-use anneal_planner::configuration::{InstanceAction, PlannedInstance, RecordedDrift};
-use anneal_terraform::PortableState;
+use anneal_planner::configuration::{
+    InstanceAction, PlannedInstance, RecordedDrift, StoredInstance,
+};
+use anneal_provider_core::ObjectState;
+use anneal_terraform::{PortableState, RefreshedState};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -118,11 +121,26 @@ pub(crate) fn managed(
             planned.import = object.map(|it| export(change, it)).transpose()?;
         }
         let is_idle = change.action == Action::NoOp && change.previous_address.is_none();
-        let is_flagged = (stored.current.get(&*planned.name))
-            .is_some_and(|instance| instance.has_new_attributes);
+        let instance = planned
+            .instance
+            .and(stored.instance(plan.stored_address(change)));
+        let is_flagged = instance.is_some_and(|instance| instance.has_new_attributes);
         planned.is_outdated =
             planned.instance.is_some() && (is_flagged || plan.upgraded.contains(&change.address));
-        if !is_idle || planned.drift.is_some() || planned.is_outdated || planned.import.is_some() {
+        let is_stored = planned.drift.is_none() && !planned.is_outdated;
+        // An unsettled instance may still be waiting to store the read of an earlier plan.
+        if let Some(instance) = instance.filter(|instance| !(is_stored && instance.is_settled))
+            && change.action == Action::NoOp
+            && planned.import.is_none()
+            && !instance.private.is_empty()
+        {
+            let read = read_state(plan, change, instance).map_err(|reason| {
+                Diagnostic::error(format!("cannot record the object: {reason}"))
+                    .for_address(&change.address)
+            });
+            planned.read = Some(read?);
+        }
+        if !is_idle || !is_stored || planned.read.is_some() || planned.import.is_some() {
             instances.push(planned);
         }
     }
@@ -135,6 +153,24 @@ pub(crate) fn managed(
         instances.extend(planned.instance.is_some().then_some(planned));
     }
     Ok(instances)
+}
+
+/// Returns the state that the plan has read from the object of `change`, as an engine reports it.
+pub(crate) fn read_state(
+    plan: &Plan,
+    change: &ResourceChange,
+    stored: &StoredInstance,
+) -> Result<ObjectState, String> {
+    let found = plan.prior_state.resources.get(&change.address);
+    let found = found.ok_or("the plan has no state for the object")?;
+    let identity = found.identity.as_ref();
+    let state = RefreshedState {
+        schema: &change.schema,
+        state: &found.value.unmark_deep().0,
+        private: &found.private,
+        identity: identity.map(|identity| (identity.schema_version, &*identity.json)),
+    };
+    state.to_object(&stored.private)
 }
 
 /// Plans `action` for the existing instance that `change` affects. If the resource has moved, uses
@@ -153,6 +189,7 @@ fn existing(
         action,
         drift: None,
         is_outdated: false,
+        read: None,
         import: None,
     }
 }
@@ -231,6 +268,7 @@ pub(crate) fn outdated_data_sources(
             action: InstanceAction::Update,
             drift: Some(RecordedDrift::Changed),
             is_outdated: false,
+            read: None,
             import: None,
         })
     });

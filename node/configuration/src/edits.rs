@@ -235,6 +235,7 @@ impl Step<'_> {
             },
             drift: None,
             is_outdated: false,
+            read: None,
             import: None,
         }
     }

@@ -136,7 +136,7 @@ impl Run<'_> {
         let (mut state, plugins, programs) =
             self.start(&loaded.config, &host, (stored, &skipped), &record)?;
         diagnostics.extend_from_slice(plugins.warnings());
-        diagnostics.extend(stored.unknown_deletions());
+        diagnostics.extend(stored.unknown_deletions().chain(stored.resolved_objects()));
         let no_results = Results::new();
         let progress = self.progress().map_or(&no_results, |it| &it.data_sources);
         let apply_root = &self.directory.apply_root;

@@ -87,6 +87,20 @@ impl<'a> Stored<'a> {
         })
     }
 
+    /// Returns a warning for each object that an operator has resolved as present. Only its id is
+    /// known, so a plan shows the object as a create.
+    pub(crate) fn resolved_objects(&self) -> impl Iterator<Item = Diagnostic> {
+        let resolved = self.managed().filter(|(_, instance)| {
+            instance.physical_id.is_some() && instance.private.is_empty() && !instance.is_tainted
+        });
+        resolved.map(|(address, _)| {
+            Diagnostic::warning(format!(
+                "{address} was resolved as present, and has not been read yet. Instead of creating \
+                 an object, an apply adopts the existing object and updates it to the planned values"
+            ))
+        })
+    }
+
     /// Returns the exported state of the object that an earlier apply has yet to import as `name`.
     pub(crate) fn unfinished_import(&self, name: &str) -> Option<&'a [u8]> {
         let has_object = (self.current.get(name)).is_some_and(|it| !it.private.is_empty());

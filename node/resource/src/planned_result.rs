@@ -1,4 +1,4 @@
-//! Encodes what a plan read from a read-only resource, so that the plan's apply uses the same values.
+//! Encodes what a plan read from an object, so that the plan's apply uses the same values.
 //!
 //! The encoding is stored in the log, and must stay readable.
 

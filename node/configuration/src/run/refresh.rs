@@ -8,10 +8,10 @@ use anneal_hcl_value::Value;
 use anneal_planner::configuration::{
     InstanceAction, PlannedInstance, RecordedDrift, RefreshedInstance, StoredInstance, StoredStack,
 };
-use anneal_terraform::RefreshedState;
 
 use super::Session;
 use super::changes::Changes;
+use crate::actions::read_state;
 use crate::stored::managed_address;
 
 pub(super) fn changes(
@@ -60,6 +60,7 @@ fn add_drift(
         action: InstanceAction::Unchanged,
         drift: (drift.action == Action::Update).then_some(RecordedDrift::Changed),
         is_outdated: false,
+        read: None,
         import: None,
     };
     if drift.action == Action::Delete {
@@ -117,16 +118,8 @@ fn refreshed(
     if drift.after.is_null() {
         return Ok(refreshed);
     }
-    let found = plan.prior_state.resources.get(&drift.address);
-    let found = found.ok_or("the plan has no state for the object")?;
-    let identity = found.identity.as_ref();
-    let state = RefreshedState {
-        schema: &drift.schema,
-        state: &found.value.unmark_deep().0,
-        private: &found.private,
-        identity: identity.map(|identity| (identity.schema_version, &*identity.json)),
-    };
-    let mut object = state.to_object(&stored.private)?;
+    let mut object = read_state(plan, drift, stored)?;
+    let found = &plan.prior_state.resources[&drift.address];
     let attributes = found.value.entries().iter();
     let marked = attributes.filter(|(_, value)| value.contains_marks());
     (object.secret_attributes).extend(marked.map(|(name, _)| name.to_string()));

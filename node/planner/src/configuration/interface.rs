@@ -199,6 +199,8 @@ pub struct StoredInstance {
     /// Whether a delete call was sent, but its outcome is unknown. The object may already be gone,
     /// so a plan cannot cancel the deletion.
     pub is_deletion_unknown: bool,
+    /// The id of the object, if the object is known to exist.
+    pub physical_id: Option<String>,
     /// Whether the instance matches its definition, and no action is pending or running.
     pub is_settled: bool,
     /// The index of the last log entry that changed the instance.
@@ -296,6 +298,9 @@ pub struct PlannedInstance {
     /// Whether the stored object is out of date although the object has not drifted, for example
     /// because its provider has upgraded the state.
     pub is_outdated: bool,
+    /// The state from which the plan took the values of an unchanged object, if the stored state may
+    /// differ. The physical id is empty.
+    pub read: Option<ObjectState>,
     /// The id and the exported state of an object to import before the action.
     pub import: Option<(String, Bytes)>,
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
+use anneal_resource::planned_result;
 use anneal_statemachine::{
     command::{ConfigurationSteps, Directive, Plan, PlanItem, PlannedActions},
     id::InstanceId,
@@ -29,7 +30,10 @@ pub(super) fn to_plan(
     let mut items = Vec::new();
     for instance in planned {
         let has_lost_create = instance.instance.is_some_and(|id| lost.contains(&id));
-        let item = PlanItem::new(instance.name.as_str(), permitted(instance, has_lost_create));
+        let item = PlanItem {
+            result: instance.read.as_ref().map(planned_result::encode),
+            ..PlanItem::new(instance.name.as_str(), permitted(instance, has_lost_create))
+        };
         let is_deleted = instance.action == InstanceAction::Delete
             && instance.drift != Some(RecordedDrift::Vanished);
         match instance
@@ -37,7 +41,7 @@ pub(super) fn to_plan(
             .filter(|id| is_deleted && retained.contains(id))
         {
             Some(id) => releases.push((id, item)),
-            None if item.actions != ActionSet::NONE => items.push(item),
+            None if item.actions != ActionSet::NONE || item.result.is_some() => items.push(item),
             None => {}
         }
     }

@@ -322,11 +322,9 @@ impl ConfigurationSources<'_> {
         difference.consent = if has_permits(replica) {
             let stored = base.map_or(&[][..], |(_, stack)| &stack.instances);
             let mut permits = to_plan(plan, stored, actions);
-            (permits.items).extend(
-                plan.refreshed
-                    .iter()
-                    .map(|read| refresh::item(replica, read)),
-            );
+            for read in &plan.refreshed {
+                permits.items.push(refresh::item(replica, read)?);
+            }
             Consent::Permits(Box::new(permits))
         } else {
             Consent::Actions(Box::new(actions))

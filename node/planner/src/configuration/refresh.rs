@@ -1,29 +1,42 @@
 //! Converts the reads of a refresh-only plan to plan items, which the state machine stores.
 
 use anneal_provider_core::ObjectState;
-use anneal_resource::{secrets::contains_secret, values::reported_value};
+use anneal_resource::{
+    computed::AppliedLocation, secrets::contains_secret, values::reported_value,
+};
 use anneal_statemachine::{
     command::{PlanItem, Refresh, Value},
     id::InstanceId,
     row::ActionSet,
 };
 use anneal_store::replica::Replica;
+use anneal_submission::SubmitError;
 
 use super::RefreshedInstance;
 
-pub(super) fn item(replica: &Replica, refreshed: &RefreshedInstance) -> PlanItem {
+pub(super) fn item(
+    replica: &Replica,
+    refreshed: &RefreshedInstance,
+) -> Result<PlanItem, SubmitError> {
     let object = refreshed.object.as_ref();
-    let values = object.map(|object| values(replica, refreshed, object));
+    // The values replace all stored attributes, including the provider's endpoint.
+    let location = AppliedLocation::load(replica, InstanceId(refreshed.instance));
+    let location = location.map_err(|error| SubmitError::Internal(error.to_string()))?;
+    let values = object.map(|object| {
+        let mut values = values(replica, refreshed, object);
+        values.extend(location.into_attribute());
+        values
+    });
     let refresh = Refresh {
         instance: InstanceId(refreshed.instance),
         last_change: refreshed.last_change,
         values: values.unwrap_or_default(),
         private: object.map(|object| object.private.clone()),
     };
-    PlanItem {
+    Ok(PlanItem {
         refresh: Some(Box::new(refresh)),
         ..PlanItem::new(refreshed.name.as_str(), ActionSet::NONE)
-    }
+    })
 }
 
 /// Returns the object's reference id and attributes, as an engine reports them.

@@ -173,6 +173,8 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
                     .is_some_and(|policy| policy.allow_destructive_repair == Some(false)),
             is_untainted: row.marked_healthy,
             is_deletion_unknown: row.delete_begun && row.observed == ObservedState::Unknown,
+            physical_id: (row.physical_id.as_ref().filter(|_| row.is_present()))
+                .map(ToString::to_string),
             is_settled: !is_deposed && resource.phase == Some(Phase::Settled),
             last_change: row.last_change,
             drift: match row.drift {

@@ -95,8 +95,9 @@ pub(crate) struct ActionSnapshot {
     pub(crate) desired: Option<Digest>,
     /// An existing object to import instead of creating a new object.
     pub(crate) import: Option<ExistingObject>,
-    /// What the applied plan read from this read-only resource.
+    /// What the applied plan read from this read-only resource or unchanged object.
     pub(crate) planned_result: Option<Bytes>,
+    pub(crate) is_read_only: bool,
     /// Present if the instance is waiting for signals.
     pub(crate) signal_wait: Option<AwaitedSignals>,
     /// Whether the instance has stored attributes, not counting the value that `get_resource`
@@ -259,6 +260,7 @@ pub(crate) fn check_and_snapshot(
         desired: resource.desired.and_then(|desired| desired.definition),
         import: current.and(resource.import).cloned(),
         planned_result: current.and(resource.planned_result).cloned(),
+        is_read_only: resource.policy.is_some_and(|policy| policy.read_only),
         signal_wait: row.signal_wait.as_deref().map(|awaits| AwaitedSignals {
             inbox_readers: super::signals::inbox_readers(machine, &awaits.sources),
             sources: awaits.sources.clone(),

@@ -33,6 +33,7 @@ use anneal_statemachine::command::{ActionResult, ExistingObject, ProbeResult, Re
 use anneal_statemachine::digest::fingerprint;
 use anneal_statemachine::row::{Action, DefinitionRow};
 use anneal_store::{cluster_id::id_at_creation, replica::Rows};
+use bytes::Bytes;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -100,6 +101,8 @@ pub(crate) struct ProviderRequest {
     /// The id of the existing object that this resource references but does not manage.
     external_id: Option<String>,
     prior_state: PriorState,
+    /// The provider's private data after [`Self::accept_changes`] has read the object.
+    accepted_private: Option<Bytes>,
     /// Signals received so far, if the instance is waiting for signals.
     signals: Vec<Signal>,
     /// The id that Heat clients see, if the resource is a nested stack.
@@ -152,6 +155,7 @@ impl ProviderRequest {
             computed: None,
             external_id: external_id(&definition.body),
             prior_state: before,
+            accepted_private: None,
             signals,
             nested_id,
             snapshot,
@@ -471,7 +475,7 @@ impl ProviderRequest {
             properties: self.prior_state.properties.as_ref(),
             attributes: Some(&self.prior_state.attributes),
             physical_id: self.snapshot.assignment.physical_id.as_deref(),
-            private: &self.prior_state.private,
+            private: (self.accepted_private.as_ref()).unwrap_or(&self.prior_state.private),
         }
     }
 
@@ -551,6 +555,7 @@ impl ProviderRequest {
                 outcome::permanent_failure(import::not_replaced(&because))
             }
             ProviderResponse::Applied(outcome) => {
+                let outcome = outcome.and_then(|applied| self.keep_planned_state(applied));
                 let outcome = outcome.map(|applied| self.add_import_hint(applied));
                 let imports = self.import().is_some();
                 let mut used = self.used.unwrap_or_default();

@@ -23,8 +23,8 @@ pub struct PlanItem {
     pub actions: ActionSet,
     /// Work that does not follow from the definitions.
     pub directive: Option<(InstanceId, Directive)>,
-    /// What the plan read from a read-only resource, encoded. The resource's update stores this
-    /// result instead of reading again.
+    /// What the plan read from a read-only resource or an unchanged object, encoded. The resource's
+    /// update stores this result instead of a later read.
     pub result: Option<Bytes>,
     pub refresh: Option<Box<Refresh>>,
 }

@@ -161,7 +161,7 @@ impl ProviderRequest {
         if let Some(applied) = &mut self.prior_state.properties {
             *applied = accepted.properties;
         }
-        self.prior_state.private = accepted.private;
+        self.accepted_private = Some(accepted.private);
         Ok(())
     }
 }

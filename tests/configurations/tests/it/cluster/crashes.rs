@@ -193,6 +193,8 @@ fn object_that_cannot_be_found_is_not_created_again() {
     let present = format!("--present={}", object["id"].as_str().unwrap());
     let anneal = cluster.anneal();
     anneal.ok(&["resource", "resolve", ROOT, "rehearsal_thing.b", &present]);
+    let warnings = anneal.ok(&["plan"]).err;
+    assert!(warnings.contains("resolved as present"), "{warnings}");
     // The engine on the lost host may have been assigned the creates of `b` and `c` together. In
     // that case Anneal does not know whether `c` exists either, and the apply fails. Tell Anneal
     // that `c` does not exist.

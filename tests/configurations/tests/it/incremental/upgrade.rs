@@ -28,6 +28,11 @@ const READERS: &str = r#"
 resource "terraform_data" "reader" { input = module.old.comment }
 output "comments" { value = [module.old.comment, terraform_data.reader.output] }"#;
 
+const GATE: &str = r#"
+resource "terraform_data" "gate" {
+  provisioner "local-exec" { command = "touch DIR/waiting; until [ -e DIR/go ]; do sleep 0.05; done" }
+}"#;
+
 fn applied() -> Project {
     let project = served("verify").with_provider();
     project.write("plain/main.tf", r#"resource "terraform_data" "item" {}"#);
@@ -107,12 +112,8 @@ fn storing_an_upgrade_accepts_ignored_changes() {
 #[test]
 fn storing_a_refresh_does_not_revert_drift_that_appears_during_the_apply() {
     let project = applied();
-    let gate = r#"
-resource "terraform_data" "gate" {
-  provisioner "local-exec" { command = "touch DIR/waiting; until [ -e DIR/go ]; do sleep 0.05; done" }
-}"#;
     let signals = tempfile::tempdir().unwrap();
-    let gate = gate.replace("DIR", signals.path().to_str().unwrap());
+    let gate = GATE.replace("DIR", signals.path().to_str().unwrap());
     let gated = "value = 2\n  depends_on = [terraform_data.gate]";
     project.write("part/main.tf", &(PART.replace("value = 1", gated) + &gate));
     project.cloud.set_value("thing", 2);
@@ -125,6 +126,35 @@ resource "terraform_data" "gate" {
         assert!(error.contains("approve"), "{error}");
     });
     assert_eq!(project.cloud.take_changes(), [""; 0]);
+}
+
+#[test]
+fn dependent_gets_the_planned_value_of_an_object_that_changes_during_the_apply() {
+    for (planned, arguments) in [("planned", "value = 1"), ("", "value = 0 + var.one")] {
+        let project = applied();
+        let signals = tempfile::tempdir().unwrap();
+        let gate = GATE.replace("DIR", signals.path().to_str().unwrap());
+        let gated = format!("{arguments}\n  depends_on = [terraform_data.gate]");
+        let part = PART.replace("value = 1", &gated);
+        let variable = "\nvariable \"one\" { default = 1 }";
+        project.write("part/main.tf", &(part + &gate + variable));
+        project.write("readers.tf", READERS);
+        if !planned.is_empty() {
+            project.write("../mode", &format!("comment={planned}"));
+        }
+        std::thread::scope(|scope| {
+            let apply = scope.spawn(|| project.ok(&["apply", "--yes", "--refresh"]));
+            wait_until("the gate waits", || signals.path().join("waiting").exists());
+            project.write("../mode", "comment=later");
+            std::fs::write(signals.path().join("go"), "").unwrap();
+            apply.join().unwrap();
+        });
+        let comments = project.output("comments");
+        assert!(!comments.to_string().contains("later"), "{comments}");
+        assert!(comments.to_string().contains(planned), "{comments}");
+        project.ok(&["apply", "--yes", "--refresh"]);
+        assert_eq!(project.output("comments")[1], "later");
+    }
 }
 
 #[test]
