@@ -9,7 +9,7 @@ from support import Sandbox, wait_until
 from anneal._embedded import private_member
 
 PRELUDE = """
-import grpc, multiprocessing, os, sys, threading, time
+import faulthandler, grpc, multiprocessing, os, sys, threading, time
 import anneal
 
 @anneal.step
@@ -21,7 +21,12 @@ def record(name):
 def run(name):
     with anneal.flow(name) as flow:
         result = record(name)
-    assert flow.wait(80)[result] == name
+    try:
+        assert flow.wait(60)[result] == name
+    except TimeoutError:
+        faulthandler.dump_traceback()
+        print(*flow._stack.recent_events(), file=sys.stderr, flush=True)
+        os._exit(1)
     return flow
 
 def fork(function, *arguments):

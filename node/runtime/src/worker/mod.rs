@@ -16,7 +16,8 @@ use anneal_proto::worker::v1::{
     workers_server::{Workers, WorkersServer},
 };
 use anneal_provider_core::{Registry, TypeSchema};
-use anneal_statemachine::{StateMachine, level::Feature};
+use anneal_statemachine::{StateMachine, level::Feature, row::LeaseState};
+use anneal_store::replica::Replica;
 use anneal_worker::{
     provider::{WorkerCalls, WorkerProvider},
     scope::WorkerScope,
@@ -317,7 +318,9 @@ impl WorkerConnection {
         let mut lease = self.engine.lease_end();
         let stop = self.service.context.stop.clone();
         let mut welcome_sent = false;
-        let mut drained = std::pin::pin!(wait_until_drained(&self.engine, FINAL_REPORT_TIMEOUT));
+        let released = wait_until_released(&self.engine, &self.service.context.replica);
+        let drained = wait_until_drained(&self.engine, released, FINAL_REPORT_TIMEOUT);
+        let mut drained = std::pin::pin!(drained);
         loop {
             let outgoing = tokio::select! {
                            message = inbound.next() => match message {
@@ -365,13 +368,36 @@ impl WorkerConnection {
 }
 
 /// Waits until the engine is draining and has finished its calls, then up to `report_timeout` for
-/// the results to be applied.
-async fn wait_until_drained(engine: &Engine, report_timeout: Duration) {
+/// `released` and for the results to be applied.
+async fn wait_until_drained(
+    engine: &Engine,
+    released: impl Future<Output = ()>,
+    report_timeout: Duration,
+) {
     let mut draining = engine.draining();
     // `wait_for` fails only if the sender is dropped, and `engine` keeps the sender alive.
     let _ = draining.wait_for(|draining| *draining).await;
     engine.calls_ended().await;
-    let _ = timeout(report_timeout, engine.drained()).await;
+    let reported = async {
+        released.await;
+        engine.drained().await;
+    };
+    let _ = timeout(report_timeout, reported).await;
+}
+
+/// Waits until the log has no assignment for the engine, and admits none. The leader may assign a
+/// step before it learns of the drain, and a step that nobody declines counts as a lost attempt.
+async fn wait_until_released(engine: &Engine, replica: &Replica) {
+    let is_released = |state: &StateMachine| {
+        let incarnation = *engine.incarnation().borrow();
+        incarnation.is_none_or(|own| {
+            let registered = state.engine(own.member).filter(|found| found.engine == own);
+            registered.is_none_or(|found| found.row.lease != LeaseState::Live)
+                && state.assignments_of(own).next().is_none()
+        })
+    };
+    let mut applied = replica.applied();
+    while !replica.read(is_released) && applied.changed().await.is_ok() {}
 }
 
 impl Drop for WorkerConnection {
@@ -408,7 +434,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn departing_worker_waits_for_running_calls() {
+    async fn departing_worker_waits_for_running_calls_and_pending_assignments() {
         let engine = Engine::new(EngineProfile {
             member: 1,
             address: String::new(),
@@ -419,10 +445,15 @@ mod tests {
         });
         engine.call_started();
         engine.drain();
-        let mut drained = std::pin::pin!(wait_until_drained(&engine, Duration::ZERO));
+        let (release, released) = tokio::sync::oneshot::channel::<()>();
+        let released = async { drop(released.await) };
+        let drained = wait_until_drained(&engine, released, FINAL_REPORT_TIMEOUT);
+        let mut drained = std::pin::pin!(drained);
         let a_moment = Duration::from_millis(50);
         assert!(timeout(a_moment, &mut drained).await.is_err());
         engine.call_ended();
+        assert!(timeout(a_moment, &mut drained).await.is_err());
+        drop(release);
         drained.await;
     }
 }
