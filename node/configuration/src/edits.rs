@@ -3,12 +3,10 @@
 
 mod addresses;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::{Display, Write as _};
 use std::str::FromStr;
 
-use anneal_definition::{KnownValue, Lookup};
-use anneal_hcl_compile::{constant_output, output_references};
 use anneal_hcl_config::address::{InstanceAddress, ResourceMode, Target};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_plan::{RecordedChange, id_of};
@@ -21,6 +19,7 @@ use anneal_submission::SubmitError;
 use prost::Message as _;
 
 use self::addresses::Objects;
+use crate::outputs::constant_outputs;
 use crate::problems::{Failure, to_problems};
 use crate::publishing;
 use crate::record::{self, Record};
@@ -298,37 +297,6 @@ pub(crate) fn postponed(stored: &Stored<'_>) -> BTreeSet<u64> {
         |instance: &&StoredInstance| instance.is_deposed || !declared.contains(&instance.name);
     let obsolete = instances.iter().filter(is_obsolete);
     obsolete.map(|instance| instance.id).collect()
-}
-
-/// Evaluates the outputs that read a resource in `leaving`, so that they keep their values.
-fn constant_outputs(stored: &Stored<'_>, leaving: &BTreeSet<&str>) -> BTreeMap<String, Vec<u8>> {
-    let outputs = stored.stack.outputs.iter().filter_map(|(name, body)| {
-        let mut references = output_references(body)?.into_iter();
-        references.find(|reference| leaving.contains(&*reference.resource))?;
-        Some((name.clone(), constant_output(body, &Masking(stored))?))
-    });
-    outputs.collect()
-}
-
-/// Reads stored attributes, and reports those that must be masked.
-struct Masking<'a>(&'a Stored<'a>);
-
-impl Lookup for Masking<'_> {
-    fn stack_id(&self) -> Option<String> {
-        None
-    }
-
-    fn reference_id(&self, _resource: &str) -> Option<KnownValue> {
-        None
-    }
-
-    fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
-        let secrets = &self.0.current.get(resource)?.secret_attributes;
-        Some(KnownValue {
-            sensitive: secrets.iter().any(|name| name == attribute),
-            ..self.0.attribute(resource, attribute)?
-        })
-    }
 }
 
 fn summary(steps: &[Step<'_>]) -> v1::PreviewSummary {

@@ -19,6 +19,7 @@ mod late;
 mod load;
 mod lost_creates;
 mod namespace;
+mod outputs;
 mod partial_destroy;
 mod pin;
 mod problems;

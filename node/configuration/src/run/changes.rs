@@ -15,7 +15,9 @@ use anneal_planner::configuration::{
 use super::{Run, Session};
 use crate::directory::WorkingDirectory;
 use crate::record::Record;
-use crate::{actions, blocks, document, late, partial_destroy, pin, remote_state, state_import};
+use crate::{
+    actions, blocks, document, late, outputs, partial_destroy, pin, remote_state, state_import,
+};
 
 /// A compiled plan: the stack's new resource definitions, and the actions on its instances.
 #[derive(Default)]
@@ -49,7 +51,13 @@ impl Run<'_> {
         record: &Record,
         diagnostics: &mut Diagnostics,
     ) -> Result<Option<Changes>, Diagnostics> {
-        let compiled = (!self.is_display_only).then(|| self.compile(session, plan, record));
+        let mut compiled = (!self.is_display_only).then(|| self.compile(session, plan, record));
+        if plan.coverage.is_limited()
+            && let Some(Ok(changes)) = &mut compiled
+            && let Some(declaration) = &mut changes.compiled
+        {
+            outputs::keep_last_values(declaration, session.context.config, session.stored);
+        }
         if self.request.terraform_state.is_some() {
             state_import::check_complete(plan)?;
         }

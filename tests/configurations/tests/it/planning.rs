@@ -140,11 +140,39 @@ fn targeted_destroy_keeps_the_other_objects() {
     let project = Project::new(&format!("{CHAIN}{THING}")).with_provider();
     project.apply();
     project.ok(&["destroy", "--yes", "--target", "terraform_data.a"]);
+    assert_eq!(project.output("b"), "one");
     assert_eq!(
         project.actions(&[]),
         ["terraform_data.a: create", "terraform_data.b: create"]
     );
     assert_eq!(project.cloud.take_changes(), ["create a"]);
+}
+
+#[test]
+fn targeted_deletion_keeps_the_last_value_of_an_output() {
+    let project = Project::new(
+        r#"
+        resource "terraform_data" "kept" { input = 1 }
+        resource "terraform_data" "gone" { input = sensitive(2) }
+        output "both" {
+          value     = [terraform_data.kept.input, terraform_data.gone.input]
+          sensitive = true
+        }
+        "#,
+    );
+    project.apply();
+    project.write(
+        "main.tf",
+        r#"
+        resource "terraform_data" "kept" { input = 1 }
+        output "both" { value = [terraform_data.kept.input] }
+        "#,
+    );
+    project.ok(&["apply", "--yes", "-target=terraform_data.gone"]);
+    assert_eq!(project.ok(&["output"]).out, "both = <sensitive>\n");
+    assert_eq!(project.output("both"), json!([1, 2]));
+    project.apply();
+    assert_eq!(project.output("both"), json!([1]));
 }
 
 #[test]
