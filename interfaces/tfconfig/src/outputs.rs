@@ -10,7 +10,7 @@ pub fn of_state_file(bytes: &[u8]) -> Result<Vec<Output>, String> {
     let file = StateFile::read(bytes).map_err(|error| error.message)?;
     let outputs = file.outputs.into_iter().map(|(name, output)| Output {
         name,
-        json: output.value.to_string(),
+        json: output.value.get().to_owned(),
         type_json: output.kind.to_string(),
         sensitive: output.sensitive,
         ..Output::default()
@@ -61,7 +61,13 @@ pub fn raw(output: &Output) -> Result<String, String> {
 
 /// Formats the value as JSON.
 pub fn json_value(output: &Output) -> Result<String, String> {
-    value(output).map(|_| output.json.clone())
+    value(output).map(|value| exact_json(output, &value))
+}
+
+/// Encodes a typed output from its `value`, because the API sends long numbers as strings.
+fn exact_json(output: &Output, value: &Value) -> String {
+    let typed = (!output.type_json.is_empty()).then(|| json::encode(value).ok());
+    typed.flatten().unwrap_or_else(|| output.json.clone())
 }
 
 /// Formats a JSON object with the sensitivity, type and value of each output.
@@ -70,11 +76,12 @@ pub fn json_listing(outputs: &[Output]) -> Result<String, String> {
     for output in outputs.iter().filter(|it| !is_null(it)) {
         let mut name = String::new();
         json::write_string(&mut name, &output.name);
+        let value = value(output)?;
         entries.push(format!(
             "\n  {name}: {{\n    \"sensitive\": {},\n    \"type\": {},\n    \"value\": {}\n  }}",
             is_sensitive(output),
-            json::encode_type(value(output)?.ty()),
-            output.json
+            json::encode_type(value.ty()),
+            exact_json(output, &value)
         ));
     }
     let end = if entries.is_empty() { "" } else { "\n" };

@@ -133,7 +133,7 @@ fn outputs(state: &StateFile, tracer: Option<&Tracer<'_>>) -> BTreeMap<String, O
     let outputs = state.outputs.iter().map(|(name, recorded)| {
         let traced = tracer.and_then(|tracer| tracer.output(&name.as_str().into()));
         let output = Output {
-            traced: traced.filter(|it| to_json(&it.value) == recorded.value),
+            traced: traced.filter(|it| to_json(&it.value) == recorded.rounded_value()),
             is_sensitive: recorded.sensitive,
         };
         (name.clone(), output)

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_client::v1;
 use anneal_terraform::PortableState;
-use anneal_terraform::state_file::{AddressParts, Instance, Output, Provider, Resource, StateFile};
+use anneal_terraform::state_file::{
+    AddressParts, Instance, Output, Provider, Resource, StateFile, raw,
+};
 use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
@@ -41,21 +43,22 @@ pub fn state(
     let mut state = previous.into_next_state(lineage(&stack.id));
     for output in outputs {
         let value: Json = serde_json::from_str(&output.json).unwrap_or_default();
-        if !output.error.is_empty() || value.is_null() {
+        let has_value = output.error.is_empty() && !value.is_null();
+        let Some(text) = raw(output.json).ok().filter(|_| has_value) else {
             continue;
-        }
+        };
         let before = state.outputs.get(&output.name);
         // A type inferred from JSON is imprecise, because lists, sets and tuples all look like
         // arrays. If the old and new values have the same structure, reuse the type from the
         // previous state.
-        let same_shape =
-            before.filter(|before| terraform_type(&before.value) == terraform_type(&value));
+        let same_shape = before
+            .filter(|before| terraform_type(&before.rounded_value()) == terraform_type(&value));
         let now = Output {
             kind: same_shape.map_or_else(|| terraform_type(&value), |before| before.kind.clone()),
             sensitive: before.map_or(output.hidden, |before| {
-                before.sensitive || (output.hidden && before.value != value)
+                before.sensitive || (output.hidden && before.rounded_value() != value)
             }),
-            value,
+            value: text,
         };
         state.outputs.insert(output.name, now);
     }

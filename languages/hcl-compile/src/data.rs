@@ -55,6 +55,12 @@ pub(crate) fn to_plain(value: &Value) -> Plain {
     plain.marked(value.marks().sensitive)
 }
 
+/// Converts a value to JSON as a stack stores it. A number that `serde_json` would round becomes a
+/// string, which a conversion to the value's type restores.
+pub fn stored_json(value: &Value) -> serde_json::Value {
+    to_plain(value).to_json()
+}
+
 /// Reverses [`to_plain`]. Where `ty` is dynamic, lists become tuples and maps become objects.
 /// Missing attributes are null.
 pub(crate) fn from_plain(plain: &Plain, ty: &Type) -> Option<Value> {

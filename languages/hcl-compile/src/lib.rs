@@ -38,6 +38,7 @@ mod symbolic;
 mod term;
 pub mod trace;
 
+pub use data::stored_json;
 pub use encode::is_hcl_body;
 pub use evaluator::{HclEvaluator, output_references, output_value, stored_attribute};
 pub use record::InstanceRecord;

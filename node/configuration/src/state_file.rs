@@ -235,7 +235,7 @@ fn is_wrapper(part: &Value) -> bool {
 }
 
 fn output_value(output: &Output) -> Result<Value, anneal_hcl_value::Error> {
-    let value = json::decode_typed(&output.value.to_string(), &json::decode_type(&output.kind)?)?;
+    let value = json::decode_typed(output.value.get(), &json::decode_type(&output.kind)?)?;
     Ok(if output.sensitive {
         value.with_marks(Marks::SENSITIVE)
     } else {

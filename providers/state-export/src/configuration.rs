@@ -1,6 +1,6 @@
 //! Converts a stack that was applied from a Terraform configuration into a state file.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use anneal_definition::{KnownValue, Lookup};
 use anneal_hcl_compile::{InstanceRecord, is_auxiliary, output_value};
@@ -9,11 +9,12 @@ use anneal_hcl_config::address::{
 };
 use anneal_hcl_value::{Path, Step, json as typed_json};
 use anneal_terraform::PortableState;
-use anneal_terraform::state_file::{Instance, Output, Resource, StateFile};
+use anneal_terraform::state_file::{Instance, Output, Resource, StateFile, raw};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::{TERRAFORM_VERSION, conflict, lineage, stored_instance};
+use crate::dependencies::{Dependencies, is_managed};
 use crate::error::Error;
 
 /// Terraform's registry host, for provider addresses in exported state files. OpenTofu maps this
@@ -55,11 +56,11 @@ impl ExportedConfiguration {
     /// Returns an error if the export is invalid.
     pub fn read_recorded(exported: &[u8]) -> Result<(Self, Vec<InstanceAddress>), Error> {
         let mut document = Document::parse(exported)?;
-        let pending = (document.objects).extract_if(.., |object| object.state.is_none());
-        let pending = pending
-            .filter(|object| !is_auxiliary(&object.name))
+        let pending = (document.objects)
+            .extract_if(.., |object| {
+                object.state.is_none() && is_managed(&object.name)
+            })
             .filter_map(|object| InstanceAddress::from_resource_name(&object.name))
-            .filter(|address| address.resource.mode == ResourceMode::Managed)
             .collect();
         Ok((Self::of(&document)?, pending))
     }
@@ -83,14 +84,14 @@ impl ExportedConfiguration {
             let (value, marks) = marked.unmark_deep();
             let text = typed_json::encode_typed(&value, value.ty()).ok()?;
             Some(Output {
-                value: serde_json::from_str(&text).ok()?,
+                value: raw(text).ok()?,
                 kind: typed_json::encode_type(value.ty()),
                 sensitive: marks.sensitive,
             })
         });
         match encoded {
             // Skip null outputs, because Terraform omits them from state files.
-            Some(encoded) if encoded.value.is_null() => {}
+            Some(encoded) if encoded.value.get() == "null" => {}
             Some(encoded) => drop(self.outputs.insert(output.name.clone(), encoded)),
             None => self.unknown_outputs.push(output.name.clone()),
         }
@@ -161,9 +162,9 @@ impl Document {
 }
 
 #[derive(Deserialize)]
-struct StoredObject {
+pub(crate) struct StoredObject {
     /// The name of the object's resource in the stack.
-    name: String,
+    pub(crate) name: String,
     instance: u64,
     is_deposed: bool,
     is_tainted: bool,
@@ -173,11 +174,11 @@ struct StoredObject {
     is_retained: bool,
     /// The Terraform details that the stack stores for this instance, as an encoded
     /// `InstanceRecord`. `None` if the resource is no longer in the configuration.
-    fragment: Option<String>,
+    pub(crate) fragment: Option<String>,
     /// The provider instance that last applied the object.
     provider: Option<String>,
     /// The names of the resources that the object directly depends on.
-    requires: Vec<String>,
+    pub(crate) requires: Vec<String>,
     /// The object's state as returned by its provider. `None` while the object's creation has no
     /// known result.
     state: Option<PortableState>,
@@ -228,17 +229,24 @@ fn resources(objects: &[StoredObject]) -> Result<Vec<Resource>, Error> {
     }
     managed.sort_by(|a, b| a.0.cmp(&b.0));
     let blocks = managed.chunk_by(|a, b| a.0.abs_resource() == b.0.abs_resource());
-    blocks.map(resource).collect()
+    let dependencies = Dependencies::new(objects);
+    blocks.map(|block| resource(block, &dependencies)).collect()
 }
 
 /// Builds an entry of the state file's `resources` list from the instances of a single `resource`
 /// block. `objects` must not be empty.
-fn resource(objects: &[(InstanceAddress, &StoredObject)]) -> Result<Resource, Error> {
+fn resource(
+    objects: &[(InstanceAddress, &StoredObject)],
+    dependencies: &Dependencies,
+) -> Result<Resource, Error> {
     let mut instances = Vec::new();
     let mut providers = Vec::new();
     for (address, object) in objects {
         let record = object.fragment.as_deref().and_then(InstanceRecord::parse);
-        instances.push(instance(address, object, record.as_ref())?);
+        instances.push(Instance {
+            dependencies: dependencies.of(object, record.as_ref()),
+            ..instance(address, object, record.as_ref())?
+        });
         let provider = object.provider.clone().or(record.map(|it| it.provider));
         let provider = provider.and_then(|it| ProviderConfigAddress::parse_instance(&it).ok());
         let unknown = || Error::new(format!("cannot export {address}: its provider is unknown"));
@@ -297,14 +305,6 @@ fn instance(
             sensitive.push(path);
         }
     }
-    let required = || {
-        let names = object.requires.iter();
-        let addresses = names.filter_map(|name| InstanceAddress::from_resource_name(name));
-        let blocks: BTreeSet<_> = addresses
-            .map(|it| it.config_resource().to_string())
-            .collect();
-        blocks.into_iter().collect()
-    };
     Ok(Instance {
         index_key: match &address.key {
             InstanceKey::None => None,
@@ -317,7 +317,6 @@ fn instance(
         // eight characters. Derive the key from the instance id.
         deposed: (object.is_deposed).then(|| format!("{:08x}", object.instance & 0xffff_ffff)),
         sensitive_attributes: sensitive.iter().map(encode_path).collect(),
-        dependencies: record.map_or_else(required, |it| it.dependencies.clone()),
         create_before_destroy: record.is_some_and(|it| it.create_before_destroy),
         skip_destroy: object.is_retained,
         ..stored_instance(&address.to_string(), state)?

@@ -55,14 +55,21 @@ pub struct StateFile {
 /// An output of the root module.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Output {
-    /// The output's value.
-    pub value: Json,
+    /// The output's value, as raw JSON so that numbers keep their precision.
+    pub value: Box<RawValue>,
     /// The output's type, in the JSON encoding of `value::Type`.
     #[serde(rename = "type")]
     pub kind: Json,
     /// Whether the value must be redacted in output.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sensitive: bool,
+}
+
+impl Output {
+    /// Parses the value. Very large or precise numbers lose digits.
+    pub fn rounded_value(&self) -> Json {
+        serde_json::from_str(self.value.get()).unwrap_or_default()
+    }
 }
 
 /// A `resource` or `data` block with all of its instances.
@@ -216,7 +223,7 @@ impl StateFile {
     }
 }
 
-/// Wraps JSON text for use as the attributes of an [`Instance`].
+/// Wraps JSON text for use as the attributes of an [`Instance`] or the value of an [`Output`].
 ///
 /// # Errors
 ///

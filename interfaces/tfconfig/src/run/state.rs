@@ -215,7 +215,7 @@ fn write(state: &State, format: Format) -> Result<Vec<u8>, Diagnostics> {
 fn outputs(file: &StateFile) -> Result<BTreeMap<String, Value>, Diagnostic> {
     let outputs = file.outputs.iter().map(|(name, output)| {
         let value = json::decode_type(&output.kind)
-            .and_then(|ty| json::decode_typed(&output.value.to_string(), &ty))
+            .and_then(|ty| json::decode_typed(output.value.get(), &ty))
             .map_err(|_| Diagnostic::error(format!("the output {name} does not have its type")))?;
         let marks = if output.sensitive {
             Marks::SENSITIVE

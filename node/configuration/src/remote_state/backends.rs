@@ -16,6 +16,7 @@ use anneal_definition::ParameterValues;
 use anneal_definition::source_stack::{
     FROZEN_STATES, IMPORTED_STATE, OutputValue, SourceOutput, SourceStack, hidden,
 };
+use anneal_hcl_compile::stored_json;
 use anneal_hcl_config::backend::Backend;
 use anneal_hcl_value::json;
 use anneal_planner::configuration::ConfigurationRequest;
@@ -60,8 +61,12 @@ pub(super) fn read(
     // The parser's message could quote a secret.
     let file = StateFile::read(&state.bytes).map_err(|_| "The state in the backend is invalid.")?;
     let outputs = file.outputs.into_iter().map(|(name, output)| {
+        let value = match json::decode(output.value.get()) {
+            Ok(value) => stored_json(&value),
+            Err(error) => return (name, SourceOutput::Unavailable(error.to_string())),
+        };
         let output = OutputValue {
-            value: output.value,
+            value,
             ty: output.kind,
             is_sensitive: output.sensitive,
         };

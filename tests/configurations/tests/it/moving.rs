@@ -122,6 +122,45 @@ fn export_records_addresses_dependencies_marks_and_output_types() {
 }
 
 #[test]
+fn export_keeps_indirect_dependencies_and_every_digit_of_outputs() {
+    let project = Project::new(&format!(
+        r#"
+        resource "rehearsal_thing" "base" {{ name = "base" }}
+        data "rehearsal_thing" "near" {{ name = rehearsal_thing.base.name }}
+        data "rehearsal_thing" "far" {{ name = data.rehearsal_thing.near.name }}
+        resource "terraform_data" "reader" {{ input = data.rehearsal_thing.far.name }}
+        resource "terraform_data" "empty" {{
+          count = 0
+          input = rehearsal_thing.base.id
+        }}
+        resource "terraform_data" "waiter" {{ depends_on = [terraform_data.empty] }}
+        output "sizes" {{ value = [{LARGE_NUMBER}, "{LARGE_NUMBER}"] }}
+        "#
+    ));
+    let project = project.with_provider();
+    project.apply();
+    let mut state = export(&project);
+    let through_data = json!([
+        "data.rehearsal_thing.far",
+        "data.rehearsal_thing.near",
+        "rehearsal_thing.base"
+    ]);
+    let through_empty = json!(["rehearsal_thing.base", "terraform_data.empty"]);
+    for (name, expected) in [("reader", through_data), ("waiter", through_empty)] {
+        let instance = &resource(&mut state, name)["instances"][0];
+        assert_eq!(instance["dependencies"], expected);
+    }
+    let exact = format!("[{LARGE_NUMBER},\"{LARGE_NUMBER}\"]");
+    for text in [
+        project.read(STATE),
+        project.ok(&["output", "-json"]).out,
+        project.ok(&["output", "-json", "sizes"]).out,
+    ] {
+        assert!(text.contains(&exact), "{text}");
+    }
+}
+
+#[test]
 fn export_continues_the_lineage_and_refuses_to_lose_objects() {
     let project = applied();
     let mut state = export(&project);

@@ -102,6 +102,18 @@ fn words(command: &str) -> Vec<&str> {
 }
 
 #[test]
+fn reader_gets_every_digit_of_a_number() {
+    let (backend, number) = (Backend::start(), "9876543210987654321098.5");
+    backend.contents.lock().unwrap().state = format!(
+        r#"{{"version":4,"serial":1,"lineage":"l","resources":[],
+            "outputs":{{"cidr":{{"value":{number},"type":"number"}}}}}}"#
+    );
+    let project = Project::new(&backend.source(READER));
+    project.apply();
+    assert_eq!(project.ok(&words("output -json cidr")).out.trim(), number);
+}
+
+#[test]
 fn reader_follows_a_state_from_terraform_to_its_stack() {
     let backend = Backend::start();
     let project = Project::new(&backend.source(READER)).served();
