@@ -8,7 +8,7 @@ mod decision;
 mod objects;
 mod survey;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
 use anneal_atomic_file::Durability;
@@ -81,6 +81,14 @@ pub struct BackendPrecondition {
 struct Record {
     place: Place,
     stack: String,
+    /// The stack's identity tag.
+    identity: Option<String>,
+}
+
+/// Returns the identity tag in the record `name`. [`Origin::check_place`] reports a damaged record.
+pub(crate) fn last_identity(data_dir: &Path, name: &str) -> Option<String> {
+    let bytes = fs::read(data_dir.join(RECORDS).join(name)).ok()?;
+    serde_json::from_slice::<Record>(&bytes).ok()?.identity
 }
 
 /// A configuration's directory, its backend, and the place in which a command looks for its stack.
@@ -218,6 +226,7 @@ impl Origin {
         let record = Record {
             place: self.place.clone(),
             stack: header.name.clone(),
+            identity: (header.configuration.as_ref()).map(|settings| settings.identity.clone()),
         };
         let write = || -> io::Result<()> {
             self.record.parent().map_or(Ok(()), fs::create_dir_all)?;

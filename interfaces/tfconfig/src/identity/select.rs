@@ -36,8 +36,8 @@ pub struct Selection {
     pub related: Vec<Related>,
 }
 
-/// A stack that has the same directory or default name as a configuration, or whose directory is
-/// gone, but that has another identity.
+/// A stack that has the same directory or default name as a configuration, that the checkout last
+/// applied, or whose directory is gone, but that has another identity.
 #[derive(Clone, Debug)]
 pub struct Related {
     pub name: String,
@@ -86,6 +86,7 @@ impl StackIdentity {
             ..Default::default()
         };
         let tags = [self.tag(), self.source_tag()].into_iter();
+        let tags = tags.chain(self.last_applied.clone());
         let names = self.names.iter().chain([&self.legacy_name]);
         [
             ListStacksRequest {
@@ -152,6 +153,7 @@ impl StackIdentity {
             self.check_unambiguous(stacks, holder)?;
         }
         if let Some(stack) = holders.first().copied().or(named) {
+            self.check_not_switched(stacks, stack)?;
             let tag = identity_of(stack).unwrap_or_default().to_owned();
             return Ok(self.selection(&stack.name, Some(stack), tag));
         }
@@ -159,6 +161,7 @@ impl StackIdentity {
             if self.is_parameterized {
                 return Err(self.mismatch(stack));
             }
+            self.check_not_switched(stacks, stack)?;
             return Ok(self.selection(&stack.name, Some(stack), self.tag()));
         }
         self.check_initialized(stacks)?;
@@ -167,23 +170,62 @@ impl StackIdentity {
             message: format!("other stacks have the names {}", self.names.join(", ")),
             hint: "choose a name with --stack NAME".into(),
         })?;
-        let is_related = |stack: &&Stack| {
-            self.has_source(stack) || self.is_named(stack) || stack.name == self.default_name()
-        };
-        let related = stacks.iter().filter(is_related).map(|stack| Related {
-            name: stack.name.clone(),
-            origin: describe(stack),
-            is_selectable: self.is_named(stack),
-            is_other_environment: self.may_be_other_environment(&stack.tags)
-                && self.has_source(stack),
-            is_distinct: !self.is_named(stack)
-                && identity_of(stack).is_some()
-                && (self.may_be_other_environment(&stack.tags) || !self.has_source(stack)),
-            is_missing: false,
-        });
+        let related = stacks.iter().filter_map(|stack| self.relate(stack));
         Ok(Selection {
             related: related.collect(),
             ..self.selection(name, None, self.tag())
+        })
+    }
+
+    /// Returns `None` if `stack` cannot have the objects that a new stack would create.
+    fn relate(&self, stack: &Stack) -> Option<Related> {
+        let (has_source, is_selectable) = (self.has_source(stack), self.is_named(stack));
+        let is_own = is_selectable || self.was_left_behind(stack);
+        if !(has_source || is_own || stack.name == self.default_name()) {
+            return None;
+        }
+        let is_other_environment = has_source
+            && !self.was_left_behind(stack)
+            && self.may_be_other_environment(&stack.tags);
+        let mut origin = describe(stack);
+        let has_backend = (self.backend_tag()).is_some_and(|tag| stack.tags.contains(&tag));
+        if has_source && has_backend && !is_own && !is_other_environment {
+            origin += ", at another address of the server; check the backend's endpoint";
+        }
+        Some(Related {
+            name: stack.name.clone(),
+            origin,
+            is_selectable,
+            is_other_environment,
+            is_distinct: !is_own
+                && identity_of(stack).is_some()
+                && (is_other_environment || !has_source),
+            is_missing: false,
+        })
+    }
+
+    /// Returns whether this checkout last applied `stack`, but no longer has the stack's identity,
+    /// for example because the Git remote was edited.
+    fn was_left_behind(&self, stack: &Stack) -> bool {
+        (self.last_applied.as_ref())
+            .is_some_and(|tag| stack.tags.contains(tag) && !self.owns(&stack.name, tag))
+    }
+
+    /// Fails if this checkout would silently switch from its own stack to `selected`.
+    fn check_not_switched(&self, stacks: &[Stack], selected: &Stack) -> Result<(), Refusal> {
+        let Some(earlier) = stacks.iter().find(|stack| self.was_left_behind(stack)) else {
+            return Ok(());
+        };
+        let (earlier, selected) = (&earlier.name, &selected.name);
+        Err(Refusal {
+            message: format!(
+                "this directory was last applied to stack {earlier}, but now selects stack \
+                 {selected}; nothing was changed"
+            ),
+            hint: format!(
+                "check the Git remote\n  to use stack {selected}, pass --stack {selected}, or delete \
+                 .terraform and run `init` again"
+            ),
         })
     }
 

@@ -15,6 +15,7 @@ use super::{
     BACKEND_TAG, DEFAULT_WORKSPACE, IDENTITY_TAG, Identity, SOURCE_TAG, Storage, digest, init,
     terragrunt,
 };
+use crate::origin::last_identity;
 
 /// Maximum number of characters in a stack's tag.
 pub(super) const MAX_TAG_CHARS: usize = 80;
@@ -70,6 +71,8 @@ pub struct StackIdentity {
     /// The default name of a stack that was created before stacks had identities.
     pub(super) legacy_name: String,
     pub(super) is_local: bool,
+    /// The identity tag of the stack that this checkout last applied with this backend and workspace.
+    pub(super) last_applied: Option<String>,
     pub storage: Storage,
 }
 
@@ -126,7 +129,10 @@ impl StackIdentity {
             names: Vec::new(),
             legacy_name: module.stack_name(&module.directory_name()),
             is_local: request.is_local,
+            last_applied: None,
         };
+        let record_name = identity.record_name(&module.directory);
+        identity.last_applied = last_identity(request.data_dir, &record_name);
         if storage == Storage::Cache && terragrunt::unit(&module.directory).is_none() {
             // Only the backend tells which unit uses this copy.
             (base, parameters) = ("unit".to_owned(), settings.clone());
@@ -207,19 +213,24 @@ impl StackIdentity {
     }
 
     /// Returns whether other parameters alone may select the state that a stack's `tags` name.
-    /// Otherwise, a constant in the backend block has been edited.
+    /// Otherwise, the backend block was added or edited, or its server has another address.
     pub(super) fn may_be_other_environment(&self, tags: &[String]) -> bool {
+        let find = |prefix| tags.iter().find(|tag| tag.starts_with(prefix));
+        let Some((ours, theirs)) = self.backend_tag().zip(find(BACKEND_TAG)) else {
+            // The backend of a legacy stack is unknown. Any other stack has no backend block.
+            return self.is_parameterized && find(IDENTITY_TAG).is_none();
+        };
+        // A full tag may have lost its start, which names the backend's type and bucket.
+        let is_whole = ours.len().max(theirs.len()) < MAX_TAG_CHARS;
+        let is_other_kind = is_whole && ours.split(':').next() != theirs.split(':').next();
+        let has_server = self.state.len() > 1;
+        let is_alias = ours == *theirs && !self.is_incomplete() && (is_whole || has_server);
         let delimited = |text: &str| format!("/{}/", text.replace([':', '='], "/"));
-        let theirs = tags.iter().find(|tag| tag.starts_with(BACKEND_TAG));
-        let is_edited = self
-            .backend_tag()
-            .zip(theirs)
-            .is_some_and(|(ours, theirs)| {
-                let (ours, theirs) = (delimited(&ours), delimited(theirs));
-                let mut constants = self.constants.iter().map(|text| delimited(&readable(text)));
-                constants.any(|constant| ours.contains(&constant) && !theirs.contains(&constant))
-            });
-        self.is_parameterized && !is_edited
+        let (ours, theirs) = (delimited(&ours), delimited(theirs));
+        let mut constants = self.constants.iter().map(|text| delimited(&readable(text)));
+        let is_edited =
+            constants.any(|constant| ours.contains(&constant) && !theirs.contains(&constant));
+        self.is_parameterized && !(is_edited || is_other_kind || is_alias)
     }
 }
 

@@ -128,6 +128,32 @@ fn edited_constant_of_a_partial_backend_is_not_another_environment() {
 }
 
 #[test]
+fn added_backend_or_other_endpoint_is_not_another_environment() {
+    let local = r#"backend "local" {}"#;
+    for (block, before, after) in [
+        ("", &[][..], &["key=a"][..]),
+        (local, &[], &["key=a"]),
+        (
+            PARTIAL,
+            &["key=a", "endpoint=http://minio"],
+            &["key=a", "endpoint=http://store"],
+        ),
+    ] {
+        let (mut clone, mut stacks) = (Checkout::new("h:a/infra", block), Vec::new());
+        clone.init(before).unwrap();
+        clone.apply(&mut stacks, &Choice::ByIdentity).unwrap();
+        clone.block = r#"backend "s3" {}"#;
+        clone.init(&[after, &["bucket=b"]].concat()).unwrap();
+        let selected = clone.apply(&mut stacks, &Choice::ByIdentity).unwrap();
+        let related = &selected.related[0];
+        assert!(
+            !related.is_distinct && !related.is_other_environment,
+            "{block}"
+        );
+    }
+}
+
+#[test]
 fn stored_identities_never_change() {
     let tags = [tag("h:a/infra", S3, ""), tag("h:a/infra", "", "")];
     assert_eq!(

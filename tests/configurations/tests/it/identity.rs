@@ -124,6 +124,18 @@ fn clones_share_a_stack_and_other_repositories_do_not() {
     );
     assert_eq!(ok(&project, "-chdir=two output -raw env"), "payments");
     assert_eq!(ok(&project, "-chdir=other output -raw env"), "search");
+
+    // With an edited remote, a checkout neither takes over another stack nor starts a second one.
+    add_clone(&project, "other", "git@example.test:payments/infra.git");
+    assert_fails(&project, "apply ./other --yes", "now selects stack infra;");
+    add_clone(&project, "one", "git@example.test:payments/renamed.git");
+    let way_out = "--stack infra --move-identity";
+    assert_fails(&project, "tofu -chdir=one apply -auto-approve", way_out);
+    ok(
+        &project,
+        &format!("apply ./one --yes -var env=payments {way_out}"),
+    );
+    assert_eq!(ok(&project, "-chdir=one output -raw env"), "payments");
 }
 
 #[test]
