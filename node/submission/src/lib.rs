@@ -35,7 +35,7 @@ pub use compiler::{
     catalog::catalog,
     constraints::{ConstraintCheckers, ConstraintChecks, ConstraintResults},
     define::{DefinitionBuilder, UnknownValues, property_path},
-    import::{disambiguate_ids, imports_from_proto},
+    import::{disambiguate_ids, imports_from_proto, is_stored_value},
     plugin_catalog::{SCHEMA_TIMEOUT, block_with_timeout},
     prepare::{
         Compiler, PatchSource, PreparedChange, ValidatedTemplate, resolve_base, stored_parameters,

@@ -72,7 +72,14 @@ impl Declarer<'_> {
         let mut imports = self.imports(&names)?;
         disambiguate_ids(&registry, self.stored, &mut imports, &declared)?;
         let stack = self.base.map(|(_, stack)| stack);
-        ownership::check(self.stored, stack, &mut imports, &declared)?;
+        ownership::check(
+            &registry,
+            self.stored,
+            stack,
+            self.instances,
+            &mut imports,
+            &declared,
+        )?;
         let head = declared.head.clone();
         let Some((current, stack)) = self.base else {
             return Ok(Difference {

@@ -167,6 +167,12 @@ pub(super) fn attach_provider_state(
     }
 }
 
+/// Returns whether objects of `type_name` are only stored values. Two such objects are distinct even
+/// if their ids and all attributes are equal.
+pub fn is_stored_value(type_name: &str) -> bool {
+    type_name.starts_with("random_") || type_name.starts_with("time_")
+}
+
 /// Adds a suffix to an import's physical id if a different object has the same id. Objects are told
 /// apart by their provider state.
 ///
@@ -201,7 +207,12 @@ pub fn disambiguate_ids(
         let (type_name, realm) = (&definition.type_name, definition.traits.realm);
         let key = (type_name, realm, object.physical_id.clone());
         let same = all.entry(key.clone()).or_default();
-        if let Some(other) = same.insert(object.private.clone(), resource.clone()) {
+        let distinction = if is_stored_value(type_name) {
+            Bytes::copy_from_slice(resource.as_bytes())
+        } else {
+            object.private.clone()
+        };
+        if let Some(other) = same.insert(distinction, resource.clone()) {
             return Err(SubmitError::Argument(format!(
                 "{other} and {resource} would import the same object, {}: remove one of them",
                 object.physical_id

@@ -165,6 +165,10 @@ impl Provider for PluginTypes {
         &self.schemas
     }
 
+    fn handed_on(&self, private: &[u8]) -> Option<serde_json::Value> {
+        serde_json::to_value(PortableState::from_private(private)?).ok()
+    }
+
     async fn validate(
         &self,
         type_name: &str,

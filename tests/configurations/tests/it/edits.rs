@@ -174,6 +174,18 @@ fn import_changes_nothing_until_the_next_apply() {
     let first = project.cloud.object("first");
     edit(&project, &import("first", first["id"].as_str().unwrap()));
     assert_applies(&project, &[], &[]);
+
+    // One plan can hand an object to another address, but only if the plan forgets the old one.
+    let (source, heir) = (
+        thing("first", ""),
+        thing("a", "").replacen("\"a\"", "\"heir\"", 1),
+    );
+    let heir = format!("{heir}import {{\n to = rehearsal_thing.heir\n id = {a:?}\n}}\n");
+    project.write("heir.tf", &heir);
+    refused(&project, "plan", "already manages");
+    let removed = "removed {\n from = rehearsal_thing.a\n lifecycle { destroy = false }\n}\n";
+    project.write("main.tf", &(source + removed));
+    assert_applies(&project, &[], &["update a"]);
 }
 
 #[test]
