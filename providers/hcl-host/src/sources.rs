@@ -34,6 +34,11 @@ impl<'a> Reader<'a> {
         self
     }
 
+    /// Returns the directory at which relative paths start.
+    pub fn root(&self) -> &Path {
+        self.root
+    }
+
     /// Reads the configuration files of a directory.
     pub fn module(&mut self, directory: &str) -> Result<Vec<Source>, Diagnostic> {
         let names = self.list(directory)?;

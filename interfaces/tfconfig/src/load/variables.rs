@@ -1,10 +1,12 @@
 //! Collects the sources of the root module's variables.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{self, Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 use anneal_hcl_config::InputSource;
-use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source};
 
 use anneal_hcl_host::sources::Reader;
 
@@ -37,7 +39,7 @@ pub(crate) fn sources(
     }
     results.extend(options.iter().map(|option| match option {
         VariableOption::Assignment(assignment) => from_flag(assignment),
-        VariableOption::File(path) => reader.file(path).map(InputSource::File),
+        VariableOption::File(path) => read_once(reader, path).map(InputSource::File),
     }));
     let errors: Diagnostics = results
         .iter()
@@ -48,6 +50,22 @@ pub(crate) fn sources(
     } else {
         Err(errors)
     }
+}
+
+/// Reads the argument of `-var-file`, or repeats the result of this process's first read.
+///
+/// One command loads its variables several times. A second read of a pipe, such as the shell's
+/// `<(...)`, would succeed with no content, and the plan would then use the variables' defaults.
+fn read_once(reader: &mut Reader<'_>, file: &Path) -> Result<Source, Diagnostic> {
+    static RESULTS: Mutex<BTreeMap<PathBuf, Result<Source, Diagnostic>>> =
+        Mutex::new(BTreeMap::new());
+    let key = path::absolute(reader.root().join(file))
+        .map_err(|error| Diagnostic::error(format!("cannot read {}: {error}", file.display())))?;
+    let mut results = RESULTS.lock().unwrap_or_else(PoisonError::into_inner);
+    results
+        .entry(key)
+        .or_insert_with(|| reader.file(file))
+        .clone()
 }
 
 fn from_environment(
