@@ -19,6 +19,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 mod transport;
+mod workspaces;
 mod write;
 
 pub use crate::connection::{Backend, Connection, block_on};

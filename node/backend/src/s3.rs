@@ -37,7 +37,9 @@ pub(crate) struct S3 {
     pub(crate) lock_id: String,
     /// The headers of `sse_customer_key`, which every read and write of an object needs.
     pub(crate) customer_key: Vec<(String, String)>,
-    bucket_url: Url,
+    pub(crate) bucket_url: Url,
+    /// The part of the key that precedes the name of a workspace other than `default`.
+    pub(crate) workspace_prefix: String,
     dynamodb_url: Url,
     key: String,
     region: String,
@@ -57,10 +59,11 @@ impl S3 {
         }
         let bucket = settings.label("bucket", &[])?;
         let mut key = settings.required("key", &[])?;
+        // An empty prefix differs from the default.
+        let prefix = values.get("workspace_key_prefix").and_then(Json::as_str);
+        let workspace_prefix = prefix.unwrap_or("env:").to_owned();
         if workspace != "default" {
-            // An empty prefix differs from the default.
-            let prefix = values.get("workspace_key_prefix").and_then(Json::as_str);
-            key = join_key(&[prefix.unwrap_or("env:"), workspace, &key]);
+            key = join_key(&[&workspace_prefix, workspace, &key]);
         }
         let region = settings.label("region", &["AWS_REGION", "AWS_DEFAULT_REGION"])?;
         let profiles = Profiles::load(&settings)?;
@@ -90,6 +93,7 @@ impl S3 {
             dynamodb_url: endpoint("dynamodb", &region)?,
             credential: credentials::resolve(&settings, &profiles, &sts).await?,
             bucket_url,
+            workspace_prefix,
             key,
             region,
             transport,

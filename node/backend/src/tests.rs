@@ -455,3 +455,27 @@ async fn http_probe_recovers_only_the_locks_of_probes() {
         assert_eq!((is_found, is_held), (is_kept, is_kept), "{who} {year}");
     }
 }
+
+#[tokio::test]
+async fn workspaces_are_found_among_the_keys() {
+    let listing = "<Key>env:/a&amp;b/k</Key><Key>env:/c/other</Key><Key>env:/c/d/k</Key>\
+        <Key>k/e.tfstate</Key><Key>k/e.tflock</Key><Name>kenv:f</Name><NextMarker />";
+    let endless = "<NextContinuationToken>t</NextContinuationToken>";
+    let server = Server::start(&[("/b", 200, listing), ("/endless", 200, endless)]).await;
+    let list = async |kind, extra| {
+        let connection = server
+            .connect((kind, "default"), extra, &environment(&KEYS))
+            .await;
+        connection.unwrap().workspaces().await
+    };
+    for (kind, name, query) in [
+        ("s3", "a&b", "?list-type=2&prefix=env%3A%2F "),
+        ("gcs", "e", "?list-type=2&prefix=k%2F "),
+        ("azurerm", "f", "&comp=list&prefix=kenv%3A&sig="),
+    ] {
+        assert_eq!(list(kind, json!({})).await.unwrap(), [name]);
+        assert_contains(server.take(), &[query]);
+    }
+    assert!(list("s3", json!({ "bucket": "endless" })).await.is_err());
+    assert_contains(server.take(), &["%2F&continuation-token=t "]);
+}
