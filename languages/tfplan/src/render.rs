@@ -25,6 +25,9 @@ use diff::Diff;
 use printer::{Printer, Symbol};
 use values::Label;
 
+/// Precedes the actions of a plan. The compatible command line replaces the product's name.
+const ACTIONS_HEADING: &str = "Anneal will perform the following actions:";
+
 /// Settings for the text of a plan.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
@@ -74,7 +77,9 @@ pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Re
     } else if plan.is_refresh_only {
         printer.heading("No changes. Your infrastructure still matches the configuration.");
     } else if !plan.deposed.is_empty() {
+        printer.heading(ACTIONS_HEADING);
         printer.heading("Only the old objects of earlier replacements remain.");
+        printer.heading(&format!("Plan: {}.", totals(plan)));
     } else if imported > 0 {
         let noun = if imported == 1 { "object" } else { "objects" };
         printer.heading(&format!(
@@ -124,7 +129,7 @@ fn legend(printer: &mut Printer, changes: &[&ResourceChange]) {
         (Action::Read, "read during apply"),
         (Action::Forget, "stop managing, but keep the object"),
     ];
-    printer.heading("Anneal will perform the following actions:");
+    printer.heading(ACTIONS_HEADING);
     for (action, meaning) in meanings {
         if changes.iter().any(|change| change.action == action) {
             printer.line(Symbol::of(action), meaning);

@@ -270,6 +270,12 @@ fn deposed_object_of_a_forgotten_resource_is_not_listed_as_destroyed() {
     let (_, notes) = text.split_once("0 to destroy, 2 to forget.").unwrap();
     assert!(notes.contains("will be removed from the state"), "{text}");
     assert!(!notes.contains("replacement will be destroyed"), "{text}");
+
+    // Without its resource, the object is destroyed, and is the plan's only action.
+    let resources = Vec::new();
+    let text = text_with(&Plan { resources, ..plan }, Options::default());
+    assert!(text.starts_with(ACTIONS_HEADING), "{text}");
+    assert!(text.contains("0 to change, 1 to destroy."), "{text}");
 }
 
 #[test]
