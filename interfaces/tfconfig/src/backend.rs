@@ -8,7 +8,7 @@ use anneal_backend::{Backend, Environment, LockHolder, State};
 use anneal_hcl_config::backend::Backend as Block;
 use anneal_hcl_value::{Value, json};
 
-use crate::identity::{Request, all_settings};
+use crate::identity::{DEFAULT_WORKSPACE, Request, all_settings};
 
 /// A state, and a description of its lock if Terraform holds that lock.
 type StateAndLock = (Option<State>, Option<String>);
@@ -121,6 +121,22 @@ impl StateLocation {
             .map(|state| state.bytes))
     }
 
+    /// Like [`Self::read_objects`], but also returns a state that has only outputs.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason if the state cannot be read, or is locked.
+    pub async fn read_unless_empty(&self) -> Result<Option<Vec<u8>>, String> {
+        let has_outputs = |state: &State| {
+            let file: serde_json::Value = serde_json::from_slice(&state.bytes).unwrap_or_default();
+            (file["outputs"].as_object()).is_some_and(|outputs| !outputs.is_empty())
+        };
+        let state = unless_locked(self.read_with_lock().await?)?;
+        Ok(state
+            .filter(|state| state.has_objects || has_outputs(state))
+            .map(|state| state.bytes))
+    }
+
     pub(crate) async fn read_with_lock(&self) -> Result<StateAndLock, String> {
         match &self.place {
             Place::File(path) => read_file(path),
@@ -145,15 +161,40 @@ impl StateLocation {
         }
     }
 
-    /// Returns whether the remote backend has a state for the workspace `name`.
+    /// Returns the state that a remote backend has for the workspace `name`, which is not `default`.
     ///
     /// # Errors
     ///
-    /// Returns the reason if the backend is not remote, or cannot be read.
-    pub async fn has_workspace(&self, name: &str) -> Result<bool, String> {
+    /// Returns the reason if the backend cannot be read.
+    pub async fn peek_workspace(&self, name: &str) -> Result<Option<State>, String> {
+        match self.in_workspace(name)? {
+            Some(backend) => self.peek_remote(&backend).await,
+            None => Ok(None),
+        }
+    }
+
+    /// Lists the workspaces of a remote backend. The result may omit `default`.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason if the backend cannot be read.
+    pub async fn workspaces(&self) -> Result<Vec<String>, String> {
+        let Some(backend) = self.in_workspace(DEFAULT_WORKSPACE)? else {
+            return Ok(Vec::new());
+        };
+        let environment = Environment::of(&Default::default()).in_directory(&self.directory);
+        let list = async { backend.connect(&environment).await?.workspaces().await };
+        list.await.map_err(|error| error.to_string())
+    }
+
+    /// Returns `None` if the backend is local, or has no workspaces.
+    fn in_workspace(&self, name: &str) -> Result<Option<Backend>, String> {
+        if self.file().is_some() {
+            return Ok(None);
+        }
         let mut backend = self.backend()?.clone();
         name.clone_into(&mut backend.workspace);
-        Ok(self.peek_remote(&backend).await?.is_some())
+        Ok((backend.kind != "http").then_some(backend))
     }
 
     async fn peek_remote(&self, backend: &Backend) -> Result<Option<State>, String> {

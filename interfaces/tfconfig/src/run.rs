@@ -26,9 +26,10 @@ use tokio::runtime::Handle;
 pub use self::report::report_as_json;
 pub use self::request::{Prepared, RequestOptions, StorableVariables, add_ephemeral_variables};
 pub use self::root::{
-    MissingVariable, backend_digest, missing_variables, state_location, workspaces,
+    MissingVariable, backend_digest, missing_variables, shared_workspace_records, state_location,
+    workspaces,
 };
-pub use self::saved::origin_of_plan;
+pub use self::saved::{origin_of_plan, relocate_plan};
 use self::session::{ROOT, Session};
 use crate::identity::{BackendOptions, StackIdentity};
 pub use crate::load::VariableOption;

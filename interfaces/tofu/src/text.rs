@@ -5,6 +5,11 @@ use std::path::Path;
 
 use crate::Mode;
 
+const ACTIONS_HEADING: &str = "Anneal will perform the following actions:";
+
+/// The escape sequence that starts a heading in a colored plan.
+const BOLD: &str = "\x1b[1m";
+
 pub const NOTHING_TO_DESTROY: &str = "No changes. No objects need to be destroyed.\n";
 
 pub const NO_OUTPUTS: &str = "Warning: No outputs found\n\nThe state has no outputs. An `output` \
@@ -21,6 +26,20 @@ pub fn initialized(mode: Mode) -> String {
         "\n{} has been successfully initialized!\n",
         mode.program.product()
     )
+}
+
+/// Puts the name of the expected product in the heading of a rendered plan, if `mode` is set.
+///
+/// CI tools discard everything before the first heading that they know. With an unknown heading, a
+/// pull request's comment would start at the outputs, and omit every action.
+pub fn plan(mode: Option<Mode>, text: &str) -> String {
+    let rename = |line: &str| match mode {
+        Some(mode) if line.trim_start_matches(BOLD).starts_with(ACTIONS_HEADING) => {
+            line.replacen("Anneal", mode.program.product(), 1)
+        }
+        _ => line.to_owned(),
+    };
+    text.split_inclusive('\n').map(rename).collect()
 }
 
 /// Returns the last lines of `plan -out`.

@@ -1,13 +1,16 @@
 //! Lists, creates, selects and deletes the workspaces of the working directory.
 //!
-//! A workspace gets its stack from the first apply. Until then, only an empty file in the data
-//! directory records that the workspace exists.
+//! A workspace gets its stack from the first apply. Until then, only an empty file records that
+//! the workspace exists: in `ANNEAL_STATE_DIR` if that holds the stacks, or else in the data
+//! directory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
 use anneal_output::exit::{Failure, Outcome};
+use anneal_output::note;
+use anneal_tfconfig::backend::StateLocation;
 use anneal_tfconfig::identity::{DEFAULT_WORKSPACE, Identity, data_dir};
 
 use crate::Program;
@@ -16,6 +19,42 @@ use crate::command::Workspace;
 /// The directory in which Terraform's `local` backend keeps the states of workspaces.
 const TERRAFORM_STATES: &str = "terraform.tfstate.d";
 
+/// The places in which the workspaces of a configuration may exist.
+#[derive(Debug, Default)]
+pub struct Places {
+    /// The name of each workspace's stack.
+    pub stacks: BTreeMap<String, String>,
+    /// The directory of the records, unless they are in the data directory.
+    pub records: Option<PathBuf>,
+    pub backend: Option<StateLocation>,
+}
+
+impl Places {
+    fn records(&self) -> PathBuf {
+        (self.records.clone()).unwrap_or_else(|| data_dir().join("anneal-workspaces"))
+    }
+
+    /// Returns the backend's workspaces, as far as `command` needs them.
+    async fn remote_names(&self, command: &Workspace, known: &BTreeSet<String>) -> Vec<String> {
+        let found = match (&self.backend, command) {
+            (Some(backend), Workspace::List) => backend.workspaces().await,
+            (Some(backend), Workspace::Select { name, or_create })
+                if !or_create && name != DEFAULT_WORKSPACE && !known.contains(name) =>
+            {
+                let state = backend.peek_workspace(name).await;
+                state.map(|state| Vec::from_iter(state.map(|_| name.clone())))
+            }
+            _ => Ok(Vec::new()),
+        };
+        found.unwrap_or_else(|reason| {
+            note(&format!(
+                "warning: cannot read the backend's workspaces: {reason}"
+            ));
+            Vec::new()
+        })
+    }
+}
+
 /// Returns the name of the selected workspace.
 pub fn selected() -> Outcome<String> {
     let identity = Identity::of(Path::new("."));
@@ -23,24 +62,17 @@ pub fn selected() -> Outcome<String> {
     Ok(identity.map_err(failed)?.workspace)
 }
 
-/// Runs `command`, and returns its output. `stacks` holds the name of each workspace's stack.
-pub fn run(
-    program: Program,
-    command: &Workspace,
-    stacks: &BTreeMap<String, String>,
-) -> Outcome<String> {
+/// Runs `command`, and returns its output.
+pub async fn run(program: Program, command: &Workspace, places: &Places) -> Outcome<String> {
     let selected = selected()?;
     let overridden = env::var("TF_WORKSPACE").is_ok_and(|name| !name.is_empty());
-    let mut names = BTreeSet::from_iter(stacks.keys().cloned());
-    names.extend(entries(&records())?);
+    let mut names = BTreeSet::from_iter(places.stacks.keys().cloned());
+    names.extend(entries(&places.records())?);
     names.extend(entries(Path::new(TERRAFORM_STATES))?);
     names.extend((!overridden).then(|| selected.clone()));
+    names.extend(places.remote_names(command, &names).await);
     names.remove(DEFAULT_WORKSPACE);
     let names = Vec::from_iter([DEFAULT_WORKSPACE.to_owned()].into_iter().chain(names));
-    let missing = |name| {
-        let hint = format!("to create the workspace, run: {program} workspace new {name}");
-        Failure::with_hint(format!("Workspace \"{name}\" doesn't exist."), hint)
-    };
     match command {
         Workspace::Show => Ok(format!("{selected}\n")),
         Workspace::List => {
@@ -59,7 +91,7 @@ pub fn run(
             Err(Failure::new(format!("Workspace \"{name}\" already exists")))
         }
         Workspace::Select { name, .. } if names.contains(name) => {
-            select(name).map(|()| format!("Switched to workspace \"{name}\".\n"))
+            select(places, name).map(|()| format!("Switched to workspace \"{name}\".\n"))
         }
         Workspace::Select {
             name,
@@ -68,15 +100,25 @@ pub fn run(
             format!("Workspace \"{name}\" doesn't exist."),
             format!("to select it anyway, run: {program} workspace select -or-create {name}"),
         )),
-        Workspace::New(name) | Workspace::Select { name, .. } => {
-            select(name).map(|()| format!("Created and switched to workspace \"{name}\"!\n"))
+        Workspace::New(name) | Workspace::Select { name, .. } => select(places, name)
+            .map(|()| format!("Created and switched to workspace \"{name}\"!\n")),
+        Workspace::Delete(name) => {
+            check_deletion(program, name, &selected, places).await?;
+            // Another checkout may have the only record, so a missing workspace is no error.
+            if !names.contains(name) {
+                return Ok(format!(
+                    "Workspace \"{name}\" has no stack or record to delete.\n"
+                ));
+            }
+            let path = places.records().join(name);
+            fs::remove_file(&path).map_err(|error| failed("remove", &path, &error))?;
+            Ok(format!("Deleted workspace \"{name}\"!\n"))
         }
-        Workspace::Delete(name) if !names.contains(name) => Err(missing(name)),
-        Workspace::Delete(name) => delete(program, name, &selected, stacks.get(name)),
     }
 }
 
-fn delete(program: Program, name: &str, selected: &str, stack: Option<&String>) -> Outcome<String> {
+/// Fails if the workspace `name` is in use, or may have objects.
+async fn check_deletion(program: Program, name: &str, selected: &str, places: &Places) -> Outcome {
     let refuse = |reason: &str, hint: String| {
         Err(Failure::with_hint(
             format!("cannot delete the workspace {name}: {reason}"),
@@ -92,7 +134,7 @@ fn delete(program: Program, name: &str, selected: &str, stack: Option<&String>) 
             format!("run: {program} workspace select default"),
         );
     }
-    if let Some(stack) = stack {
+    if let Some(stack) = places.stacks.get(name) {
         let hint = format!(
             "to delete the objects, run `{program} destroy` in the workspace\n  to keep the \
              objects, run: anneal stack abandon {stack} --wait"
@@ -103,12 +145,30 @@ fn delete(program: Program, name: &str, selected: &str, stack: Option<&String>) 
         let hint = format!("if that state is obsolete, remove {TERRAFORM_STATES}/{name}");
         return refuse("Terraform has a state for the workspace", hint);
     }
-    let path = records().join(name);
-    fs::remove_file(&path).map_err(|error| failed("remove", &path, &error))?;
-    Ok(format!("Deleted workspace \"{name}\"!\n"))
+    let Some(backend) = &places.backend else {
+        return Ok(());
+    };
+    let hint =
+        "Anneal deletes no state from a backend; use the real OpenTofu or Terraform for that";
+    let reason = match backend.peek_workspace(name).await {
+        Ok(None) => return Ok(()),
+        Ok(Some(state)) if state.has_objects => {
+            return refuse("its state in the backend has objects", hint.to_owned());
+        }
+        Ok(Some(_)) => "the workspace's empty state remains in the backend".to_owned(),
+        Err(reason) if backend.is_supported() => {
+            return refuse(
+                &reason,
+                "make the backend readable, and try again".to_owned(),
+            );
+        }
+        Err(reason) => format!("the workspace may remain in the backend: {reason}"),
+    };
+    note(&format!("warning: {reason}\n  {hint}"));
+    Ok(())
 }
 
-fn select(name: &str) -> Outcome {
+fn select(places: &Places, name: &str) -> Outcome {
     let is_allowed =
         |character: char| character.is_ascii_alphanumeric() || "-_.~$&+=:".contains(character);
     if name.trim_matches('.').is_empty() || !name.chars().all(is_allowed) {
@@ -119,12 +179,8 @@ fn select(name: &str) -> Outcome {
         ));
     }
     // The record also keeps the workspace after its stack has been destroyed.
-    write(&records().join(name), "")?;
+    write(&places.records().join(name), "")?;
     write(&data_dir().join("environment"), name)
-}
-
-fn records() -> PathBuf {
-    data_dir().join("anneal-workspaces")
 }
 
 fn entries(directory: &Path) -> Outcome<Vec<String>> {

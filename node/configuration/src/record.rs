@@ -296,7 +296,7 @@ pub(crate) fn digest_inputs(
     lock_file: Option<&str>,
 ) -> Vec<u8> {
     let header = request.header;
-    let configuration = header.configuration.clone().map(|it| v1::Configuration {
+    let mut configuration = header.configuration.clone().map(|it| v1::Configuration {
         color: false,
         terraform_json: false,
         extra_documents: Vec::new(),
@@ -306,6 +306,13 @@ pub(crate) fn digest_inputs(
         variables: Vec::new(),
         ..it
     });
+    // Any checkout that has the stack's identity and the same sources may apply the plan.
+    if let Some(settings) = &mut configuration
+        && !settings.local_directory.is_empty()
+        && !settings.identity.is_empty()
+    {
+        (settings.local_directory, settings.root, settings.cwd) = Default::default();
+    }
     let relevant = v1::SubmitHeader {
         name: header.name.clone(),
         options: header.options,

@@ -100,13 +100,26 @@ fn prompts_exit_codes_and_closing_lines_follow_opentofu() {
         2,
         "tofu apply saved",
     );
+    let heading = "OpenTofu will perform the following actions:\n";
+    expect(run("show saved"), 0, heading);
+    let piped = estate.run("plan -var-file=/dev/stdin", "name = \"piped\"");
+    assert!(piped.stdout.starts_with(heading), "{piped:#?}");
+    expect(piped, 0, "piped-default");
+    let mut encrypted = estate.tofu("plan -var name=b -out clear");
+    encrypted.env("TF_ENCRYPTION", "plan {}");
+    expect(finish(encrypted.spawn().unwrap()), 1, "TF_ENCRYPTION asks");
+    estate.write("encryption.tf", "terraform {\n  encryption {}\n}");
+    expect(run("plan -var name=b -out clear"), 1, "block asks");
+    fs::remove_file(estate.0.path().join("encryption.tf")).unwrap();
+    assert!(!estate.0.path().join("clear").exists());
+    expect(run("apply -var name=c saved"), 1, "its variables");
     expect(run("apply main.tf"), 1, "not an intact plan");
     expect(run("apply nope.plan"), 1, "nope.plan does not exist");
     estate.write("foreign", "PK\x03\x04");
     expect(run("apply foreign"), 1, "OpenTofu or Terraform saved");
     expect(run("show -json foreign"), 1, "OpenTofu or Terraform saved");
     expect(
-        run("apply -input=false -parallelism=2 saved"),
+        run("apply -input=false -parallelism=2 -var name=b saved"),
         0,
         "0 added, 1 changed",
     );
@@ -135,6 +148,7 @@ fn a_workspace_exists_as_long_as_its_stack() {
     expect(run("destroy -auto-approve"), 0, "1 destroyed");
     expect(run("workspace select default"), 0, "Switched");
     expect(run("workspace delete prod"), 0, "Deleted");
+    expect(run("workspace delete prod"), 0, "no stack or record");
 }
 
 #[test]
@@ -220,6 +234,35 @@ fn a_state_that_was_not_imported_does_not_count_as_empty() {
         1,
         "terraform.tfstate",
     );
+    let (outputs, _) = state.split_once(r#""resources""#).unwrap();
+    estate.write(
+        "terraform.tfstate",
+        &format!(r#"{outputs}"resources": []}}"#),
+    );
+    assert_eq!(estate.run("output -raw name", "").stdout, "old");
+    expect(estate.run("state pull", ""), 1, "-import-state");
+}
+
+#[test]
+fn another_checkout_selects_the_workspace_and_applies_the_plan() {
+    let main = r#"resource "terraform_data" "a" {
+      provisioner "local-exec" { command = "touch applied" }
+    }"#;
+    let estate = Estate::new(&[]);
+    let origin = "[remote \"origin\"]\nurl = https://git.invalid/team/site.git\n";
+    for checkout in ["first", "second"] {
+        estate.write(&format!("{checkout}/.git/config"), origin);
+        estate.write(&format!("{checkout}/main.tf"), main);
+    }
+    let run = |arguments| finish(estate.spawn_with_state_directory(arguments));
+    expect(run("-chdir=first workspace new test"), 0, "Created");
+    expect(run("-chdir=first plan -out=../saved"), 0, "1 to add");
+    expect(run("-chdir=second workspace select test"), 0, "Switched");
+    estate.write("second/main.tf", &main.replace("applied", "edited"));
+    expect(run("-chdir=second apply ../saved"), 1, "have changed");
+    estate.write("second/main.tf", main);
+    expect(run("-chdir=second apply ../saved"), 0, "1 added");
+    assert!(estate.0.path().join("second/applied").exists());
 }
 
 #[test]
@@ -281,6 +324,11 @@ fn a_saved_plan_needs_the_backend_that_it_was_made_for() {
     expect(run("apply saved"), 1, "another stack");
     expect(run("init -reconfigure"), 0, "initialized");
     expect(run("apply saved"), 0, "1 added");
+    // The check of the backend reads the variables before the plan does.
+    expect(run("init -reconfigure -var name=prod"), 0, "initialized");
+    let mut child = estate.spawn_with_state_directory("plan -var-file=/dev/stdin");
+    (child.stdin.take().unwrap().write_all(b"name = \"prod\"")).unwrap();
+    expect(finish(child), 0, "No changes.");
 }
 
 #[test]

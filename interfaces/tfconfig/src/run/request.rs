@@ -16,7 +16,7 @@ use anneal_proto::v1::{self, variable_source::Kind};
 use super::session::{ROOT, Session};
 use super::tasks::check;
 use crate::backend::StateLocation;
-use crate::identity::StackIdentity;
+use crate::identity::{StackIdentity, setting};
 use crate::load::{VariableOption, variable_sources};
 use crate::upload::Layout;
 use crate::usage::Usage;
@@ -51,6 +51,8 @@ pub struct Prepared {
     pub terraform_state: Option<String>,
     pub state_location: StateLocation,
     pub usage: Usage,
+    /// Names the setting that asks for OpenTofu's encryption of states and plans, if any.
+    pub encryption: Option<&'static str>,
 }
 
 pub(super) fn prepare(
@@ -100,8 +102,16 @@ pub(super) fn prepare(
         files,
         terraform_state: session.unused_state(config),
         usage: Usage::of_config(config),
+        encryption: encryption(&loaded),
         state_location: session.state_location(&config.root().module, &loaded.inputs),
     })
+}
+
+fn encryption(loaded: &Loaded) -> Option<&'static str> {
+    if loaded.config.root().module.encryption.is_some() {
+        return Some("the `encryption` block");
+    }
+    setting("TF_ENCRYPTION").map(|_| "TF_ENCRYPTION")
 }
 
 /// A plan's variables, split into those that may be saved to a plan file and the ephemeral
@@ -152,6 +162,9 @@ pub fn add_ephemeral_variables(
     })?;
     let is_ephemeral = |name: &str| ephemeral.iter().any(|it| it == name);
     let explicit = sources.split_off(sources.len().saturating_sub(options.len()));
+    if ephemeral.is_empty() {
+        sources.clear();
+    }
     // Later entries take precedence. Put the environment and the automatically loaded files before
     // the saved values, and `-var` and `-var-file` after them. An option that conflicts with a
     // saved value is therefore not silently ignored: the inputs change, and the plan is rejected as

@@ -1,12 +1,15 @@
 //! Answers questions that need only the root module, without installing anything.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use anneal_proto::v1::Stack;
 
-use super::{Invocation, VariableOption, enter, evaluate, report};
+use super::{Invocation, enter, evaluate, report};
 use crate::backend::StateLocation;
-use crate::identity::{Choice, DEFAULT_WORKSPACE, workspace_of};
+use crate::identity::{
+    Choice, DEFAULT_WORKSPACE, state_directory, state_directory_problem, workspace_of,
+};
 
 /// A variable of the root module that has neither a default nor a value.
 #[derive(Debug)]
@@ -22,11 +25,6 @@ pub struct MissingVariable {
 ///
 /// Blocks, and changes the working directory of the process to the root module.
 pub fn missing_variables(invocation: &Invocation) -> Vec<MissingVariable> {
-    // A pipe, such as the shell's `<(...)`, can be read only once.
-    let is_pipe = |option: &_| matches!(option, VariableOption::File(path) if !path.is_file());
-    if invocation.variables.iter().any(is_pipe) {
-        return Vec::new();
-    }
     let list = || {
         let (root, inputs) = enter(invocation).ok()?.valid_root()?;
         let variables = root.variables.values();
@@ -73,6 +71,21 @@ pub fn workspaces(
     };
     evaluate(invocation, || {
         list().map_err(|errors: Vec<_>| report::print(&errors)).ok()
+    })
+}
+
+/// Returns the directory in `ANNEAL_STATE_DIR` that records the configuration's workspaces for all
+/// checkouts. Returns `None` without a usable state directory, or if the backend is not known yet.
+///
+/// Blocks, and changes the working directory of the process to the root module.
+pub fn shared_workspace_records(invocation: &Invocation) -> Option<PathBuf> {
+    let directory = state_directory().filter(|_| state_directory_problem().is_none())?;
+    evaluate(invocation, || {
+        let mut session = enter(invocation).ok()?;
+        session.identity.workspace = DEFAULT_WORKSPACE.into();
+        let identity = session.identify(false).ok()?;
+        let tag = identity.select(&[], &Choice::ByIdentity).ok()?.identity;
+        Some(directory.join("anneal-workspaces").join(tag))
     })
 }
 

@@ -69,6 +69,26 @@ pub fn origin_of_plan(
     })
 }
 
+/// Makes a plan for local state run in the root module `directory`, which may be another checkout
+/// than the one that was planned. `cwd` is the working directory before `-chdir`, if any.
+///
+/// The member rejects the plan if the checkout's files or paths lead to other changes.
+pub fn relocate_plan(header: &mut SubmitHeader, directory: &Path, cwd: Option<&Path>) {
+    let Some(settings) = &mut header.configuration else {
+        return;
+    };
+    let planned = Path::new(&settings.local_directory).join(&settings.root);
+    if settings.local_directory.is_empty() || planned == directory {
+        return;
+    }
+    let depth = Path::new(&settings.root).components().count();
+    let top = directory.ancestors().nth(depth).unwrap_or(Path::new("/"));
+    let root = directory.strip_prefix(top).unwrap_or(directory);
+    settings.local_directory = top.display().to_string();
+    settings.root = root.display().to_string();
+    settings.cwd = cwd.unwrap_or(directory).display().to_string();
+}
+
 fn decode(source: &VariableSource) -> InputSource {
     let (name, text) = (source.name.clone(), source.text.clone());
     match source.kind() {

@@ -370,7 +370,8 @@ fn print(ctx: &CliContext, details: v1::ReviewDetails) -> Outcome {
     match ctx.format() {
         OutputFormat::Json => out.json(&review::details_json(details))?,
         OutputFormat::Table => {
-            out.text(&review::render(&details))?;
+            let text = review::render(&details);
+            out.text(&anneal_tofu::text::plan(ctx.compatible, &text))?;
             let step = details.review.as_ref().and_then(review::next_step);
             step.map_or(Ok(()), |step| out.line(&step))?;
         }

@@ -16,13 +16,13 @@ const JSON_HINT: &str = "create a new plan; the members must run this release, a
                          contain no infinite number";
 
 /// Prints the saved plan at `path` as text, or else in Terraform's JSON format.
-pub(crate) fn saved(path: &Path, is_json: bool, has_color: bool) -> Outcome {
+pub(crate) fn saved(ctx: &CliContext, path: &Path, is_json: bool, has_color: bool) -> Outcome {
     let (saved, name, mut out) = (file::read(path)?, path.display(), Out::new());
     if saved.header.configuration.is_none() {
         let message = format!("{name} is the plan of a template, not of a Terraform configuration");
         return Err(Failure::new(message));
     } else if !is_json {
-        write_text(&mut out, &saved.text, has_color)?;
+        write_text(ctx, &mut out, &saved.text, has_color)?;
     } else if !saved.show_json.is_empty() {
         out.bytes(&saved.show_json)?;
     } else if saved.configuration().1.record.is_empty() {
@@ -59,7 +59,8 @@ pub(crate) async fn review(
             "review {id} is closed, so its plan is no longer stored"
         )));
     } else if !is_json {
-        out.text(&review::render(&details))?;
+        let text = review::render(&details);
+        out.text(&anneal_tofu::text::plan(ctx.compatible, &text))?;
     } else if details.terraform_json.is_empty() {
         let message = format!(
             "review {id} has no plan in Terraform's JSON format, which is stored only for a \

@@ -1,6 +1,5 @@
 //! The compatible commands that need more than a translation of their flags.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
 use anneal_tfconfig::{outputs, run};
@@ -128,26 +127,27 @@ impl Tofu<'_> {
     }
 
     pub(super) async fn workspace(&self, command: &Workspace) -> Outcome {
-        let (ctx, mut stacks) = (self.ctx, BTreeMap::new());
-        if !matches!(command, Workspace::Show) && (ctx.has_endpoints() || Embedded::exists()) {
+        if matches!(command, Workspace::Show) {
+            return print(&(workspace::selected()? + "\n"));
+        }
+        let (ctx, mut places) = (self.ctx, workspace::Places::default());
+        if ctx.has_endpoints() || Embedded::exists() {
             ctx.with_session(Purpose::RequestOnly, async |client| {
                 let all = client.list_stacks(Some(ctx.namespace()), false).all().await;
                 let (all, is_local) = (all.map_err(failure)?, !ctx.has_endpoints());
                 let found = block_in_place(|| run::workspaces(&self.invocation(), is_local, &all));
-                stacks = found.ok_or(Failure::Silent(FAILURE))?;
+                places.stacks = found.ok_or(Failure::Silent(FAILURE))?;
                 Ok(())
             })
             .await?;
         }
-        let mut result = workspace::run(self.mode.program, command, &stacks);
-        if let (Err(_), Workspace::Select { name, .. }) = (&result, command)
-            && run::is_configuration(Path::new("."))
-            && let Some(location) = block_in_place(|| run::state_location(&self.invocation()))
-            && location.has_workspace(name).await == Ok(true)
-        {
-            stacks.insert(name.clone(), String::new());
-            result = workspace::run(self.mode.program, command, &stacks);
+        if !ctx.has_endpoints() {
+            places.records = block_in_place(|| run::shared_workspace_records(&self.invocation()));
         }
-        print(&result?)
+        if run::is_configuration(Path::new(".")) {
+            let location = block_in_place(|| run::state_location(&self.invocation()));
+            places.backend = Some(location.ok_or(Failure::Silent(FAILURE))?);
+        }
+        print(&workspace::run(self.mode.program, command, &places).await?)
     }
 }

@@ -88,7 +88,8 @@ async fn show(tofu: &Tofu<'_>, shown: Shown, shows_sensitive: bool) -> Outcome {
         let problem = "the text of a saved plan holds no sensitive values; use -json to see them";
         return Err(Failure::Usage(problem.into()));
     }
-    show::saved(&path, is_json, tofu.mode.color && output::is_interactive())
+    let has_color = tofu.mode.color && output::is_interactive();
+    show::saved(ctx, &path, is_json, has_color)
 }
 
 fn show_state(

@@ -123,9 +123,9 @@ impl Tofu<'_> {
     ) -> Outcome<Option<T>> {
         let result = self.with_own_stack(purpose, operation).await?;
         if result.is_none() && self.terraform_state().await?.is_some() {
-            let message = "this configuration has no stack yet, but Terraform's state has objects";
+            let message = "this configuration has no stack yet, but Terraform's state is not empty";
             let hint = format!(
-                "to import them, run: {} apply -import-state",
+                "to import that state, run: {} apply -import-state",
                 self.mode.program
             );
             return Err(Failure::with_hint(message, hint));
@@ -133,7 +133,7 @@ impl Tofu<'_> {
         Ok(result)
     }
 
-    /// Reads the state that Terraform keeps for the configuration, if that state has objects.
+    /// Reads the state that Terraform keeps for the configuration, unless that state is empty.
     async fn terraform_state(&self) -> Outcome<Option<Vec<u8>>> {
         let location = tokio::task::block_in_place(|| state_location(&self.invocation()));
         let location = location.ok_or(Failure::Silent(FAILURE))?;
@@ -141,7 +141,7 @@ impl Tofu<'_> {
             output::note("warning: this configuration has no stack, and its backend is not read");
             return Ok(None);
         }
-        location.read_objects().await.map_err(|reason| {
+        location.read_unless_empty().await.map_err(|reason| {
             let problem = "this configuration has no stack, and Terraform's state cannot be read";
             Failure::new(format!("{problem}: {reason}"))
         })

@@ -7,11 +7,10 @@ use std::cell::Cell;
 use std::path::Path;
 
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, Error, Goal, RequestId, StackName};
-use anneal_tfconfig::identity::state_directory;
 use anneal_tfconfig::origin::{
     BackendPrecondition, LOCAL_STATE, LOCAL_STATE_HINT, Origin, Stage, StartMode,
 };
-use anneal_tfconfig::run::origin_of_plan;
+use anneal_tfconfig::run::{add_ephemeral_variables, origin_of_plan, relocate_plan};
 use anneal_tofu::text::Applied;
 
 use super::change::{Change, has_setting};
@@ -105,8 +104,13 @@ pub(in crate::command::plan) async fn apply_saved(
             "plan again with --request-review instead of --out",
         ));
     }
-    if let Some(settings) = &mut request.header.configuration {
-        (flags.variables).add_ephemeral(&mut settings.variables, &saved.ephemeral_variables)?;
+    // Wrappers repeat the plan's variables. The member rejects a value that differs.
+    let (ephemeral, options) = (&saved.ephemeral_variables, &flags.variables.0);
+    if let Some(settings) = &mut request.header.configuration
+        && !(ephemeral.is_empty() && options.is_empty())
+    {
+        add_ephemeral_variables(&mut settings.variables, ephemeral, options)
+            .map_err(Failure::new)?;
     }
     check_stack(ctx, args, &request.stack(), path)?;
     if !args.state.start_empty {
@@ -136,9 +140,10 @@ pub(in crate::command::plan) async fn apply_saved(
         precondition.start = StartMode::Empty;
     }
     let origin = find_origin(ctx, &request, &precondition, path)?;
-    // A compatible command must not use the `.anneal` of another directory.
-    let may_leave = ctx.compatible.is_none() || state_directory().is_some();
-    if let Some(local) = settings.filter(|it| may_leave && !it.local_directory.is_empty()) {
+    if let Some(origin) = origin.as_ref().filter(|_| ctx.compatible.is_some()) {
+        let cwd = ctx.original_directory.as_deref();
+        relocate_plan(&mut request.header, origin.location.directory(), cwd);
+    } else if let Some(local) = settings.filter(|settings| !settings.local_directory.is_empty()) {
         configuration::enter(ctx, &Path::new(&local.local_directory).join(&local.root))?;
     }
     let session = ctx.open(Purpose::ChangeThenExecute).await?;
@@ -431,7 +436,7 @@ impl<'a> Applier<'a> {
             confirmation.show(self.ctx, &String::from_utf8_lossy(&plan.document))?;
         } else {
             let mut out = Out::new();
-            print::write_text(&mut out, &plan.document, self.has_color)
+            print::write_text(self.ctx, &mut out, &plan.document, self.has_color)
                 .and_then(|()| out.text(if confirmation.yes { "\n" } else { "" }))
                 .and_then(|()| out.finish())
                 .map_err(|_| {

@@ -51,6 +51,8 @@ pub(super) struct Change {
     creation_refusal: Option<Failure>,
     pub(super) stack_exists: bool,
     pub(super) usage: anneal_tfconfig::usage::Usage,
+    /// The setting that rules out a plan file, which Anneal cannot encrypt.
+    pub(super) encryption: Option<&'static str>,
     /// If the stack does not exist, another stack that may already manage the same objects.
     pub(super) related: Option<Related>,
 }
@@ -173,6 +175,7 @@ impl Change {
             creation_refusal,
             stack_exists: false,
             usage: prepared.usage,
+            encryption: prepared.encryption,
             related: None,
         })
     }

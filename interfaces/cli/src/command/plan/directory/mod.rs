@@ -75,6 +75,15 @@ impl Plan {
         out.map_or(Ok(()), file::check_destination)?;
         let destination = out.map(absolute).transpose()?;
         let mut change = Change::load(ctx, directory, &self.change, &self.configuration)?;
+        if let Some(setting) = change.encryption.filter(|_| out.is_some()) {
+            return Err(Failure::with_hint(
+                format!("{setting} asks for encryption, but Anneal saves plans in plain text"),
+                format!(
+                    "no plan was saved; to keep the plan in a cluster, pass --request-review \
+                     instead of --out\n  to accept a file that contains secrets, remove {setting}"
+                ),
+            ));
+        }
         if let Some(settings) = change
             .request
             .header

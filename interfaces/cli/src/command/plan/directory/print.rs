@@ -50,7 +50,7 @@ pub(super) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) 
         }
         OutputChoice::Table => {
             let has_color = has_setting(&change.request, |it| it.color);
-            write_text(&mut out, &plan.document, has_color)?;
+            write_text(ctx, &mut out, &plan.document, has_color)?;
             // The note warns about an existing state that the plan does not import. Print the note
             // on standard output, because CI pipelines publish only that stream with the plan.
             (note.take()).map_or(Ok(()), |note| out.line(&format!("\nNote: {note}")))?;
@@ -75,11 +75,12 @@ pub(super) fn creation(ctx: &CliContext, request: &ConfigurationRequest, base_re
 /// Writes a rendered plan. The ANSI color codes in `document` are kept if `has_color` is set, and
 /// removed otherwise.
 pub(in crate::command::plan) fn write_text(
+    ctx: &CliContext,
     out: &mut Out,
     document: &[u8],
     has_color: bool,
 ) -> Outcome {
-    let text = String::from_utf8_lossy(document);
+    let text = anneal_tofu::text::plan(ctx.compatible, &String::from_utf8_lossy(document));
     let mut parts = text.split("\x1b[");
     out.text(parts.next().unwrap_or_default())?;
     for part in parts {
