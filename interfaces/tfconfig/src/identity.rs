@@ -7,6 +7,7 @@
 mod complete;
 mod init;
 mod moved;
+mod names;
 mod repository;
 mod select;
 mod settings;
@@ -21,7 +22,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
 pub(crate) use self::complete::all_settings;
-pub use self::init::BackendOptions;
+pub use self::init::{BackendOptions, has_backend_settings};
 pub(crate) use self::init::{RECORD_FILE, remember};
 use self::repository::Remote;
 pub(crate) use self::select::workspace_of;

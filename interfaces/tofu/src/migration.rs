@@ -1,7 +1,8 @@
-//! Notices that a directory's backend has changed since the last `init`.
+//! Lets a command use only the backend that the last `init` selected.
 //!
-//! Another backend selects another stack, so an edited `key` would create every object again. As in
-//! OpenTofu, the user confirms the change with `init -reconfigure`.
+//! Another backend selects another stack. An edited `key` would create every object again, and after
+//! a failed or skipped `init -backend-config`, the block's own settings would select the stack of
+//! another environment. As in OpenTofu, the user confirms a change with `init -reconfigure`.
 //!
 //! Scripts pass `-migrate-state` or `-force-copy` to every `init`, where the flags do nothing unless
 //! the backend has changed. Anneal moves a stack only through a plan, so a real move is refused.
@@ -11,26 +12,79 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use anneal_output::exit::{Failure, Outcome};
-use anneal_tfconfig::identity::data_dir;
+use anneal_tfconfig::identity::{data_dir, has_backend_settings};
 
 use crate::Program;
 use crate::command::Init;
-use crate::workspace::write;
+use crate::workspace::{failed, write};
 
 /// The file in the data directory that names the backend of the last `init`.
 const RECORD: &str = "anneal-initialized";
 
-/// Fails if the last `init` selected another backend than the one that `backend` returns. An empty
-/// digest stands for no backend, or for unknown settings.
-pub fn check(program: Program, backend: impl FnOnce() -> String) -> Outcome {
-    let path = data_dir().join(RECORD);
-    let previous = match fs::read_to_string(&path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
-        read => {
-            read.map_err(|error| Failure::new(format!("cannot read {}: {error}", path.display())))?
-        }
+/// The content of [`RECORD`] for a configuration without a `backend` block.
+const NO_BACKEND: &str = "none";
+
+/// The file in the data directory that exists if the last `init` failed.
+const FAILED: &str = "anneal-init-failed";
+
+/// Fails unless the last `init` succeeded and selected `backend`, which is `None` without a `backend`
+/// block, and empty if the settings are unknown.
+pub fn check(program: Program, backend: Option<String>) -> Outcome {
+    let Some(backend) = backend else {
+        return Ok(());
     };
-    if previous.is_empty() || ["", &previous].contains(&&*backend()) {
+    let previous = read_record()?;
+    let reason = match previous.as_deref() {
+        _ if data_dir().join(FAILED).exists() => "the last `init` failed",
+        Some(NO_BACKEND) => "the backend was added after the last `init`",
+        None if !has_backend_settings(&data_dir()) => "`init` has not configured the backend",
+        previous => return check_unchanged(program, previous, &backend),
+    };
+    Err(Failure::with_hint(
+        format!("Backend initialization required: {reason}; no stack was changed"),
+        format!("run `{program} init` with the -backend-config arguments of your environment"),
+    ))
+}
+
+/// Records the result of `init`, whose installation has ended with `installed`. Fails if the
+/// installation has failed, or if the flags do not allow a change to `backend`.
+pub fn conclude(
+    program: Program,
+    init: &Init,
+    installed: Outcome,
+    backend: impl FnOnce() -> Option<String>,
+) -> Outcome {
+    if !init.backend {
+        return installed;
+    }
+    let path = data_dir().join(FAILED);
+    let recorded =
+        installed.and_then(|()| record(program, backend().as_deref().unwrap_or(NO_BACKEND), init));
+    if let Err(failure) = recorded {
+        return write(&path, "").and(Err(failure));
+    }
+    match fs::remove_file(&path) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(failed("remove", &path, &error)),
+        _ => Ok(()),
+    }
+}
+
+fn read_record() -> Outcome<Option<String>> {
+    let path = data_dir().join(RECORD);
+    match fs::read_to_string(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        read => read
+            .map(Some)
+            .map_err(|error| failed("read", &path, &error)),
+    }
+}
+
+/// Adding or removing a backend passes, because the plan then finds the directory's earlier stack.
+fn check_unchanged(program: Program, previous: Option<&str>, backend: &str) -> Outcome {
+    let is_known = |digest: &str| !["", NO_BACKEND].contains(&digest);
+    if !is_known(backend)
+        || previous.is_none_or(|previous| !is_known(previous) || previous == backend)
+    {
         return Ok(());
     }
     Err(Failure::with_hint(
@@ -43,11 +97,11 @@ pub fn check(program: Program, backend: impl FnOnce() -> String) -> Outcome {
 }
 
 /// Records that `init` has selected `backend`, or fails if its flags do not allow a change.
-pub fn record(program: Program, backend: &str, init: &Init) -> Outcome {
-    let path = data_dir().join(RECORD);
-    let has_moved = || match fs::read_to_string(&path) {
-        Ok(previous) => previous != backend,
-        Err(_) => {
+fn record(program: Program, backend: &str, init: &Init) -> Outcome {
+    let previous = read_record()?;
+    let has_moved = || match &previous {
+        Some(previous) => previous != backend,
+        None => {
             let traces = [".anneal", "terraform.tfstate", "terraform.tfstate.d"].map(Path::new);
             traces.iter().any(|trace| trace.exists())
                 || data_dir().join("terraform.tfstate").exists()
@@ -64,7 +118,7 @@ pub fn record(program: Program, backend: &str, init: &Init) -> Outcome {
         ));
     }
     if !init.reconfigure {
-        check(program, || backend.to_owned())?;
+        check_unchanged(program, previous.as_deref(), backend)?;
     }
-    write(&path, backend)
+    write(&data_dir().join(RECORD), backend)
 }

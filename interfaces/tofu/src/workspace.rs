@@ -199,6 +199,6 @@ pub(crate) fn write(path: &Path, text: &str) -> Outcome {
         .map_err(|error| failed("write", path, &error))
 }
 
-fn failed(verb: &str, path: &Path, error: &io::Error) -> Failure {
+pub(crate) fn failed(verb: &str, path: &Path, error: &io::Error) -> Failure {
     Failure::new(format!("cannot {verb} {}: {error}", path.display()))
 }

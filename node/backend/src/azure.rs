@@ -13,7 +13,7 @@ use crate::settings::{Settings, invalid};
 use crate::state::LockHolder;
 use crate::transport::{Request, Response, Tls, Transport, object_url, parse_url};
 
-const SETTINGS: &str = "storage_account_name container_name key environment access_key sas_token \
+pub(crate) const SETTINGS: &str = "storage_account_name container_name key environment access_key sas_token \
     resource_group_name subscription_id tenant_id client_id client_id_file_path client_secret \
     client_secret_file_path use_azuread_auth use_cli use_msi msi_endpoint use_oidc oidc_token \
     oidc_token_file_path oidc_request_url oidc_request_token use_aks_workload_identity snapshot \

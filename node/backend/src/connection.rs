@@ -26,7 +26,18 @@ pub struct Backend {
 impl Backend {
     /// Returns whether this crate has a client for backends of the type `kind`.
     pub fn is_supported(kind: &str) -> bool {
-        matches!(kind, "s3" | "gcs" | "azurerm" | "http")
+        !Self::supported_settings(kind).is_empty()
+    }
+
+    /// Returns the space-separated names of the settings that the client for `kind` accepts.
+    pub fn supported_settings(kind: &str) -> &'static str {
+        match kind {
+            "s3" => crate::s3::SETTINGS,
+            "gcs" => crate::gcs::SETTINGS,
+            "azurerm" => crate::azure::SETTINGS,
+            "http" => crate::http::SETTINGS,
+            _ => "",
+        }
     }
 
     /// Checks the settings, and obtains credentials. Those may expire, so connect for each use.

@@ -13,7 +13,7 @@ use crate::settings::{Settings, invalid, join_key};
 use crate::state::LockHolder;
 use crate::transport::{Request, Response, Tls, Transport, object_url, parse_url};
 
-const SETTINGS: &str = "bucket prefix credentials access_token impersonate_service_account \
+pub(crate) const SETTINGS: &str = "bucket prefix credentials access_token impersonate_service_account \
     impersonate_service_account_delegates encryption_key kms_encryption_key \
     storage_custom_endpoint";
 

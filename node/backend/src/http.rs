@@ -12,7 +12,7 @@ use crate::settings::{Settings, invalid};
 use crate::state::LockHolder;
 use crate::transport::{Request, Response, Tls, Transport, parse_url};
 
-const SETTINGS: &str = "address update_method lock_address lock_method unlock_address \
+pub(crate) const SETTINGS: &str = "address update_method lock_address lock_method unlock_address \
     unlock_method username password headers skip_cert_verification client_ca_certificate_pem \
     client_certificate_pem client_private_key_pem retry_max retry_wait_min retry_wait_max";
 

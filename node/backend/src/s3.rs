@@ -20,7 +20,7 @@ use crate::settings::{Settings, invalid, join_key, unsupported};
 use crate::state::LockHolder;
 use crate::transport::{Request, Response, Tls, Transport, object_url, parse_url};
 
-const SETTINGS: &str = "bucket key workspace_key_prefix region endpoint endpoints \
+pub(crate) const SETTINGS: &str = "bucket key workspace_key_prefix region endpoint endpoints \
     dynamodb_endpoint iam_endpoint sts_endpoint sts_region use_path_style force_path_style \
     use_dualstack_endpoint use_fips_endpoint access_key secret_key token profile \
     shared_credentials_file shared_credentials_files shared_config_files assume_role \

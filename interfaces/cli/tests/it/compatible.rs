@@ -193,7 +193,22 @@ fn terragrunt_units_share_a_state_directory_and_survive_their_cache() {
 #[test]
 fn a_remote_backend_needs_a_lasting_state() {
     let backend = "terraform {\n  backend \"pg\" { conn_str = \"postgres://db.invalid/a\" }\n}";
-    let estate = Estate::new(&[("main.tf", backend)]);
+    let estate = Estate::new(&[("main.tf", "")]);
+    let requires_init = |reason| {
+        for arguments in ["apply -auto-approve -start-empty", "state list"] {
+            expect(estate.run(arguments, ""), 1, reason);
+        }
+    };
+    expect(estate.run("init", ""), 0, "initialized");
+    estate.write("main.tf", backend);
+    requires_init("added after the last `init`");
+    fs::remove_dir_all(estate.0.path().join(".terraform")).unwrap();
+    expect(estate.run("init -backend=false", ""), 0, "initialized");
+    requires_init("has not configured the backend");
+    expect(estate.run("init -force-copy", ""), 0, "initialized");
+    expect(estate.run("init -backend-config=absent", ""), 1, "absent");
+    requires_init("the last `init` failed");
+    expect(estate.run("init", ""), 0, "initialized");
     for arguments in [
         "apply -auto-approve -start-empty",
         "plan -out=saved",
@@ -212,12 +227,13 @@ fn a_remote_backend_needs_a_lasting_state() {
 
     // The directory now selects another backend, whose stack would create every object again.
     let run = |arguments| finish(estate.spawn_with_state_directory(arguments));
-    for arguments in ["init", "apply -auto-approve -start-empty", "plan"] {
-        expect(run(arguments), 1, "Backend configuration changed");
-    }
+    expect(run("init"), 1, "Backend configuration changed");
+    requires_init("the last `init` failed");
     let confirmed = "init -reconfigure -backend-config=schema_name=other";
     expect(run(confirmed), 0, "successfully initialized");
     expect(run("plan -start-empty"), 0, "");
+    estate.write("main.tf", &backend.replace("/a", "/b"));
+    requires_init("Backend configuration changed");
 }
 
 #[test]
@@ -318,6 +334,7 @@ fn a_saved_plan_needs_the_backend_that_it_was_made_for() {
     let main = format!("{MAIN}terraform {{\n  backend \"local\" {{ path = var.name }}\n}}");
     let estate = Estate::new(&[("main.tf", &main), ("other/main.tf", &main)]);
     let run = |arguments| finish(estate.spawn_with_state_directory(arguments));
+    expect(run("init"), 0, "initialized");
     expect(run("plan -var name=prod -out=saved"), 0, "1 to add");
     expect(run("-chdir=other apply ../saved"), 1, "another stack");
     expect(run("init -backend-config=path=dev"), 0, "initialized");

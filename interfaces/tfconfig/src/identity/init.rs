@@ -13,11 +13,12 @@ use anneal_hcl_config::Module;
 use anneal_hcl_config::backend::Backend;
 use anneal_hcl_eval::evaluate_constant;
 use anneal_hcl_host::sources::Reader;
-use anneal_hcl_syntax::{Body, Diagnostic, Source, closest, parse_expression, parse_file};
+use anneal_hcl_syntax::{Body, Diagnostic, Source, parse_expression, parse_file};
 use anneal_hcl_value::{Name, Value, json};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
+use super::names::check_name;
 use super::read_optional;
 use super::settings::{self, Settings};
 use super::stack::Request;
@@ -113,6 +114,13 @@ pub(crate) fn remember(
     write().map_err(|error| Diagnostic::error(format!("cannot write {}: {error}", path.display())))
 }
 
+/// Returns whether `anneal init` or `terraform init` has recorded the settings of a backend.
+pub fn has_backend_settings(data_dir: &Path) -> bool {
+    [RECORD_FILE, TERRAFORM_FILE]
+        .iter()
+        .any(|name| data_dir.join(name).exists())
+}
+
 fn block_constants(root: &Module) -> Settings {
     let block = Backend::of_block(root.backend.as_ref(), "");
     let settings = settings::extract(block.kind, &block.settings).into_iter();
@@ -167,25 +175,6 @@ pub(super) fn to_json(value: &Value) -> Option<Json> {
 
 fn constants(body: &Body) -> Value {
     anneal_hcl_config::backend::settings(body, &mut |_, expr| evaluate_constant(expr).ok())
-}
-
-/// Rejects a name that was probably meant to select a state, but that the backend does not have.
-fn check_name(kind: &str, name: &str) -> Result<(), Diagnostic> {
-    let names: Vec<_> = settings::identifying(kind)
-        .iter()
-        .map(|setting| setting.0)
-        .filter(|name| !name.starts_with("libpq."))
-        .collect();
-    let is_misplaced = kind == "local"
-        || ["terraform", "backend", "bucket", "prefix", "key", "path"].contains(&name)
-        || name.contains('.')
-        || closest(&name.to_lowercase(), names.iter().copied()).is_some();
-    if !is_misplaced || settings::is_identifying(kind, name) {
-        return Ok(());
-    }
-    let summary = format!("`{name}` cannot select a state of the {kind} backend");
-    let detail = format!("These settings select a state: {}.", names.join(", "));
-    Err(Diagnostic::error(summary).with_detail(detail))
 }
 
 /// Adds the settings that `anneal init` or `terraform init` remembered to `block`, the settings of

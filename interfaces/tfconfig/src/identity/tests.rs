@@ -263,6 +263,7 @@ fn backend_config_that_would_be_ignored_is_refused() {
     clone.write("wrapped", "backend \"s3\" { key = \"a\" }");
     clone.write("variables", "env = \"staging\"");
     clone.write("empty", "");
+    clone.write("unknown", "region = \"a\"\nstate_file = \"hunter2\"");
     for argument in [
         "kye=a",
         "prefix=a",
@@ -271,10 +272,12 @@ fn backend_config_that_would_be_ignored_is_refused() {
         "wrapped",
         "variables",
         "empty",
+        "unknown",
+        "s3=a",
     ] {
         assert!(!clone.init(&[argument]).unwrap_err().contains("hunter2"));
     }
-    clone.init(&["key=a"]).unwrap();
+    clone.init(&["key=a", "use_legacy_workflow=false"]).unwrap();
     clone.block = "";
     assert!(clone.identity().unwrap_err().contains("-reconfigure"));
     assert!(clone.init(&["key=a"]).is_err());

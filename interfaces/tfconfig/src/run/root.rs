@@ -102,16 +102,17 @@ pub fn state_location(invocation: &Invocation) -> Option<StateLocation> {
     })
 }
 
-/// Returns a digest that changes when the backend's settings select other states. The digest is
-/// empty without a `backend` block, or if the settings are not known yet.
+/// Returns a digest that changes when the backend's settings select other states, or `None` without
+/// a `backend` block. The digest is empty if the settings are not known yet.
 ///
 /// Blocks, and changes the working directory of the process to the root module.
-pub fn backend_digest(invocation: &Invocation) -> String {
+pub fn backend_digest(invocation: &Invocation) -> Option<String> {
     let digest = || {
         let mut session = enter(invocation).ok()?;
         session.identity.workspace = DEFAULT_WORKSPACE.into();
-        let identity = session.identify(false).ok()?;
-        identity.backend.is_some().then(|| identity.state_digest())
+        session.root_module().ok()?.backend.as_ref()?;
+        let identity = session.identify(false);
+        Some(identity.map_or_else(|_| String::new(), |identity| identity.state_digest()))
     };
-    evaluate(invocation, digest).unwrap_or_default()
+    evaluate(invocation, digest)
 }

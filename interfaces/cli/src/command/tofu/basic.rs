@@ -20,7 +20,7 @@ impl Tofu<'_> {
         configuration::invocation(self.ctx, Path::new("."), &self.variables, limits)
     }
 
-    pub(super) fn backend_digest(&self) -> String {
+    pub(super) fn backend_digest(&self) -> Option<String> {
         block_in_place(|| run::backend_digest(&self.invocation()))
     }
 
@@ -28,10 +28,8 @@ impl Tofu<'_> {
         if !run::is_configuration(Path::new(".")) {
             return print("The directory has no configuration files, so nothing was installed.\n");
         }
-        self.run_native("init", ".", &init.native).await?;
-        if init.backend {
-            migration::record(self.mode.program, &self.backend_digest(), init)?;
-        }
+        let installed = self.run_native("init", ".", &init.native).await;
+        migration::conclude(self.mode.program, init, installed, || self.backend_digest())?;
         print(&text::initialized(self.mode))
     }
 

@@ -49,7 +49,7 @@ pub(crate) async fn run(ctx: &CliContext, invocation: Invocation) -> Outcome {
         tofu.ask_for_variables().await?;
     }
     if needs_variables || matches!(invocation.command, Command::Edit(_)) {
-        anneal_tofu::migration::check(mode.program, || tofu.backend_digest())?;
+        anneal_tofu::migration::check(mode.program, tofu.backend_digest())?;
     }
     match invocation.command {
         Command::Help(name) => print(&anneal_tofu::help(mode.program, name.as_deref())),
@@ -154,6 +154,7 @@ impl Tofu<'_> {
         operation: impl AsyncFnOnce(&Session, &StackName) -> Outcome<T>,
     ) -> Outcome<Option<T>> {
         let ctx = self.ctx;
+        anneal_tofu::migration::check(self.mode.program, self.backend_digest())?;
         let identity = configuration::identify(ctx, Path::new("."), &self.variables)?;
         let absent = || {
             let is_elsewhere = ctx.has_endpoints() || state_directory().is_some();

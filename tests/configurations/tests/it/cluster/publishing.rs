@@ -187,6 +187,7 @@ fn local_state_is_published_until_someone_else_writes() {
     refused(&["apply", "--yes"], "someone else has written serial 40");
     refused(&["plan"], "--publish-state=resume");
     refused(&["destroy", "--yes"], "anneal stack abandon");
+    project.ok(&["tofu", "init"]);
     refused(
         &["tofu", "state", "rm", "terraform_data.b"],
         "written serial 40",
@@ -278,6 +279,7 @@ fn published_state_is_imported_only_after_its_stack_was_abandoned() {
     // `--tag` keeps the record of the import, and the stack's own write is not Terraform's.
     project.ok(&["apply", "--yes", "--tag", "blue"]);
     backend.stored().state["serial"] = 2.into();
+    project.ok(&["tofu", "init"]);
     assert!(project.fails(&["tofu", "plan"]).contains("serial 1, now 2"));
     assert!(
         project

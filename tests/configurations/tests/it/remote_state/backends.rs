@@ -197,6 +197,7 @@ fn new_stack_starts_from_the_backend() {
     // Another directory of the same name is a new unit, but an edited address may be a mistake.
     let elsewhere = backend.source(&NET.replace("@URL@", "@URL@2"));
     project.write("../other/app/main.tf", &elsewhere);
+    project.ok(&words("tofu -chdir=../other/app init"));
     project.ok(&words("tofu -chdir=../other/app apply -auto-approve"));
     project.edit("/net", "/net3");
     let error = project.fails(&words("tofu apply -auto-approve"));

@@ -72,6 +72,7 @@ fn state_edit_fails_with_its_publication() {
     let project = backend.project(SOURCE);
     project.ok(&OPT_IN);
     backend.stored().fails_to_unlock = true;
+    project.ok(&["tofu", "init"]);
     let error = project.fails(&["tofu", "state", "rm", "terraform_data.a"]);
     assert!(error.contains("serial 2 is written"), "{error}");
 }
