@@ -14,6 +14,8 @@ use super::preflight::ActionSnapshot;
 pub(super) struct PriorState {
     pub(super) properties: Option<Properties>,
     pub(super) attributes: Properties,
+    /// The names of the attributes that are stored as sensitive.
+    pub(super) secret_attributes: Vec<Text>,
     pub(super) private: Bytes,
     /// The object was imported, and has not been updated successfully since.
     pub(super) is_fresh_import: bool,
@@ -68,6 +70,9 @@ impl PriorState {
             // Treat unreadable properties as unknown. Providers must handle unknown properties
             // anyway.
             properties: properties.and_then(|bytes| serde_json::from_slice(&bytes).ok()),
+            secret_attributes: (attributes.iter().filter(|(_, row)| row.sensitive))
+                .map(|(name, _)| name.clone())
+                .collect(),
             attributes: attributes
                 .into_iter()
                 .filter_map(|(name, row)| {

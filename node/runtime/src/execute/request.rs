@@ -10,6 +10,7 @@ mod ignored;
 mod planned_result;
 mod repair;
 mod resolved;
+mod response;
 mod software_config;
 
 use std::path::Path;
@@ -17,9 +18,9 @@ use std::sync::Arc;
 
 use anneal_definition::{Evaluator, body::external_id};
 use anneal_provider_core::{
-    ActionKind, Aim, Applied, ApplyRequest, BootTime, CallContext, ContinueDeleteRequest,
-    ImportRequest, LookUpRequest, PartialProperties, Prior, Progress, Provider, ReadRequest,
-    ReceivedSignals, Registry, Seals, Signal, Values as Properties, shown_id,
+    ActionKind, Aim, ApplyRequest, BootTime, CallContext, ContinueDeleteRequest, ImportRequest,
+    LookUpRequest, PartialProperties, Prior, Progress, Provider, ReadRequest, ReceivedSignals,
+    Registry, Seals, Signal, Values as Properties, shown_id,
 };
 use anneal_resource::storage::StorageGate;
 use anneal_resource::{
@@ -29,7 +30,7 @@ use anneal_resource::{
     tokens::TokenCache,
     values::{ChunkValues, ResolvedValues},
 };
-use anneal_statemachine::command::{ActionResult, ExistingObject, ProbeResult, ReportedObject};
+use anneal_statemachine::command::{ActionResult, ExistingObject, ReportedObject};
 use anneal_statemachine::digest::fingerprint;
 use anneal_statemachine::row::{Action, DefinitionRow};
 use anneal_store::{cluster_id::id_at_creation, replica::Rows};
@@ -37,11 +38,11 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::call::{ProviderOperation, ProviderResponse};
-use super::outcome::{self, ActionInputs, ProbeTarget};
+use super::call::ProviderOperation;
+use super::outcome::{self, ActionInputs};
 use super::preflight::{ActionSnapshot, ChunkProgress, DeclineReason, LostPredecessors};
 use super::prior_state::PriorState;
-use super::{external, import, nested, signals};
+use super::{import, nested, signals};
 use computed::ComputedConfig;
 
 /// The environment shared by all provider calls of an engine.
@@ -439,33 +440,6 @@ impl ProviderRequest {
         })
     }
 
-    /// If the provider reports that the object already exists, appends the `anneal apply --import`
-    /// command with which the user can manage that object.
-    fn add_import_hint(&self, applied: Applied) -> Applied {
-        let Applied::Conflict {
-            physical_id,
-            message,
-        } = applied
-        else {
-            return applied;
-        };
-        if physical_id.is_empty() {
-            return Applied::Conflict {
-                physical_id,
-                message,
-            };
-        }
-        let (stack, resource) = (&self.snapshot.stack_name, &self.snapshot.assignment.name);
-        Applied::Conflict {
-            message: format!(
-                "{message}. To import the existing object, run `anneal apply --stack {stack} \
-                 --import {resource}={physical_id}`. To adopt all objects of a lost cluster, run \
-                 `anneal apply --adopt`"
-            ),
-            physical_id,
-        }
-    }
-
     pub(super) fn properties(&self) -> &Properties {
         &self.properties
     }
@@ -529,70 +503,6 @@ impl ProviderRequest {
         let used = self.used.iter().flat_map(|used| &used.secrets.texts);
         let all = used.chain(&self.secrets.texts).chain(&self.config.secrets);
         masked(text, &all.cloned().collect::<Vec<_>>())
-    }
-
-    /// Converts the provider's response into the action result.
-    pub(crate) fn into_result(mut self, response: ProviderResponse) -> ActionResult {
-        let secrets = self.config.secrets.iter();
-        self.secrets.texts.extend(secrets.clone().cloned());
-        let is_apply = !matches!(response, ProviderResponse::Observed(_));
-        if is_apply || self.used.is_some() {
-            let used = self.used.get_or_insert_default();
-            used.secrets.texts.extend(secrets.cloned());
-        }
-        let schema = self.registry.schema(&self.definition.type_name);
-        let schema = schema.expect("a type with a provider has a schema");
-        match response {
-            ProviderResponse::WouldUpdate(changed) => {
-                outcome::update_refused(self.snapshot.no_update, &changed)
-            }
-            ProviderResponse::Imported(applied) => {
-                import::result(schema, &self.snapshot, self.used, applied)
-            }
-            ProviderResponse::Applied(Ok(Applied::NeedsReplace { because }))
-                if self.prior_state.is_fresh_import && !self.snapshot.is_approved =>
-            {
-                outcome::permanent_failure(import::not_replaced(&because))
-            }
-            ProviderResponse::Applied(outcome) => {
-                let outcome = outcome.and_then(|applied| self.keep_planned_state(applied));
-                let outcome = outcome.map(|applied| self.add_import_hint(applied));
-                let imports = self.import().is_some();
-                let mut used = self.used.unwrap_or_default();
-                if !imports {
-                    return outcome::from_apply(schema, used, outcome);
-                }
-                // Do not record the desired properties as applied, because an import does not
-                // modify the object. The update that follows applies them.
-                used.properties = None;
-                let ended = outcome::from_apply(schema, used, outcome);
-                match self.snapshot.assignment.action {
-                    Action::Probe => outcome::import_as_probe(ended),
-                    _ => ended,
-                }
-            }
-            ProviderResponse::Observed(outcome) if self.external_id.is_some() => {
-                let id = self.external_id.unwrap_or_default();
-                external::result_from_read(schema, self.used.unwrap_or_default(), &id, outcome)
-            }
-            ProviderResponse::Observed(outcome) => {
-                let target = match self.snapshot.assignment.lost_action {
-                    None => ProbeTarget::LastApplied(self.secrets),
-                    Some(_) => self
-                        .used
-                        .map_or(ProbeTarget::Unknown(self.secrets), ProbeTarget::LostAction),
-                };
-                match outcome::from_probe(schema, target, outcome) {
-                    ActionResult::Probed(ProbeResult::Inconclusive { .. })
-                        if self.snapshot.lost_predecessors
-                            == Some(LostPredecessors::NeverCreated) =>
-                    {
-                        ActionResult::Probed(ProbeResult::Absent)
-                    }
-                    found => found,
-                }
-            }
-        }
     }
 }
 

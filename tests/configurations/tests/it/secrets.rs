@@ -1,6 +1,6 @@
 //! Tests that plans mask the secrets that the stored marks miss.
 
-use anneal_test_configurations::Project;
+use anneal_test_configurations::{Project, ROOT};
 
 #[track_caller]
 fn assert_plan_is_masked(project: &Project, args: &[&str]) {
@@ -35,4 +35,26 @@ fn secret_that_an_unknown_value_selected_is_masked() {
     );
     project.apply();
     assert_plan_is_masked(&project, &["-destroy"]);
+}
+
+#[test]
+fn previous_secret_stays_masked_after_a_failed_rotation() {
+    let project = Project::new(
+        r#"resource "rehearsal_thing" "a" {
+             name    = "a"
+             comment = sensitive("hunter2")
+             fault   = "fail_before@update"
+           }"#,
+    )
+    .with_provider();
+    project.apply();
+    project.edit("hunter2", "rotated");
+    project.fails(&["apply", "--yes"]);
+    let shown = project
+        .ok(&["resource", "show", ROOT, "rehearsal_thing.a"])
+        .out;
+    assert!(
+        shown.contains("comment") && !shown.contains("hunter2"),
+        "{shown}"
+    );
 }

@@ -1,0 +1,122 @@
+//! Converts the response to a provider request into the result of its action.
+
+use anneal_provider_core::Applied;
+use anneal_statemachine::command::{ActionResult, ProbeResult};
+use anneal_statemachine::row::Action;
+
+use super::ProviderRequest;
+use crate::execute::call::ProviderResponse;
+use crate::execute::outcome::{self, ProbeTarget};
+use crate::execute::preflight::LostPredecessors;
+use crate::execute::{external, import};
+
+impl ProviderRequest {
+    /// Converts the provider's response into the action result.
+    pub(crate) fn into_result(mut self, response: ProviderResponse) -> ActionResult {
+        let secret_before = std::mem::take(&mut self.prior_state.secret_attributes);
+        let mut result = self.convert(response);
+        // After an update that did not succeed, the object may still hold the previous secrets.
+        let unconfirmed = match &mut result {
+            ActionResult::Probed(ProbeResult::Differs(object)) => Some(&mut object.values),
+            ActionResult::Failed(failure) => {
+                (failure.partial_object.as_mut()).map(|object| &mut object.values)
+            }
+            _ => None,
+        };
+        for value in unconfirmed.into_iter().flatten() {
+            value.sensitive |=
+                (value.name.as_ref()).is_some_and(|name| secret_before.contains(name));
+        }
+        result
+    }
+
+    fn convert(mut self, response: ProviderResponse) -> ActionResult {
+        let secrets = self.config.secrets.iter();
+        self.secrets.texts.extend(secrets.clone().cloned());
+        let is_apply = !matches!(response, ProviderResponse::Observed(_));
+        if is_apply || self.used.is_some() {
+            let used = self.used.get_or_insert_default();
+            used.secrets.texts.extend(secrets.cloned());
+        }
+        let schema = self.registry.schema(&self.definition.type_name);
+        let schema = schema.expect("a type with a provider has a schema");
+        match response {
+            ProviderResponse::WouldUpdate(changed) => {
+                outcome::update_refused(self.snapshot.no_update, &changed)
+            }
+            ProviderResponse::Imported(applied) => {
+                import::result(schema, &self.snapshot, self.used, applied)
+            }
+            ProviderResponse::Applied(Ok(Applied::NeedsReplace { because }))
+                if self.prior_state.is_fresh_import && !self.snapshot.is_approved =>
+            {
+                outcome::permanent_failure(import::not_replaced(&because))
+            }
+            ProviderResponse::Applied(outcome) => {
+                let outcome = outcome.and_then(|applied| self.keep_planned_state(applied));
+                let outcome = outcome.map(|applied| self.add_import_hint(applied));
+                let imports = self.import().is_some();
+                let mut used = self.used.unwrap_or_default();
+                if !imports {
+                    return outcome::from_apply(schema, used, outcome);
+                }
+                // Do not record the desired properties as applied, because an import does not
+                // modify the object. The update that follows applies them.
+                used.properties = None;
+                let ended = outcome::from_apply(schema, used, outcome);
+                match self.snapshot.assignment.action {
+                    Action::Probe => outcome::import_as_probe(ended),
+                    _ => ended,
+                }
+            }
+            ProviderResponse::Observed(outcome) if self.external_id.is_some() => {
+                let id = self.external_id.unwrap_or_default();
+                external::result_from_read(schema, self.used.unwrap_or_default(), &id, outcome)
+            }
+            ProviderResponse::Observed(outcome) => {
+                let target = match self.snapshot.assignment.lost_action {
+                    None => ProbeTarget::LastApplied(self.secrets),
+                    Some(_) => self
+                        .used
+                        .map_or(ProbeTarget::Unknown(self.secrets), ProbeTarget::LostAction),
+                };
+                match outcome::from_probe(schema, target, outcome) {
+                    ActionResult::Probed(ProbeResult::Inconclusive { .. })
+                        if self.snapshot.lost_predecessors
+                            == Some(LostPredecessors::NeverCreated) =>
+                    {
+                        ActionResult::Probed(ProbeResult::Absent)
+                    }
+                    found => found,
+                }
+            }
+        }
+    }
+
+    /// If the provider reports that the object already exists, appends the `anneal apply --import`
+    /// command with which the user can manage that object.
+    fn add_import_hint(&self, applied: Applied) -> Applied {
+        let Applied::Conflict {
+            physical_id,
+            message,
+        } = applied
+        else {
+            return applied;
+        };
+        if physical_id.is_empty() {
+            return Applied::Conflict {
+                physical_id,
+                message,
+            };
+        }
+        let (stack, resource) = (&self.snapshot.stack_name, &self.snapshot.assignment.name);
+        Applied::Conflict {
+            message: format!(
+                "{message}. To import the existing object, run `anneal apply --stack {stack} \
+                 --import {resource}={physical_id}`. To adopt all objects of a lost cluster, run \
+                 `anneal apply --adopt`"
+            ),
+            physical_id,
+        }
+    }
+}
