@@ -243,24 +243,42 @@ impl RunRecord {
 }
 
 /// Fingerprints `planned`. Stores the names of its unknown attributes in `change.unknown`, and a
-/// hash of its changed attributes (except `skipped`) in `change.digest`.
+/// hash of its changed attributes (except `skipped`) in `change.digest`. `change.prior` covers the
+/// old values of those attributes, or the arguments of an object that is deleted.
 ///
 /// Attributes that the plan does not change are not hashed, because providers report a
 /// different value for some attributes at every refresh.
 fn describe(change: &mut RecordedChange, planned: &ResourceChange, skipped: &[String]) {
-    let mut hasher = blake3::Hasher::new();
+    let (mut hasher, mut prior) = (blake3::Hasher::new(), blake3::Hasher::new());
+    let add_value = |hasher: &mut blake3::Hasher, name: &Name, value: &Value| {
+        let text = json::encode(&value.unmark_deep().0).unwrap_or_default();
+        add(hasher, name.as_bytes());
+        add(hasher, text.as_bytes());
+    };
+    if planned.after.is_null() {
+        let attributes = &planned.schema.block.attributes;
+        for (name, before) in planned.before.entries() {
+            let is_read_only =
+                (attributes.get(name)).is_some_and(|it| !it.optional && !it.required);
+            if !is_read_only {
+                add_value(&mut prior, name, before);
+            }
+        }
+    }
     for (name, after) in planned.after.entries() {
         let before = planned.before.get(name);
         let is_unchanged = before.is_some_and(|it| it.known_equals(after) == Some(true));
         if !after.is_wholly_known() {
             change.unknown.push(name.to_string());
         } else if !is_unchanged && !skipped.iter().any(|it| **it == **name) {
-            let text = json::encode(&after.unmark_deep().0).unwrap_or_default();
-            add(&mut hasher, name.as_bytes());
-            add(&mut hasher, text.as_bytes());
+            add_value(&mut hasher, name, after);
+            if let Some(before) = before {
+                add_value(&mut prior, name, before);
+            }
         }
     }
     change.digest = hasher.finalize().as_bytes().to_vec();
+    change.prior = prior.finalize().as_bytes().to_vec();
 }
 
 /// Returns the action's name as stored in the plan record, or `None` if the instance is neither

@@ -73,6 +73,10 @@ pub struct RecordedChange {
     /// Whether the plan found the object missing. `None` in the records of earlier releases.
     #[prost(bool, optional, tag = "5")]
     pub is_missing: Option<bool>,
+    /// Digest of the values that the action overwrites or deletes. Empty in the records of earlier
+    /// releases.
+    #[prost(bytes = "vec", tag = "6")]
+    pub prior: Vec<u8>,
 }
 
 /// The part of the reviewed plan that the client returns.
@@ -206,7 +210,10 @@ impl Record {
         // disappear. Accept both outcomes.
         let may_shrink = !self.unfinished.is_empty() && !reviewed.unknown.is_empty();
         match now {
-            Some(now) if is_same_action => now.digest == reviewed.digest,
+            Some(now) if is_same_action => {
+                now.digest == reviewed.digest
+                    && (reviewed.prior.is_empty() || now.prior == reviewed.prior)
+            }
             Some(now) => may_shrink && now.action == "update" && reviewed.action == "replace",
             None => may_shrink,
         }

@@ -128,6 +128,20 @@ pub fn with_consent(
     truncated_hex(&hasher)
 }
 
+/// Returns a plan id that hashes `plan_id` together with the instances of the removed resources, so
+/// that the plan does not delete an object that was created later.
+pub fn with_removals(plan_id: String, removed: &[InstanceId]) -> String {
+    if removed.is_empty() {
+        return plan_id;
+    }
+    let mut hasher = blake3::Hasher::new();
+    hasher.update(plan_id.as_bytes());
+    for id in removed {
+        hasher.update(&id.0.to_le_bytes());
+    }
+    truncated_hex(&hasher)
+}
+
 fn truncated_hex(hasher: &blake3::Hasher) -> String {
     hasher.finalize().to_hex().as_str()[..PLAN_ID_CHARS].to_owned()
 }

@@ -105,6 +105,22 @@ fn apply_is_refused_if_the_same_action_would_write_another_value() {
 }
 
 #[test]
+fn apply_is_refused_if_it_would_overwrite_or_delete_other_values() {
+    let without_a = r#"resource "terraform_data" "b" { triggers_replace = "old" }"#;
+    for source in [&SOURCE.replace("var.name", r#""new""#), without_a] {
+        let mut project = Project::applied(SOURCE);
+        project.write("main.tf", source);
+        let reviewed = project.preview().unwrap();
+        let stored = &mut project.stack().instances[0];
+        stored.private = object(stored.id, &json!({"input": "other"})).into();
+        assert_stale(
+            project.apply(&reviewed),
+            "terraform_data.a now needs a different change",
+        );
+    }
+}
+
+#[test]
 fn apply_is_refused_if_the_record_belongs_to_another_plan_id() {
     let project = Project::new(SOURCE);
     let mut reviewed = project.preview().unwrap();

@@ -28,6 +28,8 @@ pub(crate) struct PlanEffects {
     ///
     /// This list shrinks as the deletions finish, so it is left out of the plan id.
     pub(crate) renewed: Vec<InstanceId>,
+    /// The stateful instances of the resources that this change removes.
+    pub(crate) removed: Vec<InstanceId>,
     /// Instances to replace at the operator's request.
     pub(crate) replace: Vec<InstanceId>,
     /// Drift to record before the change is committed, for objects that the plan repairs but does
@@ -99,10 +101,12 @@ impl Planner<'_> {
             if is_current && change.is_forced {
                 effects.replace.push(instance.id);
             }
-            if !is_destroyed || !instance.is_stateful || instance.is_exempt || is_removed_now {
+            if !is_destroyed || !instance.is_stateful || instance.is_exempt {
                 continue;
             }
-            if instance.is_held || (is_current && !change.was_removed_earlier) {
+            if is_removed_now {
+                effects.removed.push(instance.id)
+            } else if instance.is_held || (is_current && !change.was_removed_earlier) {
                 effects.approval.destroy.push(instance.id)
             } else {
                 effects.renewed.push(instance.id)

@@ -47,10 +47,10 @@ use anneal_statemachine::{
 };
 use anneal_store::replica::Replica;
 use anneal_submission::{
-    Compiler, ConstraintChecks, PreparedChange, ReceivedSubmission, SubmitError, UnknownValues,
-    plan_base, plan_id,
+    Compiler, ConstraintChecks, PreparedChange, ReceivedSubmission, StackReader as _, SubmitError,
+    UnknownValues, plan_base, plan_id,
     values::{SecretScope, StackValues},
-    with_consent, with_effects,
+    with_consent, with_effects, with_removals,
 };
 
 pub use self::cascade::plan_cascade;
@@ -248,6 +248,8 @@ impl PlanSources<'_> {
             return Err(SubmitError::Argument(message.to_owned()));
         }
         let mut record = Record::new(plan_base(self.replica, header, &prepared));
+        let is_converged =
+            (prepared.base.as_ref()).is_some_and(|base| self.replica.is_converged(base.id));
         let id = plan_id(&header.namespace, &header.name, &prepared);
         let imports = import_by_id::imported_ids(&prepared.difference);
         let options = PlanOptions {
@@ -260,7 +262,11 @@ impl PlanSources<'_> {
         let id = with_effects(id, &plan.varying, &plan.value_digests);
         let effects = &plan.effects;
         let id = with_consent(id, header.verb(), &effects.approval, &effects.replace);
-        record.inputs = id.into_bytes();
+        // A plan is bound to the objects that it removes, unless an unfinished change may still
+        // create them, or an earlier release has computed the plan.
+        let is_bound = (header.plan_id.as_ref()).map_or(is_converged, |reviewed| *reviewed != id);
+        let removed = if is_bound { &effects.removed[..] } else { &[] };
+        record.inputs = with_removals(id, removed).into_bytes();
         Ok((record, plan))
     }
 

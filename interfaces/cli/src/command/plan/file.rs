@@ -241,6 +241,7 @@ impl SavedPlan {
         let parameters = header.parameters.into_iter();
         submission.parameters = parameters.map(|it| (it.name, it.value)).collect();
         submission.options = header.options.unwrap_or_default();
+        submission.plan_id = header.plan_id;
         let imports = header.imports.into_iter();
         let mut options = PlanOptions::from(SubmitOptions {
             imports: imports.map(|it| (it.resource, it.physical_id)).collect(),
