@@ -273,13 +273,14 @@ impl Provider for HttpProvider {
         if let Some(previous) = HttpSpec::from_prior(prior) {
             let has = |name: &str| given(request.properties, name).is_some();
             let last_response = prior.attributes.and_then(|it| it.get("body"));
-            let is_present = last_response.is_some_and(|found| {
-                let spec = HttpSpec::parse(request.properties);
-                request.unknown.is_empty()
-                    && spec.is_ok_and(|spec| spec.is_change_present(&previous, found))
+            let spec = HttpSpec::parse(request.properties).ok();
+            let is_moved = (spec.as_ref()).is_some_and(|spec| spec.has_other_address(&previous));
+            let is_present = last_response.zip(spec).is_some_and(|(found, spec)| {
+                request.unknown.is_empty() && spec.is_change_present(&previous, found)
             });
             let effect = |name: &str| match name {
                 "url" => OnChange::Replace,
+                "create" if is_moved => OnChange::Replace,
                 _ if is_present => OnChange::InPlace,
                 "create" | "body" if has("create") && !has("update") => OnChange::Replace,
                 _ => OnChange::InPlace,
@@ -343,6 +344,9 @@ impl Provider for HttpProvider {
                 && self.may_still_exist(ctx, &spec, &id).await?
             {
                 return Ok(assume_present(id));
+            }
+            if request.aim.is_none() {
+                self.confirm_missing(ctx, &spec, &id).await?;
             }
             return Ok(Observed::absent());
         }

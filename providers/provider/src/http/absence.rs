@@ -1,4 +1,4 @@
-//! Checks a 404 or 410 response before a deletion relies on it.
+//! Checks a 404 or 410 response before a deletion or a drift repair relies on it.
 //!
 //! During an outage, a proxy may answer 404 for every path. A deletion that trusts such a response
 //! removes the object from the state, although the object still exists.
@@ -61,6 +61,29 @@ impl HttpProvider {
                 unconfirmed(&failure.message),
             )
             .after(failure.retry_after)),
+        }
+    }
+
+    /// Fails unless further requests agree with a read that did not find the object `id`. A drift
+    /// repair would otherwise create a second object.
+    pub(super) async fn confirm_missing(
+        &self,
+        ctx: &CallContext,
+        spec: &HttpSpec,
+        id: &str,
+    ) -> Result<(), Failure> {
+        match self
+            .check_absence(ctx, spec, id)
+            .await
+            .map_err(without_effect)?
+        {
+            Absence::Confirmed | Absence::Unverifiable => Ok(()),
+            Absence::Doubted(reason) => Err(Failure::nothing_done(
+                FailureClass::Transient,
+                format!(
+                    "read request did not find the object {id}, but it may still exist: {reason}"
+                ),
+            )),
         }
     }
 

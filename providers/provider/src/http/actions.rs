@@ -139,7 +139,11 @@ impl HttpProvider {
             Some((previous, now)) => previous.changed_to(&self.schemas[0], now),
             None => Vec::new(),
         };
-        let effect = |path: &PropertyPath| on_change(path.top().unwrap_or_default(), &spec);
+        let is_moved = (previous.as_ref()).is_some_and(|previous| spec.has_other_address(previous));
+        let effect = |path: &PropertyPath| match path.top().unwrap_or_default() {
+            "create" if is_moved => Some(OnChange::Replace),
+            name => on_change(name, &spec),
+        };
         let because: Vec<PropertyPath> = changed
             .iter()
             .filter(|path| effect(path) == Some(OnChange::Replace))
@@ -147,7 +151,7 @@ impl HttpProvider {
             .collect();
         let id = spec.id_or_url(prior.physical_id);
         if let Some(previous) = previous.as_ref().filter(|_| !because.is_empty())
-            && !self.has_change(ctx, (previous, &spec), &id).await?
+            && (is_moved || !self.has_change(ctx, (previous, &spec), &id).await?)
         {
             return Ok(Applied::NeedsReplace { because });
         }

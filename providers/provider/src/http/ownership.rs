@@ -115,6 +115,20 @@ impl HttpSpec {
         Some(Finder::at(read.cloned().unwrap_or_else(get_request)))
     }
 
+    /// Returns whether `create` writes to another fixed URL than the create of `previous` did. The
+    /// object there is a different one, and may have another owner.
+    pub(super) fn has_other_address(&self, previous: &Self) -> bool {
+        let [before, after] = [previous, self].map(|spec| {
+            let create = spec.create.as_ref();
+            create
+                .filter(|create| spec.overwrite_finder(create).is_some())
+                .map(|create| &create.path)
+        });
+        before
+            .zip(after)
+            .is_some_and(|(before, after)| before != after)
+    }
+
     pub(super) fn candidate(&self, ctx: &CallContext, id: String, object: &Value) -> Candidate {
         let own = self.create.as_ref().and_then(|create| create.body.as_ref());
         let placeholders = Placeholders { ctx, id: None };

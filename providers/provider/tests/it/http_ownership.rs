@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use crate::support::{
-    Call, Host, create, delete, expect_done, expect_present, failed_probe, prior, probe, values,
+    Call, Host, create, delete, expect_done, expect_present, failed_probe, prior, probe, update,
+    values,
 };
 use anneal_provider::{
     ActionKind, Aim, Applied, FailureEffect, HttpProvider, ImportRequest, LookUpRequest, Observed,
@@ -529,4 +530,49 @@ async fn only_the_tag_in_an_object_proves_a_duplicate() {
         .map(|duplicate| (duplicate.physical_id.as_str(), duplicate.is_proven))
         .collect();
     assert_eq!(duplicates, [("2", true), ("4", false)]);
+}
+
+#[tokio::test]
+async fn edit_of_a_fixed_path_replaces_the_object() {
+    let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let at = |path: &str| {
+        let (put, other) = (
+            json!({"method": "PUT", "path": path}),
+            json!({"path": path}),
+        );
+        page(
+            &url,
+            json!({"create": put, "update": put, "read": other, "delete": other}),
+        )
+    };
+    let call = host.call("1", 1);
+    let object = expect_done(create(&provider, &call, HTTP, &at("/ours")).await);
+    let applied = update(&provider, &call, HTTP, &object, &at("/theirs")).await;
+    assert!(
+        matches!(applied, Ok(Applied::NeedsReplace { .. })),
+        "{applied:?}"
+    );
+    assert!(!site.lock().unwrap().objects.contains_key("/theirs"));
+}
+
+#[tokio::test]
+async fn single_false_not_found_does_not_make_an_object_missing() {
+    let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let call = host.call("1", 1);
+    for properties in [page(&url, json!({})), named(&url, json!({}))] {
+        let object = expect_done(create(&provider, &call, HTTP, &properties).await);
+        let request = ReadRequest {
+            type_name: HTTP,
+            prior: prior(&object),
+            aim: None,
+        };
+        site.lock().unwrap().false_not_found = 1;
+        assert!(provider.read(&call.ctx, request).await.is_err());
+        site.lock().unwrap().objects.clear();
+        let observed = provider.read(&call.ctx, request).await;
+        assert!(
+            matches!(observed, Ok(Observed::Absent { .. })),
+            "{observed:?}"
+        );
+    }
 }
