@@ -9,7 +9,10 @@ use std::{
     fs::{DirBuilder, Metadata},
     os::unix::fs::{DirBuilderExt, MetadataExt},
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use anneal_provider::default_host_dir;
@@ -95,6 +98,8 @@ struct ReloadableKey {
     from: KeySource,
     /// The version of the key file at the last read. The lock is held for the duration of a reload.
     last_version: Mutex<Option<FileVersion>>,
+    /// Whether the last attempt to load the keys failed.
+    has_failed: AtomicBool,
 }
 
 /// File metadata that changes whenever the file is written or replaced.
@@ -140,7 +145,11 @@ impl Encryption {
         .await?;
         let source = config.encryption.clone().map(|from| {
             let last_version = Mutex::new(last_version);
-            Arc::new(ReloadableKey { from, last_version })
+            Arc::new(ReloadableKey {
+                from,
+                last_version,
+                has_failed: AtomicBool::new(false),
+            })
         });
         Ok(Self { data, host, source })
     }
@@ -164,22 +173,39 @@ impl Encryption {
     ///
     /// # Errors
     ///
-    /// Returns an error if the key is unreadable or malformed, in which case the current key stays
-    /// in use. A malformed file is reported once per modification.
+    /// Returns an error if the keys are unreadable or malformed, or do not include the key in use.
+    /// That key then stays in use. A file with wrong content is reported once per modification.
     pub async fn reload(&self, force: bool) -> Result<bool, KeyError> {
         let Some(source) = &self.source else {
             return Ok(false);
         };
-        let mut last_version = source.last_version.lock().await;
-        let current = match &source.from {
-            KeySource::Text(_) => return Ok(false),
-            KeySource::Command(_) if !force => return Ok(false),
-            KeySource::Command(_) => None,
-            KeySource::File(_) => match key_file_version(&source.from).await? {
-                current if current == *last_version && !force => return Ok(false),
-                current => current,
-            },
+        let Some(result) = self.reload_from(source, force).await.transpose() else {
+            return Ok(false);
         };
+        source.has_failed.store(result.is_err(), Ordering::Relaxed);
+        result
+    }
+
+    /// Returns whether the last reload that read the keys has failed.
+    pub(super) fn has_reload_failed(&self) -> bool {
+        let source = self.source.as_ref();
+        source.is_some_and(|source| source.has_failed.load(Ordering::Relaxed))
+    }
+
+    /// Returns whether the master key changed, or `None` if there was nothing new to load.
+    async fn reload_from(
+        &self,
+        source: &ReloadableKey,
+        force: bool,
+    ) -> Result<Option<bool>, KeyError> {
+        let mut last_version = source.last_version.lock().await;
+        let previous = last_version.take();
+        let current = key_file_version(&source.from).await?;
+        let is_fixed = matches!(source.from, KeySource::Text(_));
+        if is_fixed || (current == previous && !force) {
+            *last_version = previous;
+            return Ok(None);
+        }
         let masters = match read_keys(&source.from).await {
             Err(KeyError::Unfit(reason)) => {
                 *last_version = current;
@@ -189,7 +215,14 @@ impl Encryption {
         };
         if current.is_some() && key_file_version(&source.from).await? != current {
             // The file changed during the read. The next reload retries.
-            return Ok(false);
+            return Ok(None);
+        }
+        // Any text of sufficient length parses as a key, even a vault's error page. Only the key in
+        // use shows that the list is the operator's.
+        let in_use = self.data.master_id().unwrap_or_default();
+        if !masters.iter().any(|master| master.id() == in_use) {
+            *last_version = current;
+            return Err(missing_key_error(&source.from, &in_use));
         }
         let (host, data) = (self.host.clone(), self.data.clone());
         let renewed = run_blocking(move || {
@@ -201,7 +234,7 @@ impl Encryption {
         })
         .await?;
         *last_version = current;
-        Ok(renewed)
+        Ok(Some(renewed))
     }
 }
 
@@ -250,6 +283,17 @@ pub(crate) async fn read_keys(from: &KeySource) -> Result<Vec<Master>, KeyError>
     Ok(Master::parse_list(&text)?)
 }
 
+fn missing_key_error(from: &KeySource, key_id: &str) -> KeyError {
+    let reason = format!(
+        "the key in use (id {key_id}) is missing; to rotate the key, list the new key on the first \
+         line and the key in use below it"
+    );
+    match from {
+        KeySource::File(path) => key_file_error(path, reason),
+        KeySource::Command(_) | KeySource::Text(_) => KeyError::Command(reason),
+    }
+}
+
 fn key_file_error(path: &Path, reason: impl ToString) -> KeyError {
     KeyError::File {
         path: path.display().to_string(),
@@ -280,7 +324,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let runs = directory.path().join("runs");
         let command = format!(
-            "echo >> {0}; wc -l < {0} | sed 's/$/{1}/'",
+            "echo >> {0}; seq $(wc -l < {0}) -1 1 | sed 's/$/{1}/'",
             runs.display(),
             "k".repeat(32)
         );
@@ -293,6 +337,32 @@ mod tests {
         assert_eq!(encryption.data().current(), before);
         assert!(encryption.reload(true).await.unwrap());
         assert_ne!(encryption.data().current(), before);
+    }
+
+    #[tokio::test]
+    async fn reload_refuses_keys_without_the_key_in_use() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("key");
+        let key = "k".repeat(32);
+        let command = KeySource::Command(format!("cat {}", file.display()));
+        for source in [KeySource::File(file.clone()), command] {
+            std::fs::write(&file, &key).unwrap();
+            let mut config = Config::new(directory.path());
+            config.capacity = 0;
+            config.encryption = Some(source);
+            let encryption = Encryption::open(&config).await.unwrap();
+
+            std::fs::write(&file, "<html>503 Service Temporarily Unavailable</html>").unwrap();
+            let error = encryption.reload(true).await.unwrap_err().to_string();
+            assert!(error.contains("the key in use"), "{error}");
+            assert!(!encryption.reload(false).await.unwrap());
+            assert!(encryption.has_reload_failed());
+
+            std::fs::write(&file, &key).unwrap();
+            Encryption::open(&config).await.unwrap();
+            assert!(!encryption.reload(true).await.unwrap());
+            assert!(!encryption.has_reload_failed());
+        }
     }
 
     #[test]

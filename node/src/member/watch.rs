@@ -3,12 +3,13 @@
 
 use std::{
     collections::BTreeMap,
+    path::Path,
     time::{Duration, Instant, SystemTime},
 };
 
 use anneal_api::access::oidc::unrestricted_roles;
 use anneal_memory::DiskSpace;
-use anneal_provider::BootTime;
+use anneal_provider::{BootTime, default_host_dir};
 use anneal_runtime::lease::clock::BootTimeExt;
 use anneal_statemachine::event::EventKind;
 use anneal_store::{
@@ -29,6 +30,13 @@ const CERTIFICATE_EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 60 * 
 /// How long a member must be unreachable before an alarm is raised. Longer than a normal restart.
 const UNREACHABLE_THRESHOLD: Duration = Duration::from_secs(60);
 const DAY_SECONDS: u64 = 24 * 60 * 60;
+
+const FULL_DATA_DISK: &str = "a leader whose disk is nearly full accepts only deletions, and a \
+     member shuts down if its disk fills up";
+const FULL_HOST_DISK: &str = "commands, processes and plugins cannot start if that disk fills up";
+const KEY_RELOAD_FAILED: &str = "the encryption key could not be reloaded (see the member's log), so \
+     the previous key stays in use and a restart may fail: correct the key file or the key command, \
+     and send SIGHUP";
 
 /// Runs the health checks until the member shuts down.
 pub(crate) async fn run(context: Context, tls: Option<Tls>) {
@@ -52,19 +60,20 @@ pub(crate) async fn run(context: Context, tls: Option<Tls>) {
 
 fn check_local_health(context: &Context, tls: Option<&Tls>, clocks: &mut Clocks) {
     let alarms = context.replica.alarms();
-    let directory = &context.config.data_dir;
-    if let Ok(space) = DiskSpace::at(directory) {
-        let text = || {
-            format!(
-                "only {} of {} is free for {}: a leader whose disk is nearly full accepts \
-                 only deletions, and a member shuts down if its disk fills up",
-                gib(space.free),
-                gib(space.total),
-                directory.display()
-            )
-        };
-        alarms.set("disk_low", space.is_low().then(text));
+    let mut disks = vec![(context.config.data_dir.clone(), FULL_DATA_DISK)];
+    if context.config.capacity > 0 {
+        disks.push((default_host_dir(), FULL_HOST_DISK));
     }
+    let low: Vec<String> = disks
+        .iter()
+        .filter_map(|(directory, effect)| describe_low_disk(directory, effect))
+        .collect();
+    alarms.set("disk_low", (!low.is_empty()).then(|| low.join("; ")));
+    let has_failed = context.encryption.has_reload_failed();
+    alarms.set(
+        "key_reload_failed",
+        has_failed.then(|| KEY_RELOAD_FAILED.to_owned()),
+    );
     if let Some(jump) = clocks.detect_jump() {
         alarms.raise("clock_jumped", jump);
     }
@@ -84,6 +93,17 @@ fn check_local_health(context: &Context, tls: Option<&Tls>, clocks: &mut Clocks)
         )
     };
     alarms.set("members_differ", (!differing.is_empty()).then(text));
+}
+
+fn describe_low_disk(directory: &Path, effect: &str) -> Option<String> {
+    let space = DiskSpace::at(directory).ok()?;
+    space.is_low().then(|| {
+        let (free, total) = (gib(space.free), gib(space.total));
+        format!(
+            "only {free} of {total} is free for {}: {effect}",
+            directory.display()
+        )
+    })
 }
 
 /// On the leader, raises an alarm for members that have been unreachable for some time.
