@@ -15,6 +15,24 @@ const RESOLVABLE_DELETION_CODES: [&str; 5] = [
     "type_unavailable_on_host",
 ];
 
+/// Codes of actions that start on their own once a suitable engine or worker is running.
+const ENGINE_WAIT_CODES: [&str; 5] = [
+    "host_unavailable",
+    "call_host_unavailable",
+    "no_worker",
+    "type_unavailable",
+    "type_unavailable_on_host",
+];
+
+/// Returns whether the reason of a stack or a resource says that an action waits for an engine.
+pub fn awaits_engine(reason: &[v1::CodedMessage]) -> bool {
+    reason.iter().any(|part| {
+        // A stack's reason names a blocked resource, and has that resource's code as an argument.
+        let code = part.arguments.get("cause").unwrap_or(&part.code);
+        ENGINE_WAIT_CODES.contains(&code.as_str())
+    })
+}
+
 /// Whether a `created` event is about an imported object.
 pub fn is_import(event: &v1::Event) -> bool {
     match event.code.as_str() {

@@ -36,6 +36,8 @@ pub(super) struct FailureReport {
     has_failures: bool,
     /// Time of the first scheduled retry.
     next_retry_ms: Option<u64>,
+    /// Whether a listed resource continues on its own once an engine is available.
+    pub(super) awaits_engine: bool,
 }
 
 #[derive(Debug)]
@@ -94,6 +96,7 @@ impl FailureReport {
     fn add_resource(&mut self, resource: v1::Resource) {
         let retry_ms = Some(resource.retry_at_ms).filter(|time_ms| *time_ms > 0);
         self.next_retry_ms = self.next_retry_ms.into_iter().chain(retry_ms).min();
+        self.awaits_engine |= classify::awaits_engine(&resource.reason_details);
         let is_held = !resource.held_action.is_empty();
         let is_undeleted = classify::cannot_be_deleted(&resource);
         let is_protected = resource.reason_details.iter().any(held::is_protected);

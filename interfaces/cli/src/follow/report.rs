@@ -414,6 +414,8 @@ async fn report_failed(
     // The publication's own error says how to continue.
     let is_only_unpublished = failures.is_empty()
         && (observed.reason_details.iter()).any(|reason| reason.code == "state_not_published");
+    let awaits_engine =
+        failures.awaits_engine || output::classify::awaits_engine(&observed.reason_details);
     let reason = if failures.is_empty() {
         observed.reason
     } else {
@@ -431,7 +433,13 @@ async fn report_failed(
     }
     message.push_str(&failures.text(change.stack));
     if !failures.only_needs_approval() && !is_only_unpublished {
-        if failures.can_retry() {
+        if awaits_engine && session.continues_in_background() {
+            message.push_str(&format!(
+                "\n  the change continues as soon as an engine can run it; to prevent that, run: \
+                 anneal stack pause {}",
+                text::stack_arguments(change.stack)
+            ));
+        } else if failures.can_retry() {
             let retry = retry_hint(failures.next_retry_ms(), session.continues_in_background());
             message.push_str(&format!("\n  {retry}"));
         }

@@ -58,6 +58,12 @@ fn failed_up_says_whether_retries_continue() {
     assert_says(&retried, &["retries continue in the background"], &[]);
     let halted = cluster.run("up other -f app.yaml --on-failure halt", 3);
     assert_says(&halted, &["no retry is scheduled"], &["retries continue"]);
+
+    cluster.write_template(
+        "  job: { type: Anneal::Command, placement: { host: away }, properties: { create: 'true' } }\n",
+    );
+    let waiting = cluster.run("up remote -f app.yaml", 3);
+    assert_says(&waiting, &["anneal stack pause remote"], &["no retry"]);
 }
 
 /// Deletes the example's stack on drop, which stops its web server even if the test fails.
