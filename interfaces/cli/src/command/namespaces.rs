@@ -14,6 +14,20 @@ const NAME: &str = "namespace";
 #[derive(Debug)]
 pub(crate) struct Namespaces(pub(crate) Vec<String>);
 
+impl Namespaces {
+    /// Warns if `ANNEAL_NAMESPACE` suggests a restriction that the new role does not have.
+    pub(crate) fn warn_about_unused_variable(&self) {
+        let selected = std::env::var("ANNEAL_NAMESPACE").unwrap_or_default();
+        if self.0.is_empty() && !selected.is_empty() {
+            crate::output::note(&format!(
+                "warning: the role applies to all namespaces and to the cluster itself, because \
+                 ANNEAL_NAMESPACE does not restrict a role; to restrict it, pass --namespace \
+                 {selected}"
+            ));
+        }
+    }
+}
+
 impl Args for Namespaces {
     fn augment_args(command: Command) -> Command {
         command.arg(

@@ -212,6 +212,8 @@ fn certificates_contain_names_and_roles() {
             .expect("the binary starts")
             .into();
         assert_eq!(result.code, 0, "{}", result.stderr);
+        let has_warned = result.stderr.contains("applies to all namespaces");
+        assert_eq!(has_warned, name == "everywhere", "{}", result.stderr);
         let client = show_certificate(dir, &format!("tls/{name}.crt"));
         assert_eq!(client["uris"], serde_json::json!(uris));
         assert_eq!(
