@@ -207,7 +207,10 @@ fn steps<'a>(
         }
         StoredEdit::Taint(address, taints) => {
             if let Some(instance) = objects.get(address) {
-                check_kept(address, instance)?;
+                // The edit withdraws a failed replacement, which may never be able to succeed.
+                if !instance.is_still_tainted || !stored.stack.declared.contains(&instance.name) {
+                    check_kept(address, instance)?;
+                }
                 if !taints && !is_tainted(instance) {
                     let error = Diagnostic::error("Resource instance is not tainted");
                     return Err(error.with_detail(format!("{address} has no taint to clear.")));

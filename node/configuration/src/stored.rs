@@ -244,7 +244,7 @@ impl<'a> Stored<'a> {
 
     /// Returns the provider configuration with which the instance was last created or updated,
     /// including its secrets and the reserved keys that Anneal adds, such as `$program`.
-    fn provider_config(&self, instance: &StoredInstance) -> Option<Json> {
+    pub(crate) fn provider_config(&self, instance: &StoredInstance) -> Option<Json> {
         let config = config_of(instance)?;
         let secrets = config.secrets(&self.stack.parameters)?;
         Some(config.with_secrets(secrets))
@@ -315,7 +315,11 @@ pub(crate) fn applied_provider_address(instance: &StoredInstance) -> Option<Stri
 /// Returns whether the next plan replaces the instance's object, whatever its configuration says.
 pub(crate) fn is_tainted(instance: &StoredInstance) -> bool {
     let portable = PortableState::from_private(&instance.private);
-    instance.is_tainted || (portable.is_some_and(|state| state.half_made) && !instance.is_untainted)
+    has_taint(instance, portable.is_some_and(|state| state.half_made))
+}
+
+fn has_taint(instance: &StoredInstance, is_half_made: bool) -> bool {
+    instance.is_tainted || instance.is_still_tainted || (is_half_made && !instance.is_untainted)
 }
 
 /// The parts of an [`InstanceRecord`] that the objects with that record share.
@@ -343,7 +347,7 @@ fn state_object(instance: &StoredInstance, record: &ParsedRecord) -> Result<Stat
     let provider = (record.provider.clone()).or_else(|| applied_provider(instance).map(Arc::new));
     let provider = provider.ok_or("the state does not record which provider manages the object")?;
     Ok(StateObject {
-        tainted: instance.is_tainted || (portable.half_made && !instance.is_untainted),
+        tainted: has_taint(instance, portable.half_made),
         create_before_destroy: record.create_before_destroy,
         skip_destroy: instance.is_retained,
         prevent_destroy: instance.prevents_destroy,

@@ -86,7 +86,10 @@ impl ApplyContext<'_> {
         if self.state.instance(id).row.delete_begun {
             return;
         }
-        self.edit_metadata(id, |row| row.drift = None);
+        self.edit_metadata(id, |row| {
+            row.drift = None;
+            row.consent.extras.edit(|extras| extras.was_marked = false);
+        });
         self.track_drift(id, false);
         self.untaint(id);
         let message = Message::MarkedHealthy { reason: None };
@@ -130,6 +133,7 @@ impl ApplyContext<'_> {
         // date.
         self.edit_metadata(id, |row| {
             row.drift = None;
+            row.consent.extras.edit(|extras| extras.was_marked = false);
             row.marked_healthy = true;
         });
         self.track_drift(id, false);

@@ -9,7 +9,7 @@ use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::message::Message;
 use crate::outcome::Rejection;
 use crate::permit::{Evidence, GrantUpdate, Permit};
-use crate::row::{ObservedState, PendingStep};
+use crate::row::{ObservedState, PendingStep, ReportedDrift};
 use crate::rules::hold::hold_reason;
 use crate::state::State;
 use bytes::Bytes;
@@ -118,11 +118,15 @@ impl ApplyContext<'_> {
                 });
             }
             Directive::Replace | Directive::Taint if is_wanted => {
+                let stack = self.state.stack(self.state.stack_of(id));
+                let is_marked = stack.row.is_configuration()
+                    && self.state.instance(id).row.drift == Some(ReportedDrift::Marked);
                 self.schedule_replacement(id);
                 self.edit_metadata(id, |row| {
                     row.consent.extras.edit(|extras| {
                         extras.approved_at = 0;
                         extras.is_replaced_by_plan = directive == Directive::Replace;
+                        extras.was_marked |= is_marked;
                     });
                 });
             }

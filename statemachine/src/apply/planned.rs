@@ -6,7 +6,7 @@ use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
 use crate::level::Feature;
 use crate::outcome::Rejection;
-use crate::row::ObservedState;
+use crate::row::{ObservedState, ReportedDrift};
 use crate::state::State;
 
 impl ApplyContext<'_> {
@@ -17,6 +17,7 @@ impl ApplyContext<'_> {
         if !row.is_restorable_by_plan() || has_successor(self.state, id) {
             return false;
         }
+        let was_marked = row.consent.was_marked;
         if !row.is_current() {
             self.restore_instance(id, None);
         }
@@ -25,10 +26,11 @@ impl ApplyContext<'_> {
         self.edit(id, |row| {
             row.delete_begun = false;
             row.effect = None;
-            row.drift = None;
+            row.drift = was_marked.then_some(ReportedDrift::Marked);
+            row.consent.extras.edit(|extras| extras.was_marked = false);
             row.observed = ObservedState::Present { healthy: true };
         });
-        self.track_drift(id, false);
+        self.track_drift(id, was_marked);
         true
     }
 

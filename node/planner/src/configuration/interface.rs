@@ -190,6 +190,9 @@ pub struct StoredInstance {
     pub is_tainted: bool,
     /// Whether an operator has cleared a taint that the provider's private data still records.
     pub is_untainted: bool,
+    /// Whether an operator has tainted the object, and an apply has failed to replace it. Unlike with
+    /// `is_tainted`, a plan first puts the instance back into use.
+    pub is_still_tainted: bool,
     /// Whether the resource was last declared with `destroy = false`.
     pub is_retained: bool,
     /// Whether the resource is declared with `prevent_destroy`.

@@ -143,8 +143,9 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
     let current = current.or_else(|| restorable().copied().filter(|_| resource.desired.is_some()));
     let listed = existing.iter().filter_map(|view| {
         let row = view.row;
-        let is_marked =
-            row.drift.is_some_and(ReportedDrift::is_mark) && !row.has_planned_replacement();
+        let has_failed_replacement = row.consent.was_marked && row.is_restorable_by_plan();
+        let is_marked = row.drift.is_some_and(ReportedDrift::is_mark)
+            && !(row.has_planned_replacement() || has_failed_replacement);
         let is_deposed = current.is_none_or(|current| current.id != view.id);
         // Deletions are assigned in batches, so the engine may not have started a first attempt.
         let running = row.assignment.as_ref().filter(|it| !it.lost);
@@ -172,6 +173,7 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
                 && (resource.policy)
                     .is_some_and(|policy| policy.allow_destructive_repair == Some(false)),
             is_untainted: row.marked_healthy,
+            is_still_tainted: has_failed_replacement,
             is_deletion_unknown: row.delete_begun && row.observed == ObservedState::Unknown,
             physical_id: (row.physical_id.as_ref().filter(|_| row.is_present()))
                 .map(ToString::to_string),

@@ -58,6 +58,7 @@ pub(super) fn instance(row: &InstanceRow) -> proto::InstanceRow {
         is_missing: row.consent.is_missing,
         is_replaced_by_plan: row.consent.is_replaced_by_plan,
         has_new_attributes: row.consent.has_new_attributes,
+        was_marked: row.consent.was_marked,
         hold: row.consent.hold.as_deref().map(consent::hold),
     }
 }
@@ -114,6 +115,7 @@ pub(super) fn read_instance(row: proto::InstanceRow) -> Result<InstanceRow, Deco
                 is_missing: row.is_missing,
                 is_replaced_by_plan: row.is_replaced_by_plan,
                 has_new_attributes: row.has_new_attributes,
+                was_marked: row.was_marked,
                 hold: row.hold.map(consent::read_hold).transpose()?,
             }),
         },

@@ -214,6 +214,13 @@ fn instance_with_new_attributes() -> Row {
     (key, RowValue::Instance(row.into()))
 }
 
+fn instance_that_was_marked() -> Row {
+    let mut row = rows::instance();
+    (row.consent.extras).edit(|extras| extras.was_marked = true);
+    let key = RowKey::Instance(InstanceId(5));
+    (key, RowValue::Instance(row.into()))
+}
+
 fn stack() -> Row {
     let mut row = rows::stack(None, None);
     row.queue = vec![
@@ -287,6 +294,7 @@ pub(super) fn rows() -> Vec<Sample<Row>> {
         ("instance_missing", instance(Hold::Missing)),
         ("instance_update_held", instance(update)),
         ("instance_new_attributes", instance_with_new_attributes()),
+        ("instance_was_marked", instance_that_was_marked()),
         ("stack_with_permits", stack()),
         ("staged_plan", staged()),
         ("undo_without_object", undo()),

@@ -158,6 +158,9 @@ pub struct ConsentExtras {
     /// Set if a drift check has read other attributes than the stored attributes. Storing them would
     /// change the inputs of dependents, so that is left to the next plan, which reads the object.
     pub has_new_attributes: bool,
+    /// Set if a Terraform plan has scheduled the replacement of an object that an operator tainted.
+    /// The replacement overwrites the mark in `drift`, and the taint must survive a failure.
+    pub was_marked: bool,
     pub hold: Option<Box<Hold>>,
 }
 
@@ -175,6 +178,7 @@ impl SharedDefault for ConsentExtras {
                 is_missing: false,
                 is_replaced_by_plan: false,
                 has_new_attributes: false,
+                was_marked: false,
                 hold: None,
             }
         }

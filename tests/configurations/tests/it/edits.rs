@@ -235,6 +235,36 @@ fn taint_waits_for_the_next_plan_and_edits_leave_a_failed_apply_alone() {
 }
 
 #[test]
+fn taint_survives_a_failed_replacement_until_it_is_cleared() {
+    let create_first = "\nlifecycle { create_before_destroy = true }";
+    for (operation, lifecycle, changes) in [
+        ("delete", "", ["delete a", "create a"]),
+        ("create", create_first, ["create a", "delete a"]),
+    ] {
+        let project = applied(&[thing("b", "")]);
+        project.write(
+            "a.tf",
+            &thing("a", &(fault(&project, operation) + lifecycle)),
+        );
+        clear_fault(&project);
+        assert_applies(&project, &[], &["create a"]);
+        let fail_replacement = || {
+            edit(&project, "taint rehearsal_thing.a");
+            fault(&project, operation);
+            project.fails(&["apply", "--yes"]);
+            clear_fault(&project);
+            assert!(edit(&project, "state pull").contains("\"tainted\""));
+        };
+        fail_replacement();
+        edit(&project, "untaint rehearsal_thing.a");
+        assert_applies(&project, &[], &[]);
+        fail_replacement();
+        project.ok(&["apply", "--yes", "-target=rehearsal_thing.b"]);
+        assert_applies(&project, &[], &changes);
+    }
+}
+
+#[test]
 fn object_that_a_destroy_cannot_delete_can_be_removed_from_the_state() {
     let project = Project::new("").with_provider();
     let stuck = format!(

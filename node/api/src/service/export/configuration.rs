@@ -163,7 +163,9 @@ fn instances(state: &StateMachine, id: ResourceId) -> Vec<ExportedInstance> {
             is_deposed: row.role != Role::Current,
             is_retained: (resource.policy)
                 .is_some_and(|policy| policy.deletion == DeletionPolicy::Retain),
-            is_tainted: row.tainted || row.drift == Some(ReportedDrift::Marked),
+            is_tainted: row.tainted
+                || row.drift == Some(ReportedDrift::Marked)
+                || row.consent.was_marked,
             is_untainted: row.marked_healthy,
             requires: row.requires.iter().copied().filter_map(name_of).collect(),
         })
