@@ -22,7 +22,7 @@ use super::duplicates::DuplicateSearch;
 use super::executor::Executor;
 use super::prior_state::PriorState;
 use super::request::ProviderRequest;
-use super::{late_create, missing};
+use super::{late_create, missing, overwritten};
 
 /// An old instance that a newer instance of the same resource is replacing.
 struct Predecessor {
@@ -48,6 +48,9 @@ pub(super) async fn call(
     request: &ProviderRequest,
     operation: ProviderOperation<'_>,
 ) -> ProviderResponse {
+    if let Some(response) = overwritten::check(&shared.replica, ctx, request).await {
+        return response;
+    }
     let handover = Handover {
         shared,
         ctx,

@@ -21,6 +21,7 @@ mod missing;
 mod name_holder;
 mod nested;
 mod outcome;
+mod overwritten;
 mod preflight;
 mod prior_state;
 mod progress;
