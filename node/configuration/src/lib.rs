@@ -32,6 +32,7 @@ mod shared_objects;
 mod state_file;
 mod state_import;
 mod stored;
+mod takeover;
 mod thread;
 mod unfinished_imports;
 

@@ -47,7 +47,12 @@ pub(super) fn collect(
         }
         block.type_name = planned.type_name.as_str().into();
         block.creates += usize::from(planned.action != InstanceAction::Update);
-        block.applied.push(planned.name.as_str().into());
+        let list = if plan.blocks.independent.contains(&planned.name) {
+            &mut block.independent
+        } else {
+            &mut block.applied
+        };
+        list.push(planned.name.as_str().into());
     }
     for page in stack.instances.chunks(PAGE) {
         replica.read(|state| {
@@ -137,7 +142,7 @@ impl<'a> Collector<'a> {
             _ => &mut block.replaced,
         };
         list.push(instance.id);
-        if block.applied.is_empty() {
+        if !block.has_apply() {
             block.type_name = stored.type_name.as_str().into();
         }
     }

@@ -285,6 +285,8 @@ pub struct BlockGraph {
     pub by_name: BTreeMap<String, usize>,
     /// For each block, the indices of the blocks on which it depended before this plan.
     pub dependencies: Vec<BTreeSet<usize>>,
+    /// The replaced resources whose new objects cannot have the name of another deleted object.
+    pub independent: BTreeSet<String>,
 }
 
 /// The planned action on a resource's object.

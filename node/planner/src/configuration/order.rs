@@ -10,7 +10,9 @@
 //!   dependencies, and after all actions on its former dependents.
 //! - Without `create_first`, an object is deleted before any other object of its type is created.
 //!   Providers do not say which arguments identify an object, so the two may share a name. The
-//!   create would then fail, or the deletion would remove the new object.
+//!   create would then fail, or the deletion would remove the new object. A replacement is exempt
+//!   if its values rule this out. Its old object is already gone, so waiting for a deletion that
+//!   fails would leave the resource without an object.
 //!
 //! If no rule applies to a deletion, the deletion gets no step and runs at the default time. A
 //! replaced object is then deleted once the dependencies of its replacement are ready, and a
@@ -30,9 +32,11 @@ pub(super) struct Block {
     pub(super) dependencies: BTreeSet<usize>,
     /// The type of the objects that the plan creates or deletes.
     pub(super) type_name: Text,
-    /// The resources that are created, updated or replaced.
+    /// The resources that are created, updated or replaced, except for those in `independent`.
     pub(super) applied: Vec<Text>,
-    /// The number of resources in `applied` that get a new object.
+    /// The replaced resources whose new objects cannot have the name of another deleted object.
+    pub(super) independent: Vec<Text>,
+    /// The number of resources in `applied` and `independent` that get a new object.
     pub(super) creates: usize,
     /// The instances that are deleted before their replacements are created.
     pub(super) replaced: Vec<InstanceId>,
@@ -49,6 +53,15 @@ pub(super) struct Block {
 }
 
 impl Block {
+    pub(super) fn has_apply(&self) -> bool {
+        !self.applied.is_empty() || !self.independent.is_empty()
+    }
+
+    /// Returns whether a new object of the block may have the name of another deleted object.
+    fn may_take_name(&self) -> bool {
+        self.creates > self.independent.len()
+    }
+
     fn deletes_last(&self) -> bool {
         !self.replaced_last.is_empty() || !self.removed_last.is_empty()
     }
@@ -68,6 +81,8 @@ impl Block {
 enum Phase {
     DeleteFirst,
     Apply,
+    /// Like `Apply`, without waiting for the deletions of the same type.
+    Recreate,
     Remove,
     DeleteLast,
 }
@@ -88,7 +103,7 @@ struct Upstream {
     has_early_deletion: bool,
     has_deletion: bool,
     has_late_deletion: bool,
-    /// The first `Apply` step found along each chain of dependencies that starts at this block.
+    /// The first `Apply` and `Recreate` steps along each chain of dependencies from this block.
     applies: BTreeSet<StepKey>,
 }
 
@@ -114,7 +129,11 @@ pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
     for block in &blocks {
         *creates.entry(block.type_name.clone()).or_default() += block.creates;
     }
-    let collides = Vec::from_iter(blocks.iter().map(|block| block.may_collide(&creates)));
+    let takers = blocks.iter().filter(|block| block.may_take_name());
+    let contested: BTreeSet<&Text> = takers.map(|block| &block.type_name).collect();
+    let collides =
+        |block: &Block| contested.contains(&block.type_name) && block.may_collide(&creates);
+    let collides = Vec::from_iter(blocks.iter().map(collides));
     let upstream = summarize_upstream(&blocks, &collides);
     // The `DeleteFirst` steps for which the creates of each type wait.
     let mut colliding = BTreeMap::<Text, BTreeSet<StepKey>>::new();
@@ -130,7 +149,7 @@ pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
         waits.is_in_use |= block.is_in_use;
         let deletions = colliding
             .get(&block.type_name)
-            .filter(|_| block.creates > 0);
+            .filter(|_| block.may_take_name());
         for (phase, actions, mut after) in
             block_steps(block, collides[rank], &upstream[rank], &waits)
         {
@@ -140,7 +159,7 @@ pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
                 Phase::DeleteFirst => waits.first_deletions = [(phase, rank)].into(),
                 Phase::DeleteLast => waits.all.retain(|(_, other)| *other == rank),
                 Phase::Apply => after.extend(deletions.into_iter().flatten()),
-                Phase::Remove => {}
+                Phase::Recreate | Phase::Remove => {}
             }
             waits.all.insert((phase, rank));
             steps.insert((phase, rank), (actions, after));
@@ -191,6 +210,10 @@ fn block_steps(
         let actions = StepActions::Apply(block.applied);
         steps.push((Phase::Apply, actions, awaited.clone()));
     }
+    if !block.independent.is_empty() {
+        let actions = StepActions::Apply(block.independent);
+        steps.push((Phase::Recreate, actions, awaited.clone()));
+    }
     if !block.removed.is_empty() {
         let actions = StepActions::DeleteLast(block.removed);
         steps.push((Phase::Remove, actions, awaited.clone()));
@@ -215,16 +238,21 @@ fn summarize_upstream(blocks: &[Block], collides: &[bool]) -> Vec<Upstream> {
             // needed.
             own.awaits_deletions |=
                 beyond.awaits_deletions || (direct.is_kept && beyond.has_deletion);
-            own.has_apply |= beyond.has_apply || !direct.applied.is_empty();
+            own.has_apply |= beyond.has_apply || direct.has_apply();
             own.has_early_deletion |=
                 beyond.has_early_deletion || !direct.replaced.is_empty() || collides[*dependency];
             own.has_late_deletion |= beyond.has_late_deletion || direct.deletes_last();
             own.has_deletion |=
                 beyond.has_deletion || !direct.removed.is_empty() || direct.deletes_last();
-            if direct.applied.is_empty() {
+            if !direct.has_apply() {
                 own.applies.extend(&beyond.applies);
             } else if any_deletes_last {
-                own.applies.insert((Phase::Apply, *dependency));
+                let steps = [
+                    (Phase::Apply, &direct.applied),
+                    (Phase::Recreate, &direct.independent),
+                ];
+                let steps = steps.into_iter().filter(|(_, names)| !names.is_empty());
+                (own.applies).extend(steps.map(|(phase, _)| (phase, *dependency)));
             }
         }
         all[rank] = own;

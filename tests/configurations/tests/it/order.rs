@@ -115,6 +115,39 @@ fn count_shift_deletes_the_old_objects_before_it_creates_new_ones() {
 }
 
 #[test]
+fn refused_deletions_do_not_keep_unrelated_replacements_from_finishing() {
+    let project = applied(&[]);
+    let (stuck, place) = (fault(&project, "delete"), "place = \"x\"");
+    let pair = format!(
+        "resource \"rehearsal_thing\" \"pair\" {{\n count = 2\n name = \"p${{count.index}}\"\n \
+         {place}\n{}\n}}\n",
+        stuck.replace("fault = ", "fault = count.index == 1 ? null : ")
+    );
+    project.write("old.tf", &thing("removed", &stuck));
+    apply_initial(&project, &[pair, thing("single", place)]);
+    project.write(
+        "main.tf",
+        &project.read("main.tf").replace("\"x\"", "\"y\""),
+    );
+    // A create without a predecessor may be a rename, and must wait.
+    project.write("old.tf", &thing("new", ""));
+    project.fails(&["apply", "--yes"]);
+    let mut changes = project.cloud.take_changes();
+    changes.sort();
+    let expected = ["create p1", "create single", "delete p1", "delete single"];
+    assert_eq!(changes, expected);
+}
+
+#[test]
+fn create_before_destroy_keeps_an_object_that_its_create_has_overwritten() {
+    let project = applied(&[thing("file-a", &format!("place = \"x\"\n{CREATE_FIRST}"))]);
+    project.edit("\"x\"", "\"y\"");
+    assert_applies(&project, &[], &["create file-a"]);
+    project.destroy();
+    assert_eq!(project.cloud.take_changes(), ["delete file-a"]);
+}
+
+#[test]
 fn renamed_object_is_deleted_first_with_its_removed_dependents() {
     let rest = |label: &str| {
         thing(label, "")
