@@ -173,7 +173,7 @@ pub(crate) fn members_equal(object: &Value, stored: &Values, block: Option<&Bloc
     stored.keys().all(is_known) && object.entries().iter().all(is_equal)
 }
 
-fn equals(value: &Value, json: &Json) -> bool {
+pub(crate) fn equals(value: &Value, json: &Json) -> bool {
     match (value.data(), json) {
         (Data::Bool(flag), Json::Bool(stored)) => flag == stored,
         (Data::String(text), Json::String(stored)) => **text == **stored,

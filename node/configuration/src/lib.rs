@@ -25,6 +25,7 @@ mod pin;
 mod problems;
 mod publishing;
 mod record;
+mod relocation;
 mod remote_state;
 mod resources;
 mod run;

@@ -45,8 +45,8 @@ use crate::record::{self, Record};
 use crate::remote_state::SourceStacks;
 use crate::stored::{self, Stored};
 use crate::{
-    actions, document, load, lost_creates, namespace, resources, shared_objects, state_import,
-    unfinished_imports,
+    actions, document, load, lost_creates, namespace, relocation, resources, shared_objects,
+    state_import, unfinished_imports,
 };
 
 const NO_REFRESH_NOTE: &str = "this plan relies on the last recorded drift check instead of reading \
@@ -192,6 +192,8 @@ impl Run<'_> {
             record.run.overwritten = publishing.check_backend(self.request, &plan)?;
         }
         diagnostics.extend(unfinished_imports::check_continued(&plan, stored)?);
+        let abandoned = relocation::check(&plan, stored)?;
+        diagnostics.extend(abandoned.iter().cloned().map(Diagnostic::warning));
         diagnostics.extend(shared_objects::spare(&mut plan, self.configuration.destroy));
         record.run.files = host.digests();
         let mut changes = self.compile_if_possible(&session, &mut plan, &record, diagnostics)?;
@@ -236,6 +238,7 @@ impl Run<'_> {
                 reusable = self.offer_reuse(&session, &host, &record, changes.as_mut());
             }
             let (inputs, mut notes) = (&options.variables, self.notes(&plan));
+            notes.extend(abandoned);
             notes.extend(sources_note.clone());
             notes.extend(publishing.note());
             notes.extend(publishing.lifetime_note(self.request, self.configuration));

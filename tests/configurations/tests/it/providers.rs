@@ -7,6 +7,8 @@ use anneal_test_configurations::Project;
 use anneal_test_support::{TEST_TIMEOUT, eventually, wait_for_path};
 use serde_json::json;
 
+use crate::lifecycle::thing;
+
 #[test]
 fn terraform_data_is_updated_by_input_and_replaced_by_triggers() {
     let project = Project::new(
@@ -209,6 +211,39 @@ fn changed_region_replaces_nothing_that_the_plan_does_not_show() {
     assert_eq!(project.actions(&[]), ["rehearsal_thing.a: update"]);
     project.apply();
     assert_eq!(project.cloud.take_changes(), ["update a"]);
+}
+
+#[test]
+fn object_that_is_missing_after_a_provider_change_is_not_abandoned_silently() {
+    let providers = r#"
+        provider "rehearsal" {
+          endpoint = "@ENDPOINT@"
+          region   = "west"
+        }
+        provider "rehearsal" {
+          alias    = "other"
+          endpoint = "@ENDPOINT@"
+        }"#;
+    let project = Project::new(providers).served();
+    project.write("a.tf", &thing("a", ""));
+    project.apply();
+    // The test cloud has no regions.
+    project.cloud.remove("a");
+    assert!(!project.ok(&["plan", "--refresh"]).out.contains("abandons"));
+    project.write("a.tf", &thing("a", "provider = rehearsal.other"));
+    let plan = project.ok(&["plan"]).out;
+    assert!(plan.contains("since the provider changed from"), "{plan}");
+
+    project.edit("west", "east");
+    let error = project.fails(&["destroy", "--yes"]);
+    assert!(error.contains("cannot be destroyed"), "{error}");
+    project.write("a.tf", &thing("a", "lifecycle { prevent_destroy = true }"));
+    let error = project.fails(&["apply", "--yes"]);
+    assert!(error.contains("`prevent_destroy`, and is not"), "{error}");
+    project.write("a.tf", &thing("a", ""));
+    let applied = project.apply().out;
+    assert!(applied.contains("not found since `region`"), "{applied}");
+    project.destroy();
 }
 
 #[test]
