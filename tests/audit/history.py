@@ -6,7 +6,7 @@ from random import Random
 
 from cloud import Fault, Symptom
 from declaration import Declaration, Editor, expand, owner_of, unprotected, with_resource
-from journal import Call, GaveUp, Note, Verb
+from journal import Call, GaveUp, Note, Replaced, Verb
 from judge import compare
 from processes import HarnessError, eventually
 from profiles import Drift, Syntax
@@ -41,6 +41,13 @@ class History:
             # Each step has its own generator, so that a race in a step does not change the later choices.
             self._rng = Random(f"{self._profile.seed}/{number}")
             step = self._choose_step(is_last=number == steps)
+            is_settled = self._user.is_converged and not self._user.has_drift
+            if (
+                is_settled
+                and not self._is_template
+                and Random(f"{self._profile.seed}/{number}/failure").random() < 0.15
+            ):
+                step = self._rng.choice([self._taint, self._replace_group])
             self._user.record(Note(f"step {number}: {step.__name__.strip('_')}"))
             step()
             yield
@@ -86,6 +93,34 @@ class History:
             if change and (fault := self._choose_fault(change)):
                 self._submit(change, replace(fault, symptom=Symptom.STALLED))
                 return
+
+    def _taint(self) -> None:
+        """Fails the replacement of a tainted object. A later apply must still replace the object."""
+        user = self._user
+        singles = [resource for resource in user.accepted if resource.count is None and not resource.protected]
+        if not singles:
+            return
+        victim = self._rng.choice(singles)
+        old = tuple(found for found in user.cloud.objects() if found.owner == victim.key)
+        if user.run("tofu", "taint", user.language.address(victim)).code:
+            raise HarnessError("the taint was refused")
+        if change := user.plan(user.accepted):
+            self._submit(change, Fault(Symptom.REFUSED, self._rng.choice([Verb.CREATE, Verb.DELETE]), victim.key))
+        self._recover()
+        user.record(Replaced(old))
+
+    def _replace_group(self) -> None:
+        """Replaces the members of a group. The refused deletion of a member must not affect the other members."""
+        user = self._user
+        group = next((resource for resource in user.accepted if (resource.count or 0) > 1), None)
+        if group is None:
+            return
+        stuck, *others = (found for found in user.cloud.objects() if found.owner.startswith(f"{group.key}/"))
+        place = "west" if group.settings.place == "east" else "east"
+        edited = replace(group, settings=replace(group.settings, place=place))
+        if change := user.plan(with_resource(user.accepted, edited)):
+            self._submit(change, Fault(Symptom.REFUSED, Verb.DELETE, stuck.owner))
+            user.record(Replaced(tuple(others)))
 
     def _revert(self) -> None:
         if change := self._prepare(self._previous):

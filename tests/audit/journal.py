@@ -114,6 +114,13 @@ class Succeeded:
 
 
 @dataclass(frozen=True)
+class Replaced:
+    """The replacements of these objects must be complete, because no fault concerns them any more."""
+
+    objects: tuple[CloudObject, ...]
+
+
+@dataclass(frozen=True)
 class GaveUp:
     """The stack did not converge, although every fault had ended."""
 
@@ -128,5 +135,16 @@ class Note:
 
 
 Entry = (
-    Call | NotFound | Tampered | Submitted | Superseded | RolledBack | Approved | Reading | Succeeded | GaveUp | Note
+    Call
+    | NotFound
+    | Tampered
+    | Submitted
+    | Superseded
+    | RolledBack
+    | Approved
+    | Reading
+    | Succeeded
+    | Replaced
+    | GaveUp
+    | Note
 )

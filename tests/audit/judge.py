@@ -13,6 +13,7 @@ from journal import (
     GaveUp,
     NotFound,
     Reading,
+    Replaced,
     RolledBack,
     Submitted,
     Succeeded,
@@ -30,6 +31,7 @@ class Rule(StrEnum):
     DUPLICATE = "duplicate"
     ABANDONED = "abandoned"
     FALSE_SUCCESS = "false-success"
+    NOT_REPLACED = "not-replaced"
     NO_RECOVERY = "no-recovery"
 
 
@@ -99,6 +101,11 @@ class Replay:
             case Succeeded(desired):
                 self._ledger.converge()
                 return compare(desired, self._objects.values())
+            case Replaced(objects):
+                owners = {found.owner for found in self._objects.values()}
+                for old in objects:
+                    if old.id in self._objects or old.owner not in owners:
+                        return Rule.NOT_REPLACED, f"{old.id} of {old.owner} was kept, or has no successor"
             case GaveUp(reason):
                 return Rule.NO_RECOVERY, reason
         return None

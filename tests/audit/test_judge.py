@@ -13,6 +13,7 @@ from journal import (
     NotFound,
     Permit,
     Reading,
+    Replaced,
     RolledBack,
     Settings,
     Submitted,
@@ -149,6 +150,12 @@ class OtherRules(JournalTest):
         self.breaks(Rule.FALSE_SUCCESS, Succeeded({"db": Declared(LARGE)}))
         desired = ONLY_DB | {"web": Declared(SMALL, ("db",))}
         self.breaks(Rule.FALSE_SUCCESS, Submitted(ADD_WEB), Call(CREATE, WEB), Succeeded(desired))
+
+    def test_replacement_deletes_the_object_and_creates_another(self) -> None:
+        deleted = Submitted((*REMOVE_DB, Permit(CREATE, "db"))), Call(DELETE, DB)
+        self.passes(*deleted, Call(CREATE, SECOND_DB), Replaced((DB,)))
+        self.breaks(Rule.NOT_REPLACED, *deleted, Replaced((DB,)))
+        self.breaks(Rule.NOT_REPLACED, Replaced((DB,)))
 
     def test_stack_must_recover(self) -> None:
         self.breaks(Rule.NO_RECOVERY, GaveUp("every apply failed"))
