@@ -5,7 +5,8 @@
 //! * a text that equals a secret, however short;
 //! * each secret of at least 3 bytes, with or without its surrounding whitespace;
 //! * each line of a secret, if the trimmed line has at least 6 bytes;
-//! * these strings as escaped by the JSON encoders of Rust, Python and Go, or by Rust's `Debug`;
+//! * these strings as escaped by the JSON encoders of Rust, Python and Go, by Rust's `Debug`, or by
+//!   Python's `repr` of a string or of bytes;
 //! * the first or last 3 or more bytes of any of these strings, next to a truncation marker or to an
 //!   earlier placeholder.
 //!

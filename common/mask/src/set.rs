@@ -42,6 +42,15 @@ impl SecretSet {
             for quoted in [json, ascii, html, format!("{text:?}")] {
                 self.add_pattern(&quoted[1..quoted.len() - 1]);
             }
+            // `repr` escapes an apostrophe only if the surrounding text has both kinds of quote.
+            for escaped in [
+                python_string(text),
+                text.as_bytes().escape_ascii().to_string(),
+            ] {
+                let escaped = escaped.replace("\\\"", "\"");
+                self.add_pattern(&escaped);
+                self.add_pattern(&escaped.replace("\\'", "'"));
+            }
         }
     }
 
@@ -151,6 +160,22 @@ fn escape(json: &str, is_selected: impl Fn(char) -> bool) -> String {
             escaped.extend(units.map(|unit| format!("\\u{unit:04x}")));
         } else {
             escaped.push(character);
+        }
+    }
+    escaped
+}
+
+/// Escapes `text` as Python's `repr` does for a string, but with both kinds of quote escaped.
+fn python_string(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        let is_printable = !character.is_control() && !character.is_whitespace();
+        match u8::try_from(character) {
+            Ok(byte) if byte.is_ascii() || !is_printable => {
+                escaped.extend(byte.escape_ascii().map(char::from));
+            }
+            _ if is_printable => escaped.push(character),
+            _ => escaped.push_str(&escape(&character.to_string(), |_| true)),
         }
     }
     escaped

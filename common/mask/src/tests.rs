@@ -5,13 +5,16 @@ use super::*;
 
 #[test]
 fn examples_of_the_rule() {
-    let cases: [(&[&str], &str, &str); 13] = [
+    let cases: [(&[&str], &str, &str); 16] = [
         (&["12", ""], "exit code 12", "exit code 12"),
         (&["12"], "12", "******"),
         (&["123"], "exit code 123", "exit code ******"),
         (&["key\n", "    "], "bad    key", "bad    ******"),
         (&["abcd", "cdef"], "<abcdef> abcd", "<******> ******"),
         (&["ä&😀"], r"\u00e4&\ud83d\ude00 ä\u0026😀", "****** ******"),
+        (&["a'\"b"], r#"['a\'"b']"#, "['******']"),
+        (&["a'\\\u{1}ä"], r#""a'\\\x01ä""#, "\"******\""),
+        (&["ä\"\\b"], r#"b'\xc3\xa4"\\b'"#, "b'******'"),
         (&["abab"], "ababab", "******"),
         (&["a\"\u{1}"], r#"a\"\u0001 a\"\u{1}"#, "****** ******"),
         (&["short\r\n longer\r\n"], "short longer", "short ******"),
