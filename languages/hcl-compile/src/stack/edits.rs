@@ -72,8 +72,13 @@ impl<'a> Compiler<'a> {
         let mut meta = settings::meta(block, creates_first, is_protected, &self.meta);
         meta.restricted_actions.insert("update".to_owned());
         meta.drift = Some(DriftPolicy::Report);
-        let (type_name, none) = (address.resource.type_name.clone(), Members::new);
-        let definition = self.definition(type_name, &change.provider, none(), none(), meta)?;
+        // An engine masks the attributes that contain a sensitive value of the definition.
+        let (secrets, mut reserved) = (sensitive_arguments(change), Members::new());
+        if !secrets.is_empty() {
+            reserved.insert("secrets".into(), Value::tuple(secrets).into());
+        }
+        let (type_name, provider) = (address.resource.type_name.clone(), &change.provider);
+        let definition = self.definition(type_name, provider, Members::new(), reserved, meta)?;
         Ok(CompiledResource {
             name: address.to_resource_name(),
             fragment: Fragment {
@@ -83,6 +88,23 @@ impl<'a> Compiler<'a> {
             definition: Some(definition),
         })
     }
+}
+
+/// Returns the sensitive parts of an imported object, except for the attributes that the provider
+/// itself reports as sensitive.
+fn sensitive_arguments(change: &ResourceChange) -> Vec<Value> {
+    let attributes = &change.schema.block.attributes;
+    let is_reported = |name: &str| attributes.get(name).is_some_and(|schema| schema.sensitive);
+    let others = (change.after.entries().iter()).filter(|(name, _)| !is_reported(name));
+    let (mut pending, mut secrets) = (Vec::from_iter(others.map(|(_, value)| value)), Vec::new());
+    while let Some(value) = pending.pop() {
+        if value.marks().sensitive {
+            secrets.push(value.clone());
+        } else {
+            pending.extend(value.children());
+        }
+    }
+    secrets
 }
 
 /// Returns a body that has the current value of the stored output `body`, and no references.

@@ -2,12 +2,16 @@
 
 use anneal_hcl_config::address::InstanceAddress;
 use anneal_hcl_syntax::Diagnostic;
+use anneal_hcl_value::Value;
 
-use super::Walk;
 use super::imports::PendingImport;
+use super::{Mode, Walk};
 use crate::changes::{Action, Plan, ResourceChange};
-use crate::graph::ROOT;
+use crate::expansion::expand;
+use crate::graph::{Graph, ROOT, ResourceNode};
 use crate::moves::MovedObject;
+use crate::report::Report;
+use crate::scope::InstanceScope;
 
 impl Walk<'_> {
     /// Reads the object `id` for `address`. The walk must be in `Mode::Destroy`, which evaluates
@@ -59,11 +63,44 @@ impl Walk<'_> {
             });
             return None;
         };
+        let arguments = task.resource.and_then(|node| self.arguments(node, address));
+        let arguments = arguments.unwrap_or_else(Value::dynamic);
+        let object = task.resource_type.mark(task.prior_value(), &arguments);
+        if let Some(stored) = self.plan.prior_state.resources.get_mut(address) {
+            stored.value = object.clone();
+        }
         self.plan.resources = vec![ResourceChange {
             import_id: Some(id.to_owned()),
-            ..task.change(Action::NoOp, task.prior_value().clone())
+            before: object.clone(),
+            ..task.change(Action::NoOp, object)
         }];
         self.plan.outputs.clear();
         Some(self.finish())
+    }
+
+    /// Evaluates the instance's arguments from the stored state, as the console would, to learn
+    /// which are sensitive. An import does not need valid arguments, so errors are ignored.
+    fn arguments(&self, node: &ResourceNode<'_>, address: &InstanceAddress) -> Option<Value> {
+        let ignored = Report::default();
+        let graph = Graph::without_schemas(self.graph.context, &ignored)?;
+        let walk = Walk::new(&graph, &ignored, Mode::Console, self.options, self.prior);
+        let values = walk.evaluate();
+        let mut sites = values.sites(graph.find_module(address.config_resource().module.names())?);
+        let site = sites.find(|site| values.module(*site).address == address.module)?;
+        let scope = InstanceScope::new(&graph, &values, site);
+        let items = expand(&node.block.repetition, &scope).ok().flatten();
+        let item = items
+            .into_iter()
+            .flatten()
+            .find(|item| item.key == address.key);
+        let item = item.unwrap_or_default();
+        let members = node.body.names().filter_map(|name| {
+            let selected = std::slice::from_ref(name);
+            let object = node
+                .body
+                .evaluate_members(&scope.with_item(&item), selected);
+            Some((name.clone(), object.ok()?.get(name)?.clone()))
+        });
+        Some(Value::object(members))
     }
 }

@@ -279,3 +279,25 @@ fn object_that_a_destroy_cannot_delete_can_be_removed_from_the_state() {
     project.destroy();
     assert_eq!(project.cloud.take_changes(), ["delete a"]);
 }
+
+#[test]
+fn import_masks_the_arguments_that_the_configuration_makes_sensitive() {
+    let source = r#"
+        locals { names = { a = sensitive("swordfish") } }
+        resource "rehearsal_thing" "a" {
+          for_each = local.names
+          name     = each.value
+          value    = 1
+        }
+    "#;
+    let project = Project::new(source).with_provider();
+    let (address, id) = (
+        r#"rehearsal_thing.a["a"]"#,
+        project.cloud.insert("swordfish", 1),
+    );
+    let shown = edit(&project, &format!("import {address} {id}"))
+        + &edit(&project, "show")
+        + &project.ok(&["resource", "show", ROOT, address]).out;
+    assert!(!shown.contains("swordfish"), "{shown}");
+    assert_applies(&project, &[], &[]);
+}
