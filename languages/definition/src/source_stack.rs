@@ -32,6 +32,10 @@ pub const IMPORTED_STATE: &str = "$imported_state";
 /// ever read, separated by spaces.
 pub const FROZEN_STATES: &str = "$frozen_states";
 
+/// Name of the hidden parameter that lists the sensitive strings that a stack has read from state
+/// files. Definitions do not mark these strings, so they are masked in every resource.
+pub const STATE_FILE_SECRETS: &str = "$state_file_secrets";
+
 /// Returns whether `name` is a hidden parameter that stores outputs read from another stack.
 pub fn is_record(name: &str) -> bool {
     name.starts_with(RECORD_PREFIX) || name.starts_with(SECRETS_PREFIX)

@@ -15,10 +15,10 @@ use anneal_hcl_value::schema::{FunctionSchema, Schema};
 use anneal_hcl_value::{Type, Value, json};
 
 use crate::pin;
-use crate::remote_state::{self, SourceStacks};
+use crate::remote_state::{self, FileSecrets, SourceStacks};
 
 /// The results of data source reads, each encoded as JSON with its type. The key is a digest of the
-/// data source's address and arguments.
+/// data source's address and arguments. Also holds the [`FileSecrets`] of each read.
 pub(crate) type Results = BTreeMap<String, String>;
 
 /// Wraps the provider plugins to record data source results during a preview, and to replay those
@@ -108,26 +108,32 @@ impl Providers for Recorder<'_> {
         let lookups: Vec<_> = lookups.collect();
         let forwarded = lookups.iter().filter(|it| it.3).map(|it| it.0.clone());
         let mut responses = self.read_plugins(forwarded.collect()).into_iter();
-        let respond = |(request, key, reviewed, is_forwarded): (&ReadRequest, _, _, bool)| {
-            // Always read the outputs of a stack or a backend afresh. The results saved by the
-            // preview are sent back by the client, which could have altered them.
-            if let Some(response) = self.sources.read(request, self.copies) {
-                return response;
-            }
-            let fresh = is_forwarded.then(|| responses.next()).flatten();
-            let response = match (fresh, reviewed) {
-                (Some(fresh), _) if fresh.value.is_none() => fresh,
-                (_, Some(reviewed)) => Response::ok(reviewed),
-                (Some(fresh), None) => fresh,
-                (None, None) => remote_state::read(request, self.sources, self.host),
+        let respond =
+            |(request, key, reviewed, is_forwarded): (&ReadRequest, Option<String>, _, bool)| {
+                // Always read the outputs of a stack or a backend afresh. The results saved by the
+                // preview are sent back by the client, which could have altered them.
+                if let Some(response) = self.sources.read(request, self.copies) {
+                    return response;
+                }
+                let fresh = is_forwarded.then(|| responses.next()).flatten();
+                let secrets_key = key.as_deref().map(FileSecrets::key);
+                let (response, secrets) = match (fresh, reviewed) {
+                    (Some(fresh), _) if fresh.value.is_none() => (fresh, None),
+                    (_, Some(reviewed)) => {
+                        let secrets = secrets_key.as_ref().and_then(|key| self.reviewed.get(key));
+                        (Response::ok(reviewed), secrets.cloned())
+                    }
+                    (Some(fresh), None) => (fresh, None),
+                    (None, None) => remote_state::read(request, self.sources, self.host),
+                };
+                self.results.borrow_mut().extend(secrets_key.zip(secrets));
+                if let (Some(key), Some(value)) = (key, &response.value)
+                    && let Ok(text) = json::encode_typed(value, &Type::Dynamic)
+                {
+                    self.results.borrow_mut().insert(key, text);
+                }
+                response
             };
-            if let (Some(key), Some(value)) = (key, &response.value)
-                && let Ok(text) = json::encode_typed(value, &Type::Dynamic)
-            {
-                self.results.borrow_mut().insert(key, text);
-            }
-            response
-        };
         lookups.into_iter().map(respond).collect()
     }
 

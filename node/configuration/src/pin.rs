@@ -5,6 +5,7 @@ use std::path::Path;
 use anneal_hcl_config::Config;
 use anneal_hcl_config::address::{ProviderAddress, ResourceMode};
 use anneal_hcl_plan::Plan;
+use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::Value;
 use anneal_terraform::FileAccess;
 
@@ -39,6 +40,20 @@ pub(crate) fn is_needed(
         || has_removed_provisioner(config)
         || config.provider_requirements().keys().any(uses_disk)
         || arguments.any(|value| names_file(value, files, root, apply_top))
+}
+
+/// Warns that the plan depends on a program that sees the upload instead of the user's checkout.
+/// Nothing can tell which files a program opens, or what the program makes of a missing file.
+pub(crate) fn warn_about_programs(config: &Config, plan: &Plan) -> Option<Diagnostic> {
+    let mut instances = plan.configs.keys();
+    let address = instances.find(|address| &*address.resource.type_name == "external")?;
+    let block = config.resource(&address.config_resource())?;
+    let summary = "`external` programs run on the cluster, and see only the uploaded files";
+    let detail = "A program that opens .git, or a path outside the modules that neither `program` \
+        nor `query` names, finds nothing there, and the plan may then be wrong. Name such a path \
+        in `query`, or pass the result in a variable.";
+    let warning = Diagnostic::warning(summary).with_detail(detail);
+    Some(warning.at(&block.span).for_address(address))
 }
 
 pub(crate) fn has_removed_provisioner(config: &Config) -> bool {

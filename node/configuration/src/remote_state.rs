@@ -1,8 +1,11 @@
 //! The data source `terraform_remote_state`, which reads another stack or Terraform's state.
 
 mod backends;
+mod secrets;
 mod stacks;
 mod usage;
+
+use std::collections::BTreeMap;
 
 use anneal_definition::Compiled;
 use anneal_hcl_config::backend::Backend;
@@ -12,22 +15,33 @@ use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::{Name, Value};
 
 pub(crate) use self::backends::{HTTP_TYPE, fingerprint, imported_state};
+pub(crate) use self::secrets::FileSecrets;
 pub(crate) use self::stacks::SourceStacks;
 use crate::state_file;
 
-/// Returns the result of a data source that reads a state file of the `local` backend.
+/// Returns the result of a data source that reads a state file of the `local` backend, and the
+/// encoded [`FileSecrets`] among the outputs that the configuration uses.
 pub(crate) fn read(
     request: &ReadRequest,
     sources: &SourceStacks<'_>,
     host: &dyn Host,
-) -> Response<Value> {
+) -> (Response<Value>, Option<String>) {
     let config = &request.config;
     let path = Backend::of_data_source(config).local_path();
     let path = path.unwrap_or_default();
-    match read_file(config, &path, sources, host) {
-        Ok(result) => Response::ok(result),
-        Err(reason) => Response::error(format!("cannot read the state file {path}"), reason),
-    }
+    let outputs = match read_file(&path, sources, host) {
+        Ok(outputs) => outputs,
+        Err(reason) => {
+            let summary = format!("cannot read the state file {path}");
+            return (Response::error(summary, reason), None);
+        }
+    };
+    let usage = sources.usage(request);
+    let used =
+        (outputs.iter()).filter(|(name, _)| usage.is_whole || usage.names.contains(&***name));
+    let secrets = FileSecrets::encode(used.map(|(_, value)| value));
+    let unmarked = (outputs.into_iter()).map(|(name, value)| (name, value.unmark_deep().0));
+    (Response::ok(with_outputs(config, unmarked)), secrets)
 }
 
 /// Rejects a `terraform_remote_state` data source that cannot be read until the apply. An engine
@@ -49,11 +63,10 @@ pub(crate) fn reject_pending(compiled: &Compiled) -> Result<(), Diagnostic> {
 }
 
 fn read_file(
-    config: &Value,
     path: &str,
     sources: &SourceStacks<'_>,
     host: &dyn Host,
-) -> Result<Value, String> {
+) -> Result<BTreeMap<Name, Value>, String> {
     let bytes = host.read_file(path)?.ok_or(
         "The file does not exist, and no stack that you can view uses this state path. On a \
          cluster, the file must be among the uploaded files.",
@@ -63,9 +76,7 @@ fn read_file(
     if let Ok(state) = anneal_backend::State::parse(bytes.to_vec()) {
         backends::reject_frozen(sources.request, &state)?;
     }
-    // As in OpenTofu, outputs lose their `sensitive` mark when they are read from a state file.
-    let outputs = stored.into_iter().map(|it| (it.0, it.1.unmark_deep().0));
-    Ok(with_outputs(config, outputs))
+    Ok(stored)
 }
 
 /// Builds the result of a `terraform_remote_state` data source: its arguments (`config`) plus an

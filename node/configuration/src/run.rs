@@ -42,10 +42,10 @@ use crate::late::LateInputs;
 use crate::problems::{Failure, to_problems};
 use crate::publishing::Publishing;
 use crate::record::{self, Record};
-use crate::remote_state::SourceStacks;
+use crate::remote_state::{FileSecrets, SourceStacks};
 use crate::stored::{self, Stored};
 use crate::{
-    actions, document, load, lost_creates, namespace, relocation, resources, shared_objects,
+    actions, document, load, lost_creates, namespace, pin, relocation, resources, shared_objects,
     state_import, unfinished_imports,
 };
 
@@ -195,13 +195,19 @@ impl Run<'_> {
         let abandoned = relocation::check(&plan, stored)?;
         diagnostics.extend(abandoned.iter().cloned().map(Diagnostic::warning));
         diagnostics.extend(shared_objects::spare(&mut plan, self.configuration.destroy));
+        if self.directory.copies().is_some() {
+            diagnostics.extend(pin::warn_about_programs(&loaded.config, &plan));
+        }
+        let file_secrets = FileSecrets::new(&record.run.data_sources, &stored.stack.parameters);
         record.run.files = host.digests();
         let mut changes = self.compile_if_possible(&session, &mut plan, &record, diagnostics)?;
         let late = (changes.as_mut())
             .and_then(|it| self.store_late(&session, &plan, &record, &ephemeral, it));
         let sources_note = changes.as_mut().and_then(|changes| {
             let values = &mut changes.compiled.as_mut()?.parameters;
-            sources.store(values, !changes.retained.is_empty())
+            let retains = !changes.retained.is_empty();
+            file_secrets.store(values, retains || self.configuration.destroy);
+            sources.store(values, retains)
         });
         let compiled = changes
             .as_mut()
@@ -248,6 +254,9 @@ impl Run<'_> {
                     .trusts_observations
                     .then(|| NO_REFRESH_NOTE.to_owned()),
             );
+            if !self.configuration.terraform_json {
+                file_secrets.mask(&mut plan);
+            }
             plan.mark_copied_secrets();
             plan.imports_state = self.request.terraform_state.is_some();
             extra_documents = document::extras(self.configuration, context, inputs, &plan, stored);

@@ -10,6 +10,7 @@ use anneal_definition::{
         is_sensitive,
     },
     provider::{DIRECTORY_KEY, PLUGIN_KEY, ProviderConfig, RESERVED_KEYS},
+    source_stack::STATE_FILE_SECRETS,
 };
 use anneal_provider_core::{PLUGIN_SCOPE_KEY, TypeSchema};
 use anneal_statemachine::digest::Digest;
@@ -28,7 +29,7 @@ const HCL_BODY_PREFIX: &[u8] = br#"{"language":"hcl","#;
 pub struct ResolvedConfig {
     /// The configuration, or null if the definition declares none.
     pub config: Arc<Value>,
-    /// Secret strings in `config` that must be redacted.
+    /// The strings that must be redacted: the secrets in `config`, and those from state files.
     pub secrets: Vec<String>,
 }
 
@@ -95,8 +96,15 @@ impl ResolvedConfig {
         if let Some(scope) = scope {
             config[PLUGIN_SCOPE_KEY] = scope;
         }
+        let mut secrets = hidden_texts(secrets);
+        let from_files = parameters.get(STATE_FILE_SECRETS);
+        secrets.extend(
+            from_files
+                .into_iter()
+                .flat_map(|list| texts_of(&list.value)),
+        );
         Some(Self {
-            secrets: hidden_texts(secrets),
+            secrets,
             config: Arc::new(config),
         })
     }

@@ -225,12 +225,16 @@ impl<'a> SourceStacks<'a> {
         format!("{subject}. {advice}.{local_hint}")
     }
 
-    fn mark_used(&self, source: &SourceStack, request: &ReadRequest) -> Result<(), String> {
+    pub(super) fn usage(&self, request: &ReadRequest) -> Usage {
         let block = request.address.config_resource();
         let mut modules = self.config.modules();
         let module = modules.find(|node| node.path == block.module);
         let usage = module.map(|node| Usage::of(&node.module, &block.resource.name));
-        let usage = usage.unwrap_or_default();
+        usage.unwrap_or_default()
+    }
+
+    fn mark_used(&self, source: &SourceStack, request: &ReadRequest) -> Result<(), String> {
+        let usage = self.usage(request);
         for name in &usage.names {
             source.use_output(name)?;
         }

@@ -160,6 +160,7 @@ const RULES: &[Rule] = &[
             "anneal-hcl-plan",
             "anneal-hcl-syntax",
             "anneal-hcl-value",
+            "anneal-mask",
             "anneal-memory",
             "anneal-plan",
             "anneal-planner",

@@ -5,7 +5,7 @@ mod backends;
 mod configurations;
 mod templates;
 
-use anneal_test_configurations::Project;
+use anneal_test_configurations::{Project, ROOT};
 use serde_json::{Value, json};
 
 const READER: &str = r#"
@@ -87,4 +87,29 @@ fn net_was(change: &str, outputs: &[&str]) -> Value {
 #[track_caller]
 fn assert_contains(text: &str, expected: &str) {
     assert!(text.contains(expected), "no {expected:?} in:\n{text}");
+}
+
+#[test]
+fn sensitive_output_of_a_state_file_is_masked_but_stays_usable() {
+    let project = Project::new(READER);
+    let uses = r#"
+        locals { key = data.terraform_remote_state.network.outputs.key }
+        resource "terraform_data" "keyed" { for_each = { (length(local.key)) = true } }
+        output "length" { value = length(local.key) }
+    "#;
+    project.write("uses.tf", uses);
+    project.edit("output \"server\"", "# output \"server\"");
+    for key in ["swordfish", "stickleback"] {
+        let outputs = json!({ "key": { "value": key, "type": "string", "sensitive": true } });
+        let state = json!({ "version": 4, "serial": 1, "outputs": outputs, "resources": [] });
+        project.write("network/terraform.tfstate", &state.to_string());
+        let show = ["resource", "show", ROOT, "terraform_data.server"];
+        let shown = project.apply().out + &project.ok(&show).out;
+        assert!(
+            !shown.contains("swordfish") && !shown.contains(key),
+            "{shown}"
+        );
+        assert_eq!(project.output("length"), key.len());
+    }
+    project.assert_no_changes();
 }

@@ -1,0 +1,92 @@
+//! Masks the sensitive outputs that `terraform_remote_state` reads from a state file.
+//!
+//! OpenTofu drops the `sensitive` mark of such an output, so a configuration may use the output in
+//! `for_each` or in a plain root output. The mark therefore must not reach expressions. Instead,
+//! the output's strings are masked wherever they occur.
+
+use std::collections::BTreeSet;
+
+use anneal_definition::ParameterValues;
+use anneal_definition::source_stack::{STATE_FILE_SECRETS, hidden};
+use anneal_hcl_plan::Plan;
+use anneal_hcl_value::{Marks, Value};
+use anneal_mask::SecretSet;
+
+use crate::data_sources::Results;
+
+/// Ends the key under which the results of a plan hold the secrets of a read.
+const KEY_SUFFIX: &str = " secrets";
+/// Shortest string inside a collection that counts as a secret, in bytes. A shorter part, such as a
+/// user name, would mask unrelated arguments.
+const MIN_PART_BYTES: usize = 6;
+
+pub(crate) struct FileSecrets {
+    /// The secrets that this plan has read.
+    read: BTreeSet<String>,
+    /// The secrets that the stack's objects were applied with.
+    stored: BTreeSet<String>,
+}
+
+impl FileSecrets {
+    pub(crate) fn new(results: &Results, parameters: &ParameterValues) -> Self {
+        let lists = results.iter().filter(|(key, _)| key.ends_with(KEY_SUFFIX));
+        let lists = lists.filter_map(|(_, list)| serde_json::from_str::<Vec<String>>(list).ok());
+        let stored = parameters.get(STATE_FILE_SECRETS);
+        let stored = stored.and_then(|list| serde_json::from_value(list.value.clone()).ok());
+        Self {
+            read: lists.flatten().collect(),
+            stored: stored.unwrap_or_default(),
+        }
+    }
+
+    /// Returns the key of the secrets that belong to the result with `key`. The secrets are part of
+    /// the results, because an apply does not read the file again.
+    pub(crate) fn key(key: &str) -> String {
+        format!("{key}{KEY_SUFFIX}")
+    }
+
+    /// Encodes the strings in the sensitive `outputs`. Returns `None` if there are none.
+    pub(super) fn encode<'a>(outputs: impl Iterator<Item = &'a Value>) -> Option<String> {
+        let sensitive = outputs.filter(|output| output.marks().sensitive);
+        let mut pending = Vec::from_iter(sensitive.map(|output| (output, 1)));
+        let mut secrets = Vec::new();
+        while let Some((value, min_bytes)) = pending.pop() {
+            secrets.extend(value.as_str().filter(|text| text.len() >= min_bytes));
+            pending.extend(value.children().map(|part| (part, MIN_PART_BYTES)));
+        }
+        (!secrets.is_empty()).then(|| serde_json::json!(secrets).to_string())
+    }
+
+    /// Adds the secrets to the new revision's parameters, from which engines learn what to mask. Set
+    /// `retains` if some objects keep their old definitions.
+    pub(crate) fn store(&self, values: &mut ParameterValues, retains: bool) {
+        let kept = self.stored.iter().filter(|_| retains);
+        let secrets = BTreeSet::from_iter(self.read.iter().chain(kept));
+        if !secrets.is_empty() {
+            let list = hidden(serde_json::json!(secrets));
+            values.insert(STATE_FILE_SECRETS.to_owned(), list);
+        }
+    }
+
+    /// Marks each string in `plan` that contains a secret. Call this only to display the plan.
+    pub(crate) fn mask(&self, plan: &mut Plan) {
+        let secrets = SecretSet::from_iter(self.read.union(&self.stored));
+        if secrets.is_empty() {
+            return;
+        }
+        let changes = plan.resources.iter_mut().chain(&mut plan.drift);
+        let objects = changes.flat_map(|change| [&mut change.before, &mut change.after]);
+        let outputs = plan.outputs.values_mut();
+        let outputs = outputs.flat_map(|change| [&mut change.before, &mut change.after]);
+        for value in objects.chain(outputs) {
+            *value = marked(value, &secrets);
+        }
+    }
+}
+
+fn marked(value: &Value, secrets: &SecretSet) -> Value {
+    match value.as_str() {
+        Some(text) if secrets.occurs_in(text) => value.clone().with_marks(Marks::SENSITIVE),
+        _ => value.map_children(|_, child| marked(child, secrets)),
+    }
+}
