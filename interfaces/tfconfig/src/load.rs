@@ -13,6 +13,7 @@ use anneal_proto::v1::InstalledModule;
 pub use self::variables::VariableOption;
 pub(crate) use self::variables::sources as variable_sources;
 use crate::install::Installer;
+use crate::upload::{link_target, normalized};
 use anneal_hcl_host::sources::Reader;
 
 /// The inputs of [`load`].
@@ -34,6 +35,7 @@ pub struct Request<'a> {
 pub(crate) struct Inputs {
     /// The sources of variables, in ascending precedence.
     pub(crate) variables: Vec<InputSource>,
+    /// Also lists each local module that is behind a symbolic link, with an empty `package`.
     pub(crate) modules: Vec<InstalledModule>,
 }
 
@@ -57,6 +59,7 @@ pub(crate) fn load_with_inputs(
     let sources = variables::sources(&mut reader, request.variables, request.environment);
     let sources = sources.map_err(|errors| diagnostics.extend(errors)).ok()?;
     let mut loader = Loader {
+        root: request.root,
         reader,
         installer,
         checks_required_version,
@@ -72,6 +75,7 @@ pub(crate) fn load_with_inputs(
 }
 
 struct Loader<'a> {
+    root: &'a Path,
     reader: Reader<'a>,
     installer: &'a mut Installer,
     checks_required_version: bool,
@@ -107,8 +111,28 @@ impl ModuleLoader for Loader<'_> {
         Ok(location)
     }
 
-    fn record_local(&mut self, request: &ModuleRequest<'_>, directory: &str) {
-        let key = request.path.manifest_key();
+    fn resolve_local(
+        &mut self,
+        request: &ModuleRequest<'_>,
+        directory: &str,
+        package: Option<&str>,
+    ) -> Option<String> {
+        let base = normalized(Path::new(package.unwrap_or_default()));
+        let inside = Path::new(directory).strip_prefix(&base).ok();
+        let target = inside.and_then(|path| link_target(&self.root.join(&base), path));
+        let target = target.filter(|path| package.is_none() || !path.starts_with(".."));
+        let target = target.map(|path| base.join(path).display().to_string());
+        let (key, directory) = (
+            request.path.manifest_key(),
+            target.as_deref().unwrap_or(directory),
+        );
         (self.installer).record_local(&key, request.source, Path::new(directory));
+        // An upload has no links, so the member cannot find the target by itself.
+        self.modules.push(InstalledModule {
+            key,
+            directory: target.clone()?,
+            package: String::new(),
+        });
+        target
     }
 }

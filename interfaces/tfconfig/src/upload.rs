@@ -1,12 +1,13 @@
 //! Selects and reads the files that a cluster needs to plan and apply a configuration.
 
+mod git_ignore;
 mod ignore;
 mod reads;
 mod scan;
 mod sites;
 mod walk;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
@@ -14,7 +15,7 @@ use anneal_budget::{Budget, Limits};
 use anneal_hcl_config::{Config, Loaded, ModuleNode, Resource};
 use anneal_hcl_eval::evaluate_constant;
 use anneal_hcl_host::providers::LOCK_FILE;
-use anneal_hcl_syntax::{Diagnostic, Source, parse_expression};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source, parse_expression};
 use anneal_proto::v1::{self, InstalledModule};
 
 use self::reads::RecordingHost;
@@ -22,12 +23,18 @@ pub use self::walk::SAVED_PLAN_MAGIC;
 use self::walk::{Selection, unreadable};
 use crate::identity::repository_root;
 
+/// Where an upload holds the packages that are installed at an absolute path.
+const UPLOADED_PACKAGES: &str = ".terraform/modules";
+
 /// The paths that a configuration uses, relative to the root module.
 pub(crate) struct Layout<'a> {
     /// The canonical path of the root module.
     root: &'a Path,
     /// The directories of the root module, the local modules outside it, and installed packages.
     directories: BTreeSet<PathBuf>,
+    /// The directories of the installed packages, each with its path in the upload. The two differ
+    /// if `TF_DATA_DIR` is absolute.
+    packages: BTreeMap<PathBuf, PathBuf>,
     /// Files that must be uploaded even if an ignore rule, such as in `.terraformignore`, matches
     /// them.
     required: BTreeSet<PathBuf>,
@@ -37,9 +44,16 @@ impl<'a> Layout<'a> {
     pub(crate) fn new(root: &'a Path, config: &Config, installed: &[InstalledModule]) -> Self {
         let modules = config.modules().map(|node| PathBuf::from(&*node.directory));
         let outside = modules.filter(|directory| directory.starts_with(".."));
-        let packages = installed
-            .iter()
-            .map(|module| PathBuf::from(&module.package));
+        let downloaded = installed.iter().filter(|module| !module.package.is_empty());
+        let packages = BTreeMap::from_iter(downloaded.map(|module| {
+            let package = normalized(Path::new(&module.package));
+            if package.is_absolute() {
+                (package, Path::new(UPLOADED_PACKAGES).join(&module.key))
+            } else {
+                (package.clone(), package)
+            }
+        }));
+        let directories = outside.chain(packages.keys().cloned()).chain([".".into()]);
         let mut required = BTreeSet::from([PathBuf::from(LOCK_FILE)]);
         for node in config.modules() {
             required.extend(node.module.sources.iter().map(|it| it.name().into()));
@@ -48,7 +62,8 @@ impl<'a> Layout<'a> {
         }
         Self {
             root,
-            directories: outside.chain(packages).chain([".".into()]).collect(),
+            directories: directories.collect(),
+            packages,
             required,
         }
     }
@@ -79,7 +94,8 @@ impl<'a> Layout<'a> {
     /// Reads the files to upload: the directories of the modules, and whatever else the
     /// configuration reads from its repository. Describes the upload in `configuration`.
     ///
-    /// `cwd` is the value of `path.cwd`. Skips `inputs`, which are the command's variable and state files.
+    /// `cwd` is the value of `path.cwd`. Skips `inputs`, which are the command's variable and state
+    /// files. Adds the ways in which the upload may surprise the user to `warnings`.
     pub(crate) fn read(
         &self,
         loaded: &Loaded,
@@ -87,12 +103,8 @@ impl<'a> Layout<'a> {
         inputs: &[PathBuf],
         limits: &Limits,
         configuration: &mut v1::Configuration,
+        warnings: &mut Diagnostics,
     ) -> Result<Vec<(String, Vec<u8>)>, Diagnostic> {
-        if let Some(directory) = self.directories.iter().find(|it| it.is_absolute()) {
-            let summary = format!("cannot upload the module in {}", directory.display());
-            let detail = "On a cluster, TF_DATA_DIR must be a relative path.";
-            return Err(Diagnostic::error(summary).with_detail(detail));
-        }
         let modules_top = self.top().0;
         let repository = repository_root(self.root);
         let top = repository.filter(|path| modules_top.starts_with(path));
@@ -102,20 +114,41 @@ impl<'a> Layout<'a> {
         let host = RecordingHost::new(self.select_modules(top, inputs)?, top, root);
         // The scan has its own budget, because an incomplete scan is not an error.
         Budget::new(limits).run(|| scan::scan(loaded, &configuration.workspace, cwd, &host));
+        let (mut selection, found) = host.finish()?;
+        warnings.extend(found);
+        let (config, variables) = (&loaded.config, &configuration.variables);
+        warnings.extend(git_ignore::add_needed(
+            &mut selection,
+            root,
+            config,
+            variables,
+        )?);
         let Selection {
             files, inventory, ..
-        } = host.finish()?;
+        } = selection;
+        for module in &mut configuration.modules {
+            for path in [&mut module.directory, &mut module.package] {
+                if let Some(relocated) = self.relocated(Path::new(path)) {
+                    *path = relocated.display().to_string();
+                }
+            }
+        }
+        let uploaded = |name: &Path| {
+            let relocated = self.relocated(name);
+            relocated.map_or_else(|| name.to_owned(), |path| root.join(path))
+        };
 
         // Name the files from the lowest possible directory. A stack that an earlier release has
         // created keeps its paths only as long as the name of the root module stays the same.
-        let fits = cwd.starts_with(parents) && files.keys().all(|name| name.starts_with(parents));
+        let fits = cwd.starts_with(parents)
+            && files.keys().all(|name| uploaded(name).starts_with(parents));
         let parents = if fits { parents } else { Path::new("") };
         let entries = inventory
             .into_iter()
             .filter(|(name, _)| !files.contains_key(name));
         let entries = entries.map(|(name, kind)| v1::InventoryEntry {
             kind: kind.into(),
-            path: name.display().to_string(),
+            path: uploaded(&name).display().to_string(),
         });
         configuration.root = below(parents, root).display().to_string();
         if cwd != root {
@@ -131,13 +164,23 @@ impl<'a> Layout<'a> {
         let read = |(name, is_executable): (PathBuf, bool)| {
             let path = top.join(&name);
             let data = fs::read(&path).map_err(|error| unreadable(&path, &error))?;
-            let name = below(parents, &name).display().to_string();
+            let name = below(parents, &uploaded(&name)).display().to_string();
             configuration
                 .executables
                 .extend(is_executable.then(|| name.clone()));
             Ok((name, data))
         };
         files.into_iter().map(read).collect()
+    }
+
+    /// Returns the path from the root module to the uploaded copy of `path`, if `path` is absolute
+    /// and lies in a package.
+    fn relocated(&self, path: &Path) -> Option<PathBuf> {
+        let path = path.is_absolute().then(|| normalized(path))?;
+        path.ancestors().find_map(|package| {
+            let uploaded = self.packages.get(package)?;
+            Some(uploaded.iter().chain(below(package, &path)).collect())
+        })
     }
 
     fn select_modules(&self, top: &Path, inputs: &[PathBuf]) -> Result<Selection, Diagnostic> {
@@ -152,7 +195,7 @@ impl<'a> Layout<'a> {
             selection.add_required(&name(file))?;
         }
         for directory in &self.directories {
-            selection.add_tree(&name(directory))?;
+            selection.add_tree(&name(directory), !self.packages.contains_key(directory))?;
         }
         Ok(selection)
     }
@@ -183,8 +226,23 @@ fn below<'a>(top: &Path, path: &'a Path) -> &'a Path {
     path.strip_prefix(top).unwrap_or(path)
 }
 
+/// Returns the path from `base` to `directory` with all symbolic links resolved, or `None` if that
+/// is the path that `directory` already spells.
+pub(crate) fn link_target(base: &Path, directory: &Path) -> Option<PathBuf> {
+    let base = base.canonicalize().ok()?;
+    let written = normalized(&base.join(directory));
+    let target = written
+        .canonicalize()
+        .ok()
+        .filter(|path| *path != written)?;
+    let shared = base.iter().zip(&target).take_while(|(a, b)| a == b).count();
+    let mut path = PathBuf::from_iter(base.iter().skip(shared).map(|_| ".."));
+    path.extend(target.iter().skip(shared));
+    Some(path)
+}
+
 /// Removes `.`, and every `..` that follows a name.
-fn normalized(path: &Path) -> PathBuf {
+pub(crate) fn normalized(path: &Path) -> PathBuf {
     let mut result = PathBuf::new();
     for component in path.components() {
         match component {

@@ -67,6 +67,17 @@ impl ModuleLoader for Loader<'_> {
         namespace::secret(self.sandbox, variable)
     }
 
+    fn resolve_local(
+        &mut self,
+        request: &ModuleRequest<'_>,
+        _directory: &str,
+        _package: Option<&str>,
+    ) -> Option<String> {
+        let key = request.path.manifest_key();
+        let linked = self.modules.iter().find(|module| module.key == key);
+        linked.map(|module| module.directory.clone())
+    }
+
     fn install(&mut self, request: &ModuleRequest<'_>) -> Result<ModuleLocation, Diagnostic> {
         let key = request.path.manifest_key();
         let module = self.modules.iter().find(|module| module.key == key);

@@ -90,7 +90,14 @@ pub(super) fn prepare(
         let mut private = session.variable_files();
         private.extend(options.state_file.clone());
         let (cwd, limits) = (Path::new(&session.cwd), &session.invocation.limits);
-        files = layout.read(&loaded, cwd, &private, limits, &mut configuration)?;
+        files = layout.read(
+            &loaded,
+            cwd,
+            &private,
+            limits,
+            &mut configuration,
+            diagnostics,
+        )?;
     } else {
         configuration.local_directory = top.display().to_string();
         configuration.cwd.clone_from(&session.cwd);

@@ -1,4 +1,6 @@
-//! The rules of a `.terraformignore` file, which has the syntax of `.gitignore`.
+//! The rules of a `.terraformignore` or `.gitignore` file.
+
+use std::path::Path;
 
 /// The rules of one file, in order. The last rule that matches a path decides.
 #[derive(Debug, Default)]
@@ -32,11 +34,28 @@ impl Rules {
         self.0.iter().rev().find(applies).map(|it| !it.is_negated)
     }
 
+    /// Like [`Self::ignores`], but a rule that matches only a parent directory does not count.
+    pub(super) fn ignores_entry(&self, path: &[String], is_directory: bool) -> Option<bool> {
+        let applies = |rule: &&Rule| {
+            (is_directory || !rule.only_directories) && matches_path(&rule.segments, path)
+        };
+        let last = self.0.iter().rev().find(applies);
+        last.map(|rule| !rule.is_negated)
+    }
+
     /// Returns whether any rule starts with `!`. Such a rule can re-include a file inside an
     /// ignored directory.
     pub(super) fn has_negations(&self) -> bool {
         self.0.iter().any(|rule| rule.is_negated)
     }
+}
+
+/// Splits the path from `directory` to its descendant `name` into the form that rules match.
+pub(super) fn names_below(directory: &Path, name: &Path) -> Vec<String> {
+    let parts = name.iter().skip(directory.iter().count());
+    parts
+        .map(|part| part.to_string_lossy().into_owned())
+        .collect()
 }
 
 impl Rule {

@@ -2,21 +2,38 @@
 //! configuration looks for.
 
 use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anneal_hcl_functions::{FileError, FileKind, Host, NoHost};
 use anneal_hcl_host::files::{LocalHost, Phase};
-use anneal_hcl_syntax::Diagnostic;
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, Span};
 use anneal_proto::v1::inventory_entry::Kind;
 
+use super::ignore::{Rules, names_below};
 use super::normalized;
+use super::sites::is_command_line;
 use super::walk::Selection;
 
 /// Stands for the top of the member's working directory. An absolute path that `abspath` did not
 /// produce refers to the member's host, and so must not match a file of this machine.
 const REPORTED_TOP: &str = "/anneal-working-directory";
 const REPORTED_HOME: &str = "/anneal-home-directory";
+
+const NOT_UPLOADED: &str = "An upload omits the paths outside the Git repository, the paths in \
+    .terraformignore, .git, and state, plan and variable files. Move the path, or remove its rule.";
+
+/// An argument whose value holds paths that a provider or a program opens.
+pub(super) struct Argument<'a> {
+    pub(super) name: &'a str,
+    pub(super) span: &'a Span,
+    /// The paths inside a directory that the provider leaves out anyway.
+    pub(super) excludes: Rules,
+    /// Whether a missing file would silently be missing from an archive.
+    pub(super) is_archive: bool,
+}
 
 pub(super) struct RecordingHost {
     selection: RefCell<Selection>,
@@ -25,6 +42,8 @@ pub(super) struct RecordingHost {
     root: PathBuf,
     /// The first reason why the upload is impossible, such as its size.
     failure: OnceCell<Diagnostic>,
+    /// At most one warning for each directory.
+    warnings: RefCell<BTreeMap<PathBuf, Diagnostic>>,
 }
 
 impl RecordingHost {
@@ -34,41 +53,134 @@ impl RecordingHost {
             top: top.to_owned(),
             root: root.to_owned(),
             failure: OnceCell::new(),
+            warnings: RefCell::default(),
         }
     }
 
-    pub(super) fn finish(self) -> Result<Selection, Diagnostic> {
-        match self.failure.into_inner() {
-            Some(failure) => Err(failure),
-            None => Ok(self.selection.into_inner()),
+    /// Returns the selection, and the warnings about directories that the member sees only in part.
+    pub(super) fn finish(self) -> Result<(Selection, Diagnostics), Diagnostic> {
+        if let Some(failure) = self.failure.into_inner() {
+            return Err(failure);
         }
+        let warnings = self.warnings.into_inner().into_values();
+        Ok((self.selection.into_inner(), warnings.collect()))
     }
 
-    /// Adds the file or the directory tree at `path`, which is the value of the argument `argument`.
-    /// For a command line, adds the paths that its words name.
-    pub(super) fn add_argument(&self, argument: &str, value: &str) {
-        if !argument.contains("command") {
-            return self.add_tree(value, argument != "working_dir");
+    /// Adds the file or the directory tree that `value` names. For a command line, adds the paths
+    /// that its words name.
+    pub(super) fn add_argument(&self, argument: &Argument<'_>, value: &str) {
+        let is_program = argument.name == "program";
+        if (is_program || !is_command_line(argument.name)) && !value.is_empty() {
+            self.add_tree(argument, value, argument.name != "working_dir");
         }
-        let words = value.split(|c: char| c.is_whitespace() || "\"'=;&|<()".contains(c));
+        if !is_command_line(argument.name) {
+            return;
+        }
+        let words = value.split(|c: char| c.is_whitespace() || "\"'=;&|<()`".contains(c));
         for word in words.filter(|word| word.contains("../") || word.starts_with(REPORTED_TOP)) {
             // A pattern needs the directory in which the shell expands the pattern.
             let end = word
                 .find(['*', '?', '['])
                 .and_then(|end| word[..end].rfind('/'));
-            self.add_tree(&word[..end.unwrap_or(word.len())], false);
+            let path = &word[..end.unwrap_or(word.len())];
+            self.add_tree(argument, path, false);
+            if is_program {
+                self.require(argument, &self.name(path));
+            }
         }
     }
 
     /// A command that runs at the top of the repository rarely reads the whole repository, so an
     /// ancestor of the root module is added only if `may_be_ancestor` is set.
-    fn add_tree(&self, path: &str, may_be_ancestor: bool) {
-        let _ = self.select(path, |selection, name| {
-            if !may_be_ancestor && self.root.starts_with(name) {
-                return Ok(());
-            }
-            selection.add_path(name)
-        });
+    fn add_tree(&self, argument: &Argument<'_>, path: &str, may_be_ancestor: bool) {
+        let name = self.name(path);
+        if name.is_absolute() || (!may_be_ancestor && self.root.starts_with(&name)) {
+            return;
+        }
+        let _ = self.select(path, Selection::add_path);
+        self.check_contents(argument, &name);
+        if argument.is_archive {
+            self.check_modes(argument, &name);
+        }
+    }
+
+    /// Fails if `name` exists here, but not in the upload. A program may take a missing path for
+    /// an empty one, and its result decides what the plan deletes.
+    fn require(&self, argument: &Argument<'_>, name: &Path) {
+        let is_ancestor = self.root.starts_with(name) || name.ends_with("..");
+        let is_present = name.is_absolute() || self.selection.borrow().is_uploaded(name);
+        let path = normalized(&self.top.join(name));
+        if !is_ancestor && !is_present && path.exists() {
+            let summary = format!(
+                "`program` reads {}, which cannot be uploaded",
+                path.display()
+            );
+            let error = Diagnostic::error(summary).with_detail(NOT_UPLOADED);
+            let _ = self.failure.set(error.at(argument.span));
+        }
+    }
+
+    /// Reports a directory of which the member would see only a part. A provider notices by itself
+    /// if the whole directory is missing.
+    fn check_contents(&self, argument: &Argument<'_>, directory: &Path) {
+        let selection = self.selection.borrow();
+        let is_wanted = |(name, kind): &(&Path, Kind)| {
+            let parts = names_below(directory, name);
+            (argument.excludes).ignores(&parts, *kind != Kind::ExcludedFile) != Some(true)
+        };
+        let is_ancestor = self.root.starts_with(directory) || directory.ends_with("..");
+        let missing = if is_ancestor && !selection.is_uploaded(directory) {
+            directory
+        } else if let Some((name, _)) = selection.withheld(directory).find(is_wanted) {
+            name
+        } else {
+            return;
+        };
+        let summary = format!(
+            "`{}` lacks files on the cluster, because {} cannot be uploaded",
+            argument.name,
+            normalized(&self.top.join(missing)).display()
+        );
+        if argument.is_archive {
+            let detail = format!("{NOT_UPLOADED} To leave the path out, list it in `excludes`.");
+            let error = Diagnostic::error(summary).with_detail(detail);
+            let _ = self.failure.set(error.at(argument.span));
+        } else {
+            let warning = Diagnostic::warning(summary).with_detail(NOT_UPLOADED);
+            self.warn(directory, warning.at(argument.span));
+        }
+    }
+
+    /// Warns about a file that an archive would make readable to more users. Like Git, an upload
+    /// keeps only the permission to execute.
+    fn check_modes(&self, argument: &Argument<'_>, directory: &Path) {
+        let selection = self.selection.borrow();
+        let below = selection.files.range(directory.to_owned()..);
+        let below = below.take_while(|(name, _)| name.starts_with(directory));
+        let mut paths = below.map(|(name, _)| self.top.join(name));
+        let is_private = |path: &PathBuf| {
+            fs::metadata(path).is_ok_and(|file| file.permissions().mode() & 0o044 != 0o044)
+        };
+        if let Some(path) = paths.find(is_private) {
+            let summary = format!("{} is readable to all users on the cluster", path.display());
+            let detail = "Uploaded files have the mode 644 or 755. To choose the mode in the \
+                archive, set `output_file_mode`.";
+            let warning = Diagnostic::warning(summary).with_detail(detail);
+            self.warn(directory, warning.at(argument.span));
+        }
+    }
+
+    fn warn(&self, directory: &Path, warning: Diagnostic) {
+        let mut warnings = self.warnings.borrow_mut();
+        warnings.entry(directory.to_owned()).or_insert(warning);
+    }
+
+    /// Returns the name that `path` has in the upload.
+    fn name(&self, path: &str) -> PathBuf {
+        match Path::new(path).strip_prefix(REPORTED_TOP) {
+            Ok(name) => normalized(name),
+            Err(_) => normalized(&self.root.join(path)),
+        }
     }
 
     /// Calls `change` with the name that `path` has in the upload.
@@ -77,10 +189,7 @@ impl RecordingHost {
         path: &str,
         change: impl FnOnce(&mut Selection, &Path) -> Result<T, Diagnostic>,
     ) -> Result<T, FileError> {
-        let name = match Path::new(path).strip_prefix(REPORTED_TOP) {
-            Ok(name) => normalized(name),
-            Err(_) => normalized(&self.root.join(path)),
-        };
+        let name = self.name(path);
         if name.is_absolute() || name.starts_with("..") || self.failure.get().is_some() {
             return Err(unavailable());
         }

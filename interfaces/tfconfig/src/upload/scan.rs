@@ -17,8 +17,9 @@ use anneal_hcl_functions::Host;
 use anneal_hcl_syntax::{Diagnostic, Expr, ExprKind, Traversal};
 use anneal_hcl_value::{Type, Value, convert};
 
-use super::reads::{RecordingHost, reported};
-use super::sites::{Sites, file_calls};
+use super::ignore::Rules;
+use super::reads::{Argument, RecordingHost, reported};
+use super::sites::{Sites, file_calls, is_command_line};
 
 /// Maximum length of a chain of references, which bounds the stack. Longer chains are unknown.
 const MAX_REFERENCE_DEPTH: usize = 200;
@@ -142,18 +143,19 @@ impl<'a> ModuleScope<'_, 'a> {
             }
             // Validation does not open the paths in arguments.
             for (name, expr) in sites.paths.iter().filter(|_| self.scanner.inputs.is_some()) {
-                let value = if name.contains("command") {
+                let value = if is_command_line(name) {
                     self.known_parts(expr, &bindings)
                 } else {
                     self.evaluate(expr, &bindings)
                 };
-                for path in value
-                    .items()
-                    .iter()
-                    .chain([&value])
-                    .filter_map(Value::as_str)
-                {
-                    self.scanner.host.add_argument(name, path);
+                let argument = Argument {
+                    name,
+                    span: expr.span(),
+                    excludes: self.excludes(sites, &bindings),
+                    is_archive: sites.is_archive,
+                };
+                for path in value.children().chain([&value]).filter_map(Value::as_str) {
+                    self.scanner.host.add_argument(&argument, path);
                 }
             }
             for block in &sites.blocks {
@@ -162,8 +164,23 @@ impl<'a> ModuleScope<'_, 'a> {
         }
     }
 
+    /// Evaluates the block's `excludes`, whose patterns start at the top of the directory.
+    fn excludes(&self, sites: &Sites, bindings: &Bindings) -> Rules {
+        let Some(expr) = &sites.excludes else {
+            return Rules::default();
+        };
+        let value = self.evaluate(expr, bindings);
+        let patterns = value.children().filter_map(Value::as_str);
+        // `DIRECTORY/**` leaves nothing of the directory.
+        let rules = patterns.map(|pattern| format!("/{}", pattern.trim_end_matches("/**")));
+        Rules::parse(&Vec::from_iter(rules).join("\n"))
+    }
+
     /// Evaluates a command line, with a space in place of each interpolation that is unknown.
     fn known_parts(&self, expr: &Expr, bindings: &Bindings) -> Value {
+        if let Some(words) = expr.as_list() {
+            return Value::tuple(words.iter().map(|word| self.known_parts(word, bindings)));
+        }
         let ExprKind::Template(parts) = expr.kind() else {
             return self.evaluate(expr, bindings);
         };

@@ -36,6 +36,11 @@ pub(super) struct Sites {
     pub(super) calls: Vec<Expr>,
     /// Arguments that hold paths, with their names.
     pub(super) paths: Vec<(Name, Expr)>,
+    /// The patterns of the files that the provider leaves out of a directory.
+    pub(super) excludes: Option<Expr>,
+    /// Whether the block packs its directory as uploaded. A block with `depends_on` may instead pack
+    /// files that the apply generates.
+    pub(super) is_archive: bool,
     pub(super) blocks: Vec<Self>,
 }
 
@@ -112,6 +117,7 @@ impl Sites {
     fn add_resource(&mut self, resource: &Resource) {
         self.add_body(&resource.body);
         let address = &resource.address;
+        self.is_archive = &*address.type_name == "archive_file" && resource.depends_on.is_empty();
         if address.mode == ResourceMode::Managed && address.implied_provider() == "local" {
             // `local_file` writes its `filename`.
             self.paths.retain(|(name, _)| &**name != "filename");
@@ -144,7 +150,10 @@ impl Sites {
                     .split('_')
                     .any(|word| words.contains(&word))
             };
-            if has(&INPUT_WORDS) && !has(&OUTPUT_WORDS) {
+            let name = attribute.name.as_str();
+            if name == "excludes" {
+                self.excludes = Some(attribute.expr);
+            } else if is_command_line(name) || (has(&INPUT_WORDS) && !has(&OUTPUT_WORDS)) {
                 self.paths.push((attribute.name.name, attribute.expr));
             }
         }
@@ -172,6 +181,11 @@ impl Sites {
             }
         });
     }
+}
+
+/// Returns whether the argument `name` is input to a program, so that each word may be a path.
+pub(super) fn is_command_line(name: &str) -> bool {
+    name.split('_').any(|word| word == "command") || matches!(name, "program" | "query")
 }
 
 /// Returns the calls in `expr` that may read files. The template of `templatestring` may call such

@@ -8,12 +8,18 @@ struct Upload {
     configuration: v1::Configuration,
     /// The names of the files, except for the modules' sources.
     names: Vec<String>,
+    /// The summaries of the warnings.
+    warnings: String,
 }
 
 impl Upload {
     /// Uploads `repo/envs/app`, whose `main.tf` is `main` and whose module `./child` is `child`.
     /// `files` are relative to `repo`, and contain their own names.
     fn of(main: &str, child: &str, files: &str) -> Self {
+        Self::try_of(main, child, files).unwrap()
+    }
+
+    fn try_of(main: &str, child: &str, files: &str) -> Result<Self, Diagnostic> {
         let directory = tempfile::tempdir().unwrap();
         let repository = directory.path().canonicalize().unwrap().join("repo");
         let write = |name: &str, text: &str| {
@@ -24,7 +30,8 @@ impl Upload {
         files.split_whitespace().for_each(|name| write(name, name));
         write("envs/app/main.tf", main);
         write(".git/HEAD", "");
-        write(".terraformignore", "*.log");
+        write(".terraformignore", "*.log\n!kept.key");
+        write(".gitignore", ".env\n*.key\ncache/");
         std::os::unix::fs::symlink("..", repository.join("out")).unwrap();
         let mut loader = MemoryLoader::new([("main.tf", main), ("child/main.tf", child)]);
         let mut errors = Vec::new();
@@ -38,12 +45,14 @@ impl Upload {
             &[],
             &Limits::default(),
             &mut configuration,
+            &mut errors,
         );
-        let names = files.unwrap().into_iter().map(|(name, _)| name);
-        Self {
+        let names = files?.into_iter().map(|(name, _)| name);
+        Ok(Self {
             names: names.filter(|name| !name.ends_with(".tf")).collect(),
+            warnings: errors.iter().map(|warning| &*warning.summary).collect(),
             configuration,
-        }
+        })
     }
 
     fn kind(&self, path: &str) -> Option<Kind> {
@@ -120,12 +129,13 @@ fn paths_that_providers_read_are_uploaded() {
     let main = r#"
         data "archive_file" "a" {
           source_dir  = "${path.module}/../../src"
+          excludes    = ["**/*.log"]
           output_path = "../../a.zip"
         }
         data "external" "a" {
-          program     = ["sh", "../../run.sh"]
+          program     = ["sh", "../../run.sh", "ls ${data.a_b.c.flags} ../../teams | sort"]
           working_dir = "../.."
-          query       = { files = join(",", fileset("../../src", "*.py")) }
+          query       = { files = join(",", fileset("../../src", "*.py")), list = "../../list" }
         }
         resource "local_file" "a" { filename = "../../written" }
         resource "terraform_data" "a" {
@@ -133,7 +143,66 @@ fn paths_that_providers_read_are_uploaded() {
           provisioner "local-exec" { command = "sh '${path.module}/../../deploy.sh' ../.. ${self.id} ../../site/*" }
         }
     "#;
-    let read = "deploy.sh run.sh site/a src/a.py src/b/c.txt";
+    let read = "deploy.sh list run.sh site/a src/a.py src/b/c.txt teams/a";
     let upload = Upload::of(main, "", &format!("{read} src/a.log a.zip written unread"));
     assert_eq!(upload.names.join(" "), read);
+}
+
+#[test]
+fn path_that_the_member_would_see_only_in_part_is_reported() {
+    let files = "src/a.py src/b/a.log ../teams/a";
+    for (main, missing) in [
+        (
+            r#"data "archive_file" "a" { source_dir = "../../src" }"#,
+            "src/b/a.log",
+        ),
+        (
+            r#"data "archive_file" "a" { source_dir = "../../.." }"#,
+            "lacks files",
+        ),
+        (
+            r#"data "external" "a" { program = ["ls ../../../teams"] }"#,
+            "/teams",
+        ),
+        (
+            r#"data "external" "a" { program = ["cat", "../../.git/HEAD"] }"#,
+            "HEAD",
+        ),
+    ] {
+        let error = Upload::try_of(main, "", files).err().expect(main);
+        assert!(error.summary.contains(missing), "{error}");
+    }
+    let upload = Upload::of(r#"resource "a_b" "a" { context = "../../src" }"#, "", files);
+    assert!(upload.warnings.contains("src/b/a.log cannot be uploaded"));
+}
+
+#[test]
+fn files_that_git_ignores_are_uploaded_only_if_they_may_be_read() {
+    let main = r#"
+        variable "env" { default = "cache" }
+        resource "a_b" "a" {
+          identity = "${path.module}/named.key"
+          text     = file("${var.env}/read")
+        }
+    "#;
+    let files = [
+        ".env",
+        "kept.key",
+        "named.key",
+        "cache/read",
+        "cache/unread",
+    ];
+    let files = files.map(|name| format!("envs/app/{name}")).join(" ");
+    let upload = Upload::of(main, "", &files);
+    assert_eq!(
+        upload.names,
+        ["app/cache/read", "app/kept.key", "app/named.key"]
+    );
+    assert_eq!(upload.kind("envs/app/.env"), Some(Kind::UnreadFile));
+    assert_eq!(upload.warnings, "");
+
+    let main = format!(r#"{main} data "external" "a" {{ program = ["true"] }}"#);
+    let upload = Upload::of(&main, "", &files);
+    assert_eq!(upload.names.len(), 5);
+    assert!(upload.warnings.ends_with(": envs/app/.env, envs/app/cache"));
 }

@@ -3,7 +3,7 @@
 //! Also takes an inventory of the paths that are left out, so that a member does not mistake them
 //! for paths that do not exist.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Read as _};
@@ -13,7 +13,8 @@ use std::path::{Path, PathBuf};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_proto::v1::inventory_entry::Kind;
 
-use super::ignore::Rules;
+use super::git_ignore::GitIgnore;
+use super::ignore::{Rules, names_below};
 
 /// The first bytes of a plan file of any format.
 pub const SAVED_PLAN_MAGIC: &str = "anneal-plan ";
@@ -28,7 +29,7 @@ const MAX_INVENTORY_BYTES: usize = 2 << 20;
 /// The size of an encoded inventory entry, apart from its path.
 const ENTRY_BYTES: usize = 8;
 
-const IGNORE_FILE: &str = ".terraformignore";
+pub(super) const IGNORE_FILE: &str = ".terraformignore";
 const IGNORE_HINT: &str = "To exclude files from the upload, list them in .terraformignore.";
 
 /// The signature that identifies a Terraform plan file, and its byte offset. A plan file is a zip
@@ -47,6 +48,10 @@ pub(super) struct Selection {
     /// The canonical paths of the command's input files: variable files and any Terraform state
     /// file.
     inputs: Vec<PathBuf>,
+    git_rules: GitIgnore,
+    /// The paths in local modules that were passed over because Git ignores them. Such a path can
+    /// still be added.
+    pub(super) git_ignored: BTreeSet<PathBuf>,
     file_bytes: u64,
     inventory_bytes: usize,
     /// The selected files, and whether each is executable.
@@ -74,6 +79,8 @@ impl Selection {
             repository: repository.and_then(|path| Some(path.strip_prefix(top).ok()?.to_owned())),
             boundaries,
             inputs,
+            git_rules: GitIgnore::default(),
+            git_ignored: BTreeSet::new(),
             file_bytes: 0,
             inventory_bytes: 0,
             files: BTreeMap::new(),
@@ -90,9 +97,51 @@ impl Selection {
         }
     }
 
-    /// Adds the files below `directory` that are not ignored.
-    pub(super) fn add_tree(&mut self, directory: &Path) -> Result<(), Diagnostic> {
-        self.walk(directory, &mut Vec::new())
+    /// Adds the files below `directory` that are not excluded. In a local module, also passes over
+    /// what Git ignores, unless Git ignores the module itself.
+    pub(super) fn add_tree(&mut self, directory: &Path, is_local: bool) -> Result<(), Diagnostic> {
+        let mut ancestors = directory.ancestors();
+        let obeys_git = is_local && !ancestors.any(|name| self.is_git_ignored(name, true));
+        self.walk(directory, &mut Vec::new(), obeys_git)
+    }
+
+    fn is_git_ignored(&mut self, name: &Path, is_directory: bool) -> bool {
+        self.repository.as_deref().is_some_and(|repository| {
+            (self.git_rules).ignores((&self.top, repository), name, is_directory)
+        })
+    }
+
+    /// Adds `name` if it was passed over because Git ignores it.
+    pub(super) fn add_ignored(
+        &mut self,
+        name: &Path,
+        may_be_directory: bool,
+    ) -> Result<(), Diagnostic> {
+        let mut ancestors = name.ancestors();
+        if ancestors.any(|ancestor| self.git_ignored.contains(ancestor))
+            && (may_be_directory || self.top.join(name).is_file())
+        {
+            self.add_path(name)?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether `name` is a selected file, or a directory that was walked.
+    pub(super) fn is_uploaded(&self, name: &Path) -> bool {
+        self.files.contains_key(name) || self.inventory.get(name) == Some(&Kind::Directory)
+    }
+
+    /// Returns the paths inside `directory` that exist, but may not be uploaded. Anneal's own data
+    /// does not count.
+    pub(super) fn withheld(&self, directory: &Path) -> impl Iterator<Item = (&Path, Kind)> {
+        let below = self.inventory.range(directory.to_owned()..);
+        let below = below.take_while(move |(name, _)| name.starts_with(directory));
+        below.filter_map(move |(name, kind)| {
+            let is_excluded = matches!(kind, Kind::ExcludedFile | Kind::ExcludedDirectory)
+                || (*kind == Kind::ToolData && name.ends_with(".git"));
+            let is_withheld = is_excluded && name != directory && !self.files.contains_key(name);
+            is_withheld.then_some((name.as_path(), *kind))
+        })
     }
 
     /// Adds the file or the tree at `name`, if the path is in the repository and is not excluded.
@@ -103,7 +152,7 @@ impl Selection {
         let mut levels = Vec::new();
         match self.descend(name, &mut levels)? {
             Some((found, Kind::UnreadFile)) if found == name => self.add(name),
-            Some((_, Kind::UnreadDirectory)) => self.walk(name, &mut levels),
+            Some((_, Kind::UnreadDirectory)) => self.walk(name, &mut levels, false),
             _ => Ok(()),
         }
     }
@@ -150,7 +199,7 @@ impl Selection {
     }
 
     /// Returns whether the inventory has a path at or below `directory` that could still be added.
-    fn has_unread(&self, directory: &Path) -> bool {
+    pub(super) fn has_unread(&self, directory: &Path) -> bool {
         let below = self.inventory.range(directory.to_owned()..);
         let mut below = below.take_while(|(name, _)| name.starts_with(directory));
         below.any(|(name, kind)| {
@@ -191,7 +240,12 @@ impl Selection {
 
     /// Adds the files below `directory` to the upload, recursively. `levels` is the stack of parent
     /// directories whose rules apply.
-    fn walk(&mut self, directory: &Path, levels: &mut Vec<Level>) -> Result<(), Diagnostic> {
+    fn walk(
+        &mut self,
+        directory: &Path,
+        levels: &mut Vec<Level>,
+        obeys_git: bool,
+    ) -> Result<(), Diagnostic> {
         let path = self.top.join(directory);
         let failed = |error| unreadable(&path, &error);
         levels.push(self.level(directory)?);
@@ -199,7 +253,14 @@ impl Selection {
             let name = directory.join(entry.map_err(failed)?.file_name());
             if !self.files.contains_key(&name) {
                 match self.classify(&name, levels)? {
-                    Kind::UnreadDirectory => self.walk(&name, levels)?,
+                    kind @ (Kind::UnreadDirectory | Kind::UnreadFile)
+                        if obeys_git
+                            && self.is_git_ignored(&name, kind == Kind::UnreadDirectory) =>
+                    {
+                        self.record(&name, kind)?;
+                        self.git_ignored.insert(name);
+                    }
+                    Kind::UnreadDirectory => self.walk(&name, levels, obeys_git)?,
                     Kind::UnreadFile => self.add(&name)?,
                     Kind::Absent => {}
                     kind => self.record(&name, kind)?,
@@ -250,10 +311,7 @@ impl Selection {
             return Ok(Kind::ToolData);
         }
         let is_ignored = levels.iter().rev().find_map(|level| {
-            let parts = name.iter().skip(level.name.iter().count());
-            let parts: Vec<_> = parts
-                .map(|part| part.to_string_lossy().into_owned())
-                .collect();
+            let parts = names_below(&level.name, name);
             level.rules.ignores(&parts, is_directory)
         });
         let is_link = path.is_symlink();

@@ -19,9 +19,17 @@ pub trait ModuleLoader {
     /// Returns the location of the module's files.
     fn install(&mut self, request: &ModuleRequest<'_>) -> Result<ModuleLocation, Diagnostic>;
 
-    /// Called for each `module` block with a local `source`, such as `./m`. `directory` is the
-    /// resolved path of the source.
-    fn record_local(&mut self, _request: &ModuleRequest<'_>, _directory: &str) {}
+    /// Called for each `module` block with a local `source`, such as `./m`, which leads to
+    /// `directory` inside `package`. If that path passes through a symbolic link, returns the
+    /// directory behind the link. As in OpenTofu, that directory becomes `path.module`.
+    fn resolve_local(
+        &mut self,
+        _request: &ModuleRequest<'_>,
+        _directory: &str,
+        _package: Option<&str>,
+    ) -> Option<String> {
+        None
+    }
 
     /// Returns whether a module's constraints must allow [`LANGUAGE_VERSION`](crate::LANGUAGE_VERSION).
     fn checks_versions(&self) -> bool {

@@ -251,7 +251,8 @@ impl Builder<'_> {
         };
         let (directory, package) = if is_local(&source) {
             let directory = local_directory(parent, &request, package)?;
-            self.loader.record_local(&request, &directory);
+            let target = self.loader.resolve_local(&request, &directory, package);
+            let directory = target.map_or(directory, |target| normalize(&target));
             (directory, package.map(str::to_owned))
         } else {
             let location = self.loader.install(&request)?;
@@ -321,7 +322,7 @@ fn local_directory(
     Ok(directory)
 }
 
-/// Resolves `.` and `..` without following symbolic links, as OpenTofu does for `path.module`.
+/// Resolves `.` and `..` without following symbolic links.
 fn normalize(path: &str) -> String {
     let mut components = Vec::new();
     for component in path.split('/') {

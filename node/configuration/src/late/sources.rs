@@ -40,6 +40,16 @@ impl ModuleLoader for StoredLoader<'_> {
         namespace::secret(self.sandbox, variable).filter(|_| was_planned)
     }
 
+    fn resolve_local(
+        &mut self,
+        request: &ModuleRequest<'_>,
+        _directory: &str,
+        _package: Option<&str>,
+    ) -> Option<String> {
+        let (directory, _) = self.settings.modules.get(&request.path.manifest_key())?;
+        Some(directory.clone())
+    }
+
     fn install(&mut self, request: &ModuleRequest<'_>) -> Result<ModuleLocation, Diagnostic> {
         let key = request.path.manifest_key();
         let module = self.settings.modules.get(&key).cloned();

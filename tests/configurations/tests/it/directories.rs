@@ -132,3 +132,34 @@ fn root_module_keeps_its_parents_in_the_repository() {
         "outer"
     );
 }
+
+#[test]
+fn modules_behind_a_link_or_in_an_absolute_data_directory_read_their_own_files() {
+    let project = Project::new("").served();
+    let installed = project.path("../installed");
+    let main = format!(
+        r#"
+        module "linked" {{ source = "./link" }}
+        module "installed" {{ source = "{}//m" }}
+        output "texts" {{ value = [module.linked.text, module.installed.text] }}
+        "#,
+        installed.display()
+    );
+    project.write("main.tf", &main);
+    project.write("text", "beside the link");
+    for package in ["linked", "installed"] {
+        let module = r#"output "text" { value = file("${path.module}/../text") }"#;
+        project.write(&format!("../{package}/m/main.tf"), module);
+        project.write(&format!("../{package}/text"), package);
+    }
+    project.write("../.git/HEAD", "");
+    std::os::unix::fs::symlink("../linked/m", project.path("link")).unwrap();
+    let mut variables = project.variables();
+    variables.push((
+        "TF_DATA_DIR".into(),
+        project.path("../data").display().to_string(),
+    ));
+    let anneal = project.anneal().with_variables(variables);
+    anneal.ok(&["apply", "--yes"]);
+    assert_eq!(project.output("texts"), json!(["linked", "installed"]));
+}
