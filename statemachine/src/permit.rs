@@ -16,7 +16,7 @@ pub(crate) use update::GrantUpdate;
 use crate::command::DeletionPolicy;
 use crate::id::{InstanceId, ResourceId};
 use crate::level::Feature;
-use crate::row::{ActionSet, Grant, InstanceRow};
+use crate::row::{ActionSet, Grant, GrantSource, InstanceRow};
 use crate::state::State;
 
 /// Proof that the action `A` may be performed on the subject that `A` names.
@@ -86,12 +86,13 @@ impl Permit<Depose> {
 
 impl Permit<Delete> {
     /// Permits deleting an obsolete instance. An instance that is deposed, or whose deletion has
-    /// begun, used its grant at that time, so only protection or a targeted plan can still stop it.
+    /// begun, used its grant at that time, so only protection, a targeted plan or a rollback can
+    /// still stop it.
     pub(crate) fn to_delete(state: &State, id: InstanceId) -> Option<Self> {
         let row = &state.instance(id).row;
         let is_permitted = if !state.has(Feature::Permits) {
             legacy::may_delete(state, id)
-        } else if state.is_deletion_postponed(id) {
+        } else if state.is_deletion_postponed(id) || is_spared_by_rollback(state, id) {
             false
         } else if !row.is_current() || row.delete_begun {
             (row.is_current() || !row.consent.is_missing) && !is_shielded(state, id)
@@ -235,6 +236,28 @@ pub(crate) fn is_failed_create(row: &InstanceRow) -> bool {
     (row.tainted || row.consent.failed_create) && !row.consent.is_imported
 }
 
+fn rollback_grant(state: &State, id: ResourceId) -> Option<Grant> {
+    live_grant(state, id).filter(|grant| grant.source() == GrantSource::Rollback)
+}
+
+/// Returns whether a rollback without a plan has declared an object again after its deletion began.
+/// The object may be intact or partly deleted, so an operator decides whether the deletion goes on.
+pub(crate) fn is_spared_by_rollback(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    let declared = state.resource(row.resource).definition();
+    let is_spared = |grant: Grant| {
+        if row.is_current() {
+            declared.is_some() && !grant.allows(ActionSet::REPLACE)
+        } else {
+            // The grant covers the successor, so a replaced instance records its own approval.
+            declared == Some(row.definition) && row.consent.approved_at == 0
+        }
+    };
+    row.delete_begun
+        && includes_successor(state, id)
+        && rollback_grant(state, row.resource).is_some_and(is_spared)
+}
+
 /// Returns whether the object of a current instance may be destroyed by one of `actions`.
 fn may_destroy(state: &State, id: InstanceId, actions: ActionSet) -> bool {
     let row = &state.instance(id).row;
@@ -257,8 +280,15 @@ fn may_destroy(state: &State, id: InstanceId, actions: ActionSet) -> bool {
             && !is_protected(state, row.resource)
             && !resource.deposed().any(is_missing)
     };
+    // Anneal cannot recreate an imported object that a rollback removes from the template.
+    let is_undone_import = || {
+        row.consent.is_imported
+            && !(row.traits.is_reference() || row.traits.derived_id)
+            && resource.definition().is_none()
+            && rollback_grant(state, row.resource).is_some()
+    };
     !is_shielded(state, id)
-        && (!is_stateful(state, id)
+        && (!(is_stateful(state, id) || is_undone_import())
             || live_grant(state, row.resource).is_some_and(is_granted)
             || is_own_leftover())
 }

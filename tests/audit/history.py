@@ -144,8 +144,13 @@ class History:
         ]
         if user.is_converged and moves[0] == moves[1]:
             self._submit(user.to_revision(earlier), None)
-        elif history[-2]["settled"] and history[-1]["rollback_to"] is None and not user.is_converged:
-            user.undo()
+        elif history[-1]["rollback_to"] is None and not user.is_converged:
+            # Anneal's own record of the settled revision may be wrong. Only local state cannot converge meanwhile.
+            is_known = not self._profile.members and user.converged_revision == earlier
+            if is_known and user.query("stack", "show", STACK)["status"] != "converged":
+                user.undo(user.revisions[earlier])
+            elif history[-2]["settled"]:
+                user.undo()
 
     def _read(self) -> None:
         commands: list[tuple[str, ...]] = [("stack", verb, STACK) for verb in ("show", "explain", "resources")]

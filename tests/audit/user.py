@@ -40,6 +40,7 @@ class User:
         self.revisions: dict[int, Declaration] = {0: ()}
         self.accepted: Declaration = ()  # The latest submission, even if it was rolled back.
         self.is_converged = False  # Anneal has no work left.
+        self.converged_revision = 0  # The revision of the last success.
         self.has_drift = False  # An object may have changed since Anneal last read the object.
         self._deployment, self._server = deployment, server
         self._unfinished: list[Permit] = []
@@ -150,14 +151,16 @@ class User:
     def report_success(self, declaration: Declaration) -> None:
         self.record(Succeeded(expand(declaration)))
         self.accepted, self.is_converged, self.has_drift = declaration, True, False
+        self.converged_revision = max(self.revisions)
         self._unfinished.clear()
         self._was_interrupted = False
 
-    def undo(self) -> None:
-        """Rolls back a revision that has not converged."""
+    def undo(self, expected: Declaration | None = None) -> None:
+        """Rolls back a revision that has not converged. A success must restore `expected`, if that is given."""
         self.record(RolledBack())
         if self.run("stack", "rollback", STACK, WAIT).code == 0 and not self.has_drift:
-            self.report_success(self.current())
+            current = self.current()
+            self.report_success(current if expected is None else expected)
 
     def approve(self) -> bool:
         """Approves the held actions, and returns whether there were any."""

@@ -74,15 +74,14 @@ impl<'a> Stored<'a> {
         instances.filter_map(|(address, instance)| Some((address.clone()?, *instance)))
     }
 
-    /// Returns a warning for each object whose last delete attempt has an unknown outcome. Anneal
-    /// keeps retrying such a deletion, regardless of the plan.
+    /// Returns a warning for each object whose last delete attempt has an unknown outcome.
     pub(crate) fn unknown_deletions(&self) -> impl Iterator<Item = Diagnostic> {
         let unknown = self.managed().filter(|it| it.1.is_deletion_unknown);
         unknown.map(|(address, _)| {
             Diagnostic::warning(format!(
-                "no plan can cancel the deletion of {address}, because the object may already \
-                 be gone. Anneal retries the deletion unless the stack is paused, and rejects an \
-                 apply that declares the resource until the outcome is known"
+                "the deletion of {address} was interrupted, so the object may already be gone. \
+                 Resuming the stack retries the deletion. To cancel the deletion of a removed \
+                 resource, declare the resource again and apply"
             ))
         })
     }

@@ -376,8 +376,8 @@ pub struct InstanceRow {
     pub observed: ObservedState,
     /// Set once the object has been confirmed to exist.
     pub seen_present: bool,
-    /// Set once deletion has started, which is normally irreversible. Only a plan that finds the
-    /// object still present can put the instance back into use (see `PlannedActions::restore`).
+    /// Set once deletion has started, which is normally irreversible. Only a plan (see
+    /// `PlannedActions::restore`) or an operator can put the instance back into use.
     pub delete_begun: bool,
     /// Set if the object must be deleted rather than used. Either its create failed partway, or the
     /// object is a stray (orphan) that an engine reported after its assignment had ended.

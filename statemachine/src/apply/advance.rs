@@ -5,11 +5,13 @@ use crate::command::{ConsentScope, Import, item_cost};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{RequestId, Revision, StackId, Text};
+use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::Outcome;
 use crate::permit::GrantUpdate;
 use crate::row::{PendingStep, StackActionResult};
 use crate::rules::legacy;
+use crate::state::{Stack, State};
 
 impl ApplyContext<'_> {
     pub(crate) fn advance(&mut self) -> Outcome {
@@ -188,7 +190,10 @@ impl ApplyContext<'_> {
                 continue;
             };
             let settled = self.state.is_revision_settled(stack);
-            if settled && stack.row.settled_revision != stack.row.revision {
+            if settled
+                && stack.row.settled_revision != stack.row.revision
+                && !is_still_deleting(self.state, stack)
+            {
                 let row = self.edit_stack(id);
                 row.settled_revision = row.revision;
             }
@@ -250,4 +255,19 @@ impl ApplyContext<'_> {
         }
         assert!(stack.is_idle(), "an empty stack has no work");
     }
+}
+
+/// Returns whether a template's change has deletions left, which a rollback must be able to cancel.
+///
+/// Deletions that only wait for an approval do not count. They may wait for weeks, during which a
+/// failed drift repair would otherwise roll the change back.
+fn is_still_deleting(state: &State, stack: &Stack) -> bool {
+    let awaits_approval = || {
+        let is_unwanted = |id| state.instance(id).unwanted;
+        stack.running == 0 && stack.is_idle() && stack.held.iter().copied().any(is_unwanted)
+    };
+    state.has(Feature::Permits)
+        && !stack.row.is_configuration()
+        && stack.unwanted > 0
+        && !awaits_approval()
 }

@@ -327,8 +327,8 @@ fn resubmission_starts_work(state: &State, id: StackId) -> bool {
         && (stack.hooked.iter().any(reacts) || stack.drifted.iter().any(is_marked))
 }
 
-/// Limits a rollback without a plan to undoing the stack's unfinished change. Restoring a
-/// snapshot is exempt, because a user chose that snapshot's contents.
+/// Limits a rollback without a plan to undoing the stack's unfinished change. The Heat API's
+/// restore of a snapshot is exempt, because Heat deletes whatever the snapshot lacks.
 pub(crate) fn limit_rollback(state: &State, difference: &mut Difference, cause: RevisionCause) {
     if state.has(Feature::Permits)
         && cause != RevisionCause::Declared

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::apply::planned::has_successor;
 use crate::command::{Consent, ConsentScope, DriftPolicy, ReplacementPolicy, StackAction};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
@@ -14,7 +15,7 @@ use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
-use crate::permit::{GrantUpdate, Permit, is_protected};
+use crate::permit::{GrantUpdate, Permit, is_protected, is_spared_by_rollback};
 use crate::row::{ActionSet, ObservedState, ReportedDrift};
 use crate::rules::drift::drift_policy;
 use crate::rules::legacy;
@@ -119,6 +120,10 @@ impl ApplyContext<'_> {
     }
 
     fn unmark(&mut self, id: InstanceId, reason: &str) {
+        if is_spared_by_rollback(self.state, id) && self.cancel_deletion(id) {
+            let reason = given(reason);
+            return self.emit_instance(id, EventKind::Drifted, Message::MarkedHealthy { reason });
+        }
         if is_clearable_taint(self.state, id) {
             self.untaint(id);
             let reason = given(reason);
@@ -254,11 +259,19 @@ fn check_mark(
         let name = state.resource(*id).row.name.clone();
         return Err(Rejection::ResourceProtected { name });
     }
+    let can_be_kept = |id: &InstanceId| {
+        !unhealthy
+            && is_spared_by_rollback(state, *id)
+            && state.instance(*id).row.is_restorable_by_plan()
+            && !has_successor(state, *id)
+    };
     let instances: Vec<InstanceId> = resources
         .into_iter()
-        .filter_map(|id| state.resource(id).current)
+        .filter_map(|id| (state.instances_of(id).find(can_be_kept)).or(state.resource(id).current))
         .filter(|id| state.instance(*id).row.is_present())
-        .filter(|id| state.wanted(*id) || (!unhealthy && is_clearable_taint(state, *id)))
+        .filter(|id| {
+            state.wanted(*id) || can_be_kept(id) || (!unhealthy && is_clearable_taint(state, *id))
+        })
         .collect();
     if instances.is_empty() {
         Err(Rejection::ActionInFlight { name })

@@ -70,9 +70,12 @@ impl ApplyContext<'_> {
         }
         if let Some((instance, directive)) = item.directive
             && self.state.belongs_to(instance, stack)
-            && self.state.instance(instance).row.is_present()
         {
-            self.apply_directive(instance, directive);
+            if self.state.instance(instance).row.is_present() {
+                self.apply_directive(instance, directive);
+            } else if restores_interrupted(self.state, instance, directive) {
+                self.cancel_interrupted_deletion(instance);
+            }
         }
     }
 
@@ -199,10 +202,16 @@ pub(crate) fn check_plan_items<'p>(
         check_refresh(state, item)?;
         directives.extend(item.directive);
     }
-    let directives = directives.into_iter();
+    let directives =
+        (directives.into_iter()).filter(|(id, kind)| !restores_interrupted(state, *id, *kind));
     let urgent =
         directives.filter(|(_, kind)| matches!(kind, Forget | Taint | Restore | Mark | Unmark));
     check_idle(state, urgent.map(|(id, _)| id))
+}
+
+fn restores_interrupted(state: &State, id: InstanceId, directive: Directive) -> bool {
+    directive == Directive::Restore
+        && (state.instances.get(&id)).is_some_and(|known| known.row.has_interrupted_deletion())
 }
 
 fn has_queued_definitions(state: &State, stack: StackId) -> bool {

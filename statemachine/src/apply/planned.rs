@@ -34,6 +34,17 @@ impl ApplyContext<'_> {
         true
     }
 
+    /// Cancels a deletion whose outcome is unknown. The instance stays unknown, so a probe then
+    /// finds the object either intact or missing.
+    pub(crate) fn cancel_interrupted_deletion(&mut self, id: InstanceId) {
+        self.clear_retry_state(RetrySubject::Instance(id));
+        self.edit(id, |row| {
+            row.delete_begun = false;
+            // A late report of the lost call must not count as a failure of the declared resource.
+            row.assignment = None;
+        });
+    }
+
     /// Moves the resources of the stack to `host`. Before feature level 3, a resource without a host
     /// placement gets none.
     ///
@@ -111,7 +122,7 @@ pub(crate) fn check_idle(
     }
 }
 
-fn has_successor(state: &State, id: InstanceId) -> bool {
+pub(super) fn has_successor(state: &State, id: InstanceId) -> bool {
     let current = state.resource(state.instance(id).row.resource).current;
     current.is_some_and(|current| current != id && state.instance(current).row.may_exist())
 }

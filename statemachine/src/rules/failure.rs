@@ -105,12 +105,17 @@ impl ApplyContext<'_> {
             )));
         }
         self.set_retry_state(subject, row);
-        if failed
-            && !failed_before
-            && let RetrySubject::Resource(id) = subject
-        {
-            self.record_replacement_failure(id, &stored);
-            self.on_resource_failed(id);
+        if failed && !failed_before {
+            match subject {
+                RetrySubject::Resource(id) => {
+                    self.record_replacement_failure(id, &stored);
+                    self.on_resource_failed(id);
+                }
+                RetrySubject::Instance(id) if is_undoable_removal(self.state, id) => {
+                    self.on_resource_failed(self.state.instance(id).row.resource);
+                }
+                RetrySubject::Instance(_) => {}
+            }
         }
         failed
     }
@@ -314,6 +319,25 @@ impl ApplyContext<'_> {
         let resource = self.state.resource(id).row.name.clone();
         self.stop_stack(stack, stop, Message::StoppedByFailure { resource });
     }
+}
+
+/// Returns whether an automatic rollback would declare the instance's resource again. Any other
+/// failed deletion would survive the rollback, and so fail every later change.
+///
+/// A worker's undo function may have run in part, so its step cannot simply be kept.
+fn is_undoable_removal(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    let resource = state.resource(row.resource);
+    let stack = state.stack(resource.row.stack);
+    let mut undone = stack.history.range(stack.row.undo_target().next()..);
+    state.has(Feature::Permits)
+        && stack.row.options.on_failure == OnFailure::Rollback
+        && row.is_current()
+        && resource.definition().is_none()
+        && !state.is_worker_call(id)
+        && (undone.find_map(|(_, record)| record.items.get(&resource.row.name)))
+            .and_then(Option::as_deref)
+            .is_some_and(|before| before.definition.is_some())
 }
 
 fn with_policy(settings: &Settings, policy: Option<RetryPolicy>) -> Settings {

@@ -454,6 +454,13 @@ fn approve_held(context: &mut ApplyContext<'_>, id: InstanceId, reason: &HoldRea
     let owner = context.state.instance(id).row.resource;
     context.release_hold(id);
     match reason {
+        _ if !context.state.instance(id).row.is_current() => {
+            let index = context.index;
+            context.edit_metadata(id, |row| {
+                row.consent.extras.edit(|extras| extras.approved_at = index);
+            });
+            context.enqueue(owner);
+        }
         HoldReason::Deletion | HoldReason::Replacement { .. } | HoldReason::Cascade(_) => {
             let is_removed = context.state.resource(owner).definition().is_none();
             let replace = (ActionSet::REPLACE | ActionSet::CREATE).when(!is_removed);

@@ -6,7 +6,7 @@ use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::level::Feature;
 use crate::outcome::HoldReason;
 use crate::permit::inherit::automatic_trigger;
-use crate::permit::{GrantUpdate, Permit, is_protected, is_shielded};
+use crate::permit::{GrantUpdate, Permit, is_protected, is_shielded, is_spared_by_rollback};
 use crate::row::{Hold, ReportedDrift};
 use crate::rules::cascade::cascade_source;
 use crate::rules::current::is_type_change_due;
@@ -14,6 +14,9 @@ use crate::state::State;
 
 const FAILED_RECREATE: &str =
     "a failed create, whose cleanup would delete the missing object if that object still exists";
+
+const UNFINISHED_DELETION: &str = "an unfinished deletion; if the object is intact, keep it with \
+    `anneal resource mark --healthy`";
 
 /// Returns why an action on the instance needs approval, or `None` if no action is held.
 pub(crate) fn hold_reason(state: &State, id: InstanceId) -> Option<HoldReason> {
@@ -53,6 +56,7 @@ pub(crate) fn hold_reason(state: &State, id: InstanceId) -> Option<HoldReason> {
         return is_held.then(|| match cascade_source(state, id) {
             _ if is_shielded(state, id) => HoldReason::Protected,
             _ if row.tainted => replacement(FAILED_RECREATE.into()),
+            _ if is_spared_by_rollback(state, id) => replacement(UNFINISHED_DELETION.into()),
             Some(source) => HoldReason::Cascade(name(source)),
             None => HoldReason::Deletion,
         });

@@ -202,7 +202,11 @@ fn check_instance_change(
         );
     }
     check_absence_has_evidence(before, command, id, old, Some(new))?;
-    if !(old.delete_begun && !new.delete_begun && history.restored.remove(&id)) {
+    let is_kept_by_operator = matches!(command.kind, CommandKind::MarkHealth { unhealthy, .. } if !unhealthy)
+        && before.is_held(id);
+    if !(old.delete_begun && !new.delete_begun && history.restored.remove(&id))
+        && !is_kept_by_operator
+    {
         check_deletion_irreversible(command, id, old, new)?;
     }
     if let Some(assignment) = &new.assignment

@@ -135,12 +135,24 @@ fn restored(
         None => is_declared(&stored.name),
     };
     let is_restorable = |id: &InstanceId| {
-        replica.read(|state| (state.instance(*id)).is_some_and(|it| it.row.is_restorable_by_plan()))
+        replica.read(|state| {
+            (state.instance(*id)).is_some_and(|it| it.row.is_restorable_by_plan())
+                || is_interrupted_removal(state, *id)
+        })
     };
     let instances = stack.instances.iter();
     let unsettled = instances.filter(|it| !(it.is_settled || it.is_deposed || it.is_tainted));
     let used = unsettled.filter(is_used).map(|it| InstanceId(it.id));
     used.filter(is_restorable).collect()
+}
+
+/// Returns whether the instance's resource was removed, and a plan can cancel its deletion although
+/// the outcome of the last call is unknown.
+pub(super) fn is_interrupted_removal(state: &StateMachine, id: InstanceId) -> bool {
+    let interrupted = (state.instance(id)).filter(|view| view.row.has_interrupted_deletion());
+    let resource = interrupted.and_then(|view| state.resource(view.row.resource));
+    resource.is_some_and(|resource| resource.desired.is_none())
+        && state.feature_level() >= Feature::Permits.since()
 }
 
 /// Returns the instances that must not be updated because a partial plan, such as a targeted plan,

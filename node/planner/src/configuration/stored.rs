@@ -22,7 +22,8 @@ use anneal_submission::{
     stored_parameters, values::read_value,
 };
 
-use super::{OmittedModules, RecordedDrift, StoredInstance, StoredStack, actions::has_permits};
+use super::actions::{has_permits, is_interrupted_removal};
+use super::{OmittedModules, RecordedDrift, StoredInstance, StoredStack};
 
 /// A partly filled `StoredInstance`, taken from the in-memory state. The digests identify the
 /// definition and source that still have to be read from storage.
@@ -149,7 +150,8 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
         let is_deposed = current.is_none_or(|current| current.id != view.id);
         // Deletions are assigned in batches, so the engine may not have started a first attempt.
         let running = row.assignment.as_ref().filter(|it| !it.lost);
-        let may_be_intact = running.is_some_and(|it| it.first_delete);
+        let may_be_intact =
+            running.is_some_and(|it| it.first_delete) || is_interrupted_removal(state, view.id);
         let instance = StoredInstance {
             name: resource.name.to_string(),
             id: view.id.0,

@@ -158,6 +158,16 @@ impl InstanceRow {
             && self.signal_wait.is_none()
     }
 
+    /// Returns whether a call to delete the current object has ended without a result, and is not
+    /// part of a replacement. From feature level 3, a plan can cancel such a deletion.
+    pub fn has_interrupted_deletion(&self) -> bool {
+        self.is_unknown()
+            && self.is_current()
+            && self.delete_begun
+            && !(self.tainted || self.consent.failed_create)
+            && !self.drift.is_some_and(ReportedDrift::is_mark)
+    }
+
     /// Returns the digest of the attribute `name`. If `name` is `None`, returns the digest of the
     /// value that `get_resource` yields.
     #[inline]

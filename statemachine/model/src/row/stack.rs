@@ -16,8 +16,8 @@ pub struct StackRow {
     pub owns_name: bool,
     /// The latest revision.
     pub revision: Revision,
-    /// The most recent revision at which all resources were settled. This is the default target of
-    /// a rollback.
+    /// The most recent revision at which all resources were settled and, from feature level 3, a
+    /// template's deletions had finished or were held. This is the default target of a rollback.
     pub settled_revision: Revision,
     pub options: StackOptions,
     /// Digest of the template without its resources.

@@ -16,7 +16,7 @@ fn instances(list: &str) -> Vec<InstanceId> {
         .collect()
 }
 
-/// Parses `NAME:ACTION+ACTION`. The action `recreateN` is a directive for instance `N`, and
+/// Parses `NAME:ACTION+ACTION`. `recreateN` and `restoreN` are directives for instance `N`, and
 /// `refreshN@INDEX` is a read of instance `N` whose last change was at `INDEX`.
 fn plan_item(text: &str) -> PlanItem {
     let (name, actions) = text.split_once(':').expect("an item should list actions");
@@ -37,6 +37,11 @@ fn plan_item(text: &str) -> PlanItem {
                         values: Vec::new(),
                         private: Some("state".into()),
                     }));
+                    ActionSet::NONE
+                }
+                other if other.starts_with("restore") => {
+                    let id = instances(&other["restore".len()..])[0];
+                    item.directive = Some((id, Directive::Restore));
                     ActionSet::NONE
                 }
                 other => {

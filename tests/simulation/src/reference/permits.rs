@@ -106,7 +106,12 @@ impl ReferenceModel<'_> {
         });
         let mut deposed = self.deposed.get(&id).into_iter().flatten();
         let is_recreating = deposed.any(|old| self.instances[old].consent.is_missing);
-        !holds_data
+        let row = self.instances[&instance];
+        let is_undone_import = row.consent.is_imported
+            && !row.traits.derived_id
+            && !self.is_desired(id)
+            && self.is_rolled_back(id);
+        !(holds_data || is_undone_import)
             || self.allows(id, actions)
             || (is_repairing && self.allows_destructive_repair(id))
             || (is_leftover
@@ -121,9 +126,30 @@ impl ReferenceModel<'_> {
             && (includes_successor || self.may_create(self.instances[&instance].resource))
     }
 
+    fn is_rolled_back(&self, resource: ResourceId) -> bool {
+        (self.grant(resource)).is_some_and(|grant| grant.source() == GrantSource::Rollback)
+    }
+
+    /// Returns whether a rollback wants an object back whose deletion has begun.
+    fn is_spared_by_rollback(&self, instance: InstanceId) -> bool {
+        let row = self.instances[&instance];
+        let Some((declared, _)) = self.target_definition(row.resource) else {
+            return false;
+        };
+        let is_unapproved = match row.role {
+            Role::Current => !self.allows(row.resource, ActionSet::REPLACE),
+            Role::Deposed { .. } => declared == row.definition && row.consent.approved_at == 0,
+        };
+        row.delete_begun
+            && is_unapproved
+            && self.is_rolled_back(row.resource)
+            && self.holds_data(instance)
+            && !self.is_failed_create(instance)
+    }
+
     pub(super) fn has_delete_permit(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
-        if self.is_shielded(instance) {
+        if self.is_shielded(instance) || self.is_spared_by_rollback(instance) {
             return false;
         }
         if row.role != Role::Current {
@@ -145,7 +171,7 @@ impl ReferenceModel<'_> {
         if row.role != Role::Current || self.in_flight(instance) {
             return self.is_idle_and_present(instance)
                 && !row.consent.is_missing
-                && self.is_shielded(instance);
+                && (self.is_shielded(instance) || self.is_spared_by_rollback(instance));
         }
         match row.observed {
             ObservedState::Unknown => false,
