@@ -214,7 +214,8 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
         ..ReplicaConfig::default()
     };
     config.assigns_after = Some(Arc::default());
-    config.stack_gate = Some(StackGate::default().with_scans(purpose == Purpose::Serve));
+    let gate = StackGate::default().with_scans(purpose == Purpose::Serve);
+    config.stack_gate = Some(gate.with_engine(purpose != Purpose::RequestOnly));
     match purpose {
         Purpose::RequestOnly => config.capacity = 0,
         Purpose::ReadObjects | Purpose::ChangeThenExecute | Purpose::Serve => {

@@ -23,6 +23,7 @@ use super::{
     nested_mark,
     reviews::Unplanned,
     stack::deleted_stack_to_proto,
+    stack_gate::Restart,
     stacks::{parse_target, with_author},
     submissions::change_reply,
 };
@@ -63,6 +64,7 @@ pub(super) async fn mark_health(api: &Api, message: v1::MarkHealthRequest) -> Ch
     }
     let reason = validate_label("the reason", &message.reason)?;
     api.submitter.linearize().await.map_err(to_status)?;
+    api.refuse_stopped_deletion((&target.namespace, &target.name), Restart::OpensGate)?;
     let nested = api
         .replica
         .read(|state| nested_mark::check(state, &target, &message.name));
@@ -70,7 +72,9 @@ pub(super) async fn mark_health(api: &Api, message: v1::MarkHealthRequest) -> Ch
     let is_without_object = api.replica.read(|state| {
         let stack = state.stack_named(&target.namespace, &target.name)?;
         let resource = state.resource(state.resource_named(stack, &message.name)?)?;
-        let has_instance = resource.current.is_some() || resource.phase == Some(Phase::InFlight);
+        let has_instance = resource.current.is_some()
+            || resource.phase == Some(Phase::InFlight)
+            || (!message.unhealthy && state.deposed(resource.id).next().is_some());
         Some(!has_instance && !contains_objects && resource.phase != Some(Phase::Unwanted))
     });
     match is_without_object {

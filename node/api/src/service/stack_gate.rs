@@ -5,14 +5,56 @@
 
 use anneal_planner::submitter::SubmitOutcome;
 use anneal_proto::v1;
-use anneal_statemachine::id::StackId;
+use anneal_statemachine::{
+    StateMachine,
+    command::DeletionPolicy,
+    id::{StackId, Text},
+    view::InstanceView,
+};
 use anneal_submission::SubmitError;
 use tonic::{Response, Status};
 
 use super::{Api, submissions::change_reply};
 use crate::status::to_status;
 
+/// What a request does to a stack whose work has been stopped.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Restart {
+    /// The request opens the gate, but a paused stack stays paused.
+    OpensGate,
+    /// The request also ends a pause, as every revision does.
+    EndsPause,
+}
+
 impl Api {
+    /// Rejects a request that is unrelated to a stopped change, if the request would let that change
+    /// go on to delete a stateful object.
+    pub(super) fn refuse_stopped_deletion(
+        &self,
+        (namespace, name): (&str, &str),
+        restart: Restart,
+    ) -> Result<(), Status> {
+        let pending = self.replica.read(|state| {
+            let stack = state.stack(state.stack_named(namespace, name)?)?;
+            let restarts = if stack.row.paused {
+                restart == Restart::EndsPause
+            } else {
+                (self.stack_gate.as_ref()).is_some_and(|gate| gate.holds_back(stack.id))
+            };
+            if !restarts || stack.unwanted == 0 || stack.row.deleting {
+                return None;
+            }
+            first_pending_deletion(state, stack.id)
+        });
+        pending.map_or(Ok(()), |resource| {
+            Err(to_status(SubmitError::Argument(format!(
+                "this request would resume a stopped change of stack {name}, which deletes the \
+                 stateful object of {resource}: to keep the object, apply a version that declares \
+                 it; to delete it, run `anneal stack resume {name} --wait`"
+            ))))
+        })
+    }
+
     /// Lets the actions of `stack` start. Has no effect on a member without a gate.
     pub(super) fn open_gate(&self, stack: StackId) {
         if let Some(gate) = &self.stack_gate {
@@ -30,4 +72,21 @@ impl Api {
         self.open_gate(outcome.stack);
         Ok(change_reply(outcome))
     }
+}
+
+/// Returns the first resource with a stateful object whose deletion needs no further approval.
+fn first_pending_deletion(state: &StateMachine, stack: StackId) -> Option<Text> {
+    let loses_data = |instance: InstanceView<'_>| {
+        let row = instance.row;
+        !(instance.wanted || row.tainted || row.consent.failed_create || row.consent.is_missing)
+            && state.is_stateful(instance.id)
+            && state.hold_reason(instance.id).is_none()
+    };
+    state.resources_after(stack, None).find_map(|id| {
+        let resource = state.resource(id)?;
+        let deletion = resource.policy.map(|policy| policy.deletion);
+        let mut instances = resource.current.into_iter().chain(state.deposed(id));
+        (deletion != Some(DeletionPolicy::Retain) && instances.any(loses_data))
+            .then(|| resource.name.clone())
+    })
 }

@@ -20,6 +20,7 @@ use super::{
     outputs::OutputRenderer,
     reads::{begin_read, retry_if_stack_changed},
     reviews::Unplanned,
+    stack_gate::Restart,
     submissions::change_reply,
 };
 use crate::{
@@ -279,6 +280,9 @@ impl Stacks for Api {
         self.check_unplanned(&target, rollback).await?;
         let to = message.to_revision.map(Revision);
         let outcome = self.submitter.rollback(&target, to).await;
+        if outcome.as_ref().is_ok_and(|outcome| !outcome.changed) {
+            self.refuse_stopped_deletion((&target.namespace, &target.name), Restart::OpensGate)?;
+        }
         self.start_work(outcome)
     }
 
@@ -391,6 +395,7 @@ impl Stacks for Api {
         );
         let target = parse_verb_target(&message)?;
         self.check_unplanned(&target, Unplanned::Suspend).await?;
+        self.refuse_stopped_deletion((&target.namespace, &target.name), Restart::EndsPause)?;
         let outcome = self.submitter.suspend(&target, true).await;
         self.start_work(outcome)
     }

@@ -31,6 +31,7 @@ use super::{
     access::{grant_to_proto, planner_needs_upgrade},
     forward::{CallRoute, LEADER_LOST, RemoteLeader, route_call},
     reads::begin_read,
+    stack_gate::Restart,
 };
 use crate::{access::permit::Permit, status::to_status};
 
@@ -66,7 +67,12 @@ impl Api {
         received: ReceivedSubmission,
         destruction_refusal: Option<String>,
     ) -> Result<SubmitOutcome, Status> {
-        self.require_lasting_credentials(&received.header)?;
+        let header = &received.header;
+        self.require_lasting_credentials(header)?;
+        // A patch names only what it changes, and so does not confirm an earlier removal.
+        if header.verb() == v1::Verb::Patch && header.plan_id.is_none() {
+            self.refuse_stopped_deletion((&header.namespace, &header.name), Restart::EndsPause)?;
+        }
         let mut submitter = if received.is_planned() {
             self.planning_submitter().await?
         } else {

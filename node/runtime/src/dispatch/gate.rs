@@ -14,6 +14,7 @@ use tokio::sync::watch;
 pub struct StackGate {
     stacks: watch::Sender<BTreeSet<StackId>>,
     pub(super) allows_scans: bool,
+    has_engine: bool,
 }
 
 impl Default for StackGate {
@@ -21,6 +22,7 @@ impl Default for StackGate {
         Self {
             stacks: watch::Sender::new(BTreeSet::new()),
             allows_scans: true,
+            has_engine: true,
         }
     }
 }
@@ -33,6 +35,17 @@ impl StackGate {
             allows_scans,
             ..self
         }
+    }
+
+    /// Sets whether the member runs actions. Otherwise the member only records requests.
+    #[must_use]
+    pub fn with_engine(self, has_engine: bool) -> Self {
+        Self { has_engine, ..self }
+    }
+
+    /// Returns whether opening the gate would let the unfinished actions of `stack` run.
+    pub fn holds_back(&self, stack: StackId) -> bool {
+        self.has_engine && !self.is_open(stack)
     }
 
     /// Lets the dispatcher assign the actions of `stack` until the member stops.
