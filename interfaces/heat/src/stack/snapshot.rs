@@ -1,7 +1,7 @@
 //! Handlers for stack snapshots. A snapshot saves a revision that the stack can later be restored
 //! to, and the data of its volumes and servers (`snapshot_data.rs`).
 
-use anneal_client::RequestId;
+use anneal_client::{RequestId, chunks};
 use anneal_proto::v1;
 use axum::http::StatusCode;
 use serde_json::{Value, json};
@@ -149,8 +149,19 @@ pub(crate) async fn restore(call: Call) -> ApiResult {
     let (stack, snapshot) = requested_snapshot(&call).await?;
     match SnapshotData::load(&call, &snapshot).await? {
         SnapshotData::None => {
-            let request = snapshot_request(&stack, &snapshot.id);
-            call.member.stacks().restore_snapshot(request).await?;
+            // Heat deletes the resources that are newer than the snapshot. The `RestoreSnapshot`
+            // RPC would hold those deletions, and Heat's API cannot approve them.
+            let header = v1::SubmitHeader {
+                request_id: RequestId::fresh().as_str().to_owned(),
+                namespace: stack.namespace.clone(),
+                name: stack.name.clone(),
+                verb: v1::Verb::Rollback.into(),
+                to_revision: Some(snapshot.revision),
+                restores: true,
+                ..Default::default()
+            };
+            let submission = chunks(header, Vec::new());
+            call.member.stacks().submit(submission).await?;
         }
         SnapshotData::Stack(data) if data.state.status == "COMPLETE" => {
             snapshot_data::restore(&call, &stack, &snapshot, &data).await?;

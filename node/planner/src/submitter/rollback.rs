@@ -1,9 +1,9 @@
 //! Handles requests to roll back or restore a stack to an earlier revision.
 
-use anneal_statemachine::command::{Difference, StackAction};
+use anneal_statemachine::command::{Consent, Difference, StackAction};
 use anneal_statemachine::id::{RequestId, Revision};
 use anneal_store::replica::Replica;
-use anneal_submission::{Compiler, CurrentStack, SubmitError, rollback_target};
+use anneal_submission::{Compiler, CurrentStack, StackReader as _, SubmitError, rollback_target};
 
 use super::propose::ChangeKind;
 use super::{ChangeContext, MAX_ATTEMPTS, NO_SNAPSHOT, SubmitOutcome, Submitter};
@@ -27,7 +27,8 @@ impl Submitter {
             .await
     }
 
-    /// Restores the revision that `snapshot` refers to. Must be called on the leader.
+    /// Restores the revision that `snapshot` refers to, but holds the deletions and replacements of
+    /// stateful objects, which no plan has shown. Must be called on the leader.
     ///
     /// # Errors
     /// Returns an error if the snapshot does not exist. See also [`SubmitError`].
@@ -116,6 +117,12 @@ impl Submitter {
             let mut difference = compiler.revert_to(replica, &current, to, has_failed)?;
             difference.action = action;
             difference.automatic = is_automatic;
+            if action == Some(StackAction::Restore) {
+                difference.consent = Consent::Withheld;
+            }
+            if to < current.settled_revision {
+                check_protection_stays(replica, &current, &difference, to)?;
+            }
             // A manual rollback must not remove protected data. A rollback to revision 0 needs no
             // check here, because the state machine checks it like a deletion of the stack.
             if !has_failed && to != Revision(0) {
@@ -130,4 +137,24 @@ impl Submitter {
         };
         self.propose(context, change_kind, difference).await
     }
+}
+
+/// Rejects a rollback that removes `protect` from a resource, because only a plan warns about that.
+fn check_protection_stays(
+    replica: &Replica,
+    current: &CurrentStack,
+    difference: &Difference,
+    to: Revision,
+) -> Result<(), SubmitError> {
+    let unprotected = difference.set.iter().find(|set| {
+        (set.definition.as_ref()).is_some_and(|definition| !definition.policy.protect)
+            && (replica.desired(current.id, &set.name)).is_some_and(|now| now.is_protected())
+    });
+    unprotected.map_or(Ok(()), |set| {
+        Err(SubmitError::Argument(format!(
+            "returning to revision {to} removes `protect` from resource {}: review the change with \
+             `anneal stack rollback STACK --to {to} --preview`, and apply it with --plan",
+            set.name
+        )))
+    })
 }

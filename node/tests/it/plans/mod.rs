@@ -12,6 +12,7 @@ mod protection;
 mod random;
 mod renames;
 mod rolling;
+mod undo;
 mod unfinished;
 mod verbs;
 mod warnings;

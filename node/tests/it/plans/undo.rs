@@ -1,0 +1,75 @@
+//! Tests that stopping or undoing a change never destroys data or lifts protection unannounced.
+
+use anneal_client::{Ended, Read, ResourceName, StackName, Submission, v1};
+use serde_json::json;
+
+use super::{Fixture, STACK, object, rejection, submission};
+use crate::service::id;
+
+async fn outcome(fixture: &Fixture, reply: v1::ChangeReply) -> Ended {
+    let reply = v1::SubmitReply {
+        revision: reply.revision,
+        index: reply.index,
+        ..Default::default()
+    };
+    fixture.server.wait_for_outcome(STACK, &reply).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn paused_deletion_survives_unrelated_requests_and_is_rolled_back() {
+    let net = object(json!({}));
+    let fixture = Fixture::with(&json!({"net": net, "disk": object(json!({"size": 1}))})).await;
+    let (client, stack) = (&fixture.server.client, StackName::new(STACK));
+    client.pause_cluster(&id()).await.unwrap();
+    let mistake = submission(&json!({"net": net}));
+    client.submit(&mistake).await.unwrap();
+    client.pause(&id(), &stack).await.unwrap();
+    client.resume_cluster(&id()).await.unwrap();
+
+    let patch = Submission::patch(stack.clone(), "patch.yaml", "outputs: {one: {value: 1}}");
+    for (_, message) in [
+        rejection(client.suspend(&id(), &stack).await),
+        rejection(client.submit(&patch).await),
+    ] {
+        assert!(message.contains("stateful object of disk"), "{message}");
+    }
+    // A mark does not end the pause, and so is harmless.
+    let resource = ResourceName {
+        stack: stack.clone(),
+        name: "net".to_owned(),
+    };
+    let marked = client.mark_resource(&id(), &resource, false, "").await;
+    marked.unwrap();
+
+    let reply = client.rollback(&id(), &stack, None, None).await.unwrap();
+    assert!(reply.changed);
+    assert!(matches!(outcome(&fixture, reply).await, Ended::Reached(_)));
+    assert_eq!(fixture.cloud.take_effects(), [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn return_to_a_snapshot_keeps_protection_and_newer_objects() {
+    let (net, disk) = (object(json!({})), object(json!({"size": 1})));
+    let fixture = Fixture::with(&json!({"net": net})).await;
+    let (client, stack) = (&fixture.server.client, StackName::new(STACK));
+    client.take_snapshot(&id(), &stack, "first").await.unwrap();
+    let snapshots = client.snapshots(&stack, Read::default()).await.unwrap();
+    let snapshot = &snapshots[0].id;
+
+    let mut resources = json!({"net": net, "disk": disk});
+    resources["net"]["protect"] = true.into();
+    fixture.converge(&submission(&resources)).await;
+    for (_, message) in [
+        rejection(client.rollback(&id(), &stack, Some(1), None).await),
+        rejection(client.restore_snapshot(&id(), &stack, snapshot).await),
+    ] {
+        assert!(message.contains("`protect` from resource net"), "{message}");
+    }
+
+    resources["net"] = net;
+    fixture.converge(&submission(&resources)).await;
+    let reply = client.restore_snapshot(&id(), &stack, snapshot).await;
+    outcome(&fixture, reply.unwrap()).await;
+    assert_eq!(fixture.held(STACK).await, ["delete disk"]);
+    assert_eq!(fixture.cloud.take_effects(), [""; 0]);
+}
