@@ -42,8 +42,8 @@ pub(crate) struct Pause {
 #[command(
     after_help = "Every stack is refreshed first, as with `anneal stack check`, so that the actual state \
      is known before any action starts. The command lists the pending actions and then \
-     resumes. It asks for confirmation only if an action may duplicate an object of a lost \
-     cluster. To review the actions first, use --preview."
+     resumes. It asks for confirmation only if an action may duplicate or delete an object of \
+     a lost cluster. To review the actions first, use --preview."
 )]
 pub(crate) struct Resume {
     /// Show the pending actions without resuming
@@ -78,6 +78,9 @@ struct PendingAction {
     /// Whether the action may create a duplicate of an existing object. A cluster restored from a
     /// backup may be unable to find the objects that were created after the backup.
     may_duplicate: bool,
+    /// Whether a stateful object awaits deletion, which a user may have cancelled since the backup.
+    #[serde(skip)]
+    loses_data: bool,
 }
 
 const PENDING_COLUMNS: &[&str] = &["stack", "resource", "action", "reason"];
@@ -116,6 +119,7 @@ impl Resume {
         let client = &session.client;
         let restored = is_paused_since_restore(client).await?;
         let mut may_duplicate = self.no_refresh && restored;
+        let mut loses_data = false;
         if may_duplicate {
             note(
                 "warning: this cluster was recovered, and --no-refresh lists no possible duplicates",
@@ -125,6 +129,7 @@ impl Resume {
             note("refreshing all stacks; this can take several seconds if a host is unreachable");
             let due = pending_actions(client, restored).await?;
             may_duplicate = due.iter().any(|due| due.may_duplicate);
+            loses_data = restored && due.iter().any(|due| due.loses_data);
             warnings(&due, restored).iter().for_each(|line| note(line));
             if self.preview {
                 let mut listing = Listing::open(ctx.format(), PENDING_COLUMNS);
@@ -137,8 +142,8 @@ impl Resume {
                 listing.close("")?;
             }
         }
-        if may_duplicate {
-            let question = "Resume, and create objects even if they already exist?";
+        if may_duplicate || loses_data {
+            let question = "Resume, although objects may be duplicated or deleted?";
             self.confirmation.require(session, question).await?;
         }
         let reply = client.resume_cluster(&RequestId::fresh()).await;
@@ -198,6 +203,14 @@ fn warnings(due: &[PendingAction], restored: bool) -> Vec<String> {
         ));
     }
     if restored {
+        warnings.extend(due.iter().filter(|due| due.loses_data).map(|due| {
+            format!(
+                "warning: the stateful object of {} in stack {} will be deleted, even if that was \
+                 cancelled after the restored state was saved. To keep it, declare it again",
+                text::one_line(&due.resource),
+                StackName::within(&due.namespace, &due.stack)
+            )
+        }));
         warnings.extend(
             [
                 "warning: stacks and resources added after the restored state was saved are not \
@@ -240,7 +253,7 @@ async fn pending_actions_in_stack(
         let unsearched = checked.unsearched.into_iter();
         risks.extend(unsearched.map(|resource| (resource, reason.to_owned())));
     }
-    let mut add = |resource: String, action, because: String| {
+    let mut add = |resource: String, action, because: String, loses_data| {
         let risk = risks.get(&resource);
         let because = match risk {
             // `because` is shown in a table cell, whose end may be cut off. Put the warning first.
@@ -249,6 +262,7 @@ async fn pending_actions_in_stack(
         };
         due.push(PendingAction {
             may_duplicate: risk.is_some(),
+            loses_data,
             namespace: name.namespace.clone(),
             stack: name.name.clone(),
             resource,
@@ -267,7 +281,9 @@ async fn pending_actions_in_stack(
     let mut resources = client.list_resources(&name, Read::default(), true);
     while let Some(page) = resources.next().await.map_err(failure)? {
         for resource in page {
-            if resource.phase == "settled" {
+            let is_obsolete = resource.phase == "unwanted" || !resource.deposed.is_empty();
+            let loses_data = is_obsolete && resource.stateful && resource.held_action.is_empty();
+            if resource.phase == "settled" && !loses_data {
                 continue;
             }
             let (action, because) = match leftovers.get(&resource.name) {
@@ -278,14 +294,14 @@ async fn pending_actions_in_stack(
                 Some(reason) if action != "delete" => ("look", reason),
                 _ => (action, because),
             };
-            add(resource.name, action, because);
+            add(resource.name, action, because, loses_data);
         }
     }
     // The remaining entries are resources that were up to date, but whose drift check has just
     // failed. No action is planned for them. List them anyway, so that the operator sees the
     // errors.
     for (resource, reason) in read_failures {
-        add(resource, "none", reason);
+        add(resource, "none", reason, false);
     }
     Ok(due)
 }
@@ -308,6 +324,7 @@ fn next_action(resource: &v1::Resource, found: Option<&String>) -> (&'static str
     let found = |otherwise: &str| found.cloned().unwrap_or_else(|| otherwise.to_owned());
     match resource.phase.as_str() {
         "unwanted" => ("delete", "no longer declared in the template".to_owned()),
+        "settled" => ("delete", "the old object has been replaced".to_owned()),
         "on_hold" => ("none", resource.reason.clone()),
         _ if resource.observed == "unknown" => ("look", resource.reason.clone()),
         // Resuming the cluster retries failed resources. Predict a create if the object is absent,
