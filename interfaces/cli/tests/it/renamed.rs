@@ -80,3 +80,28 @@ fn renamed_directory_and_file_keep_their_objects() {
     fs::remove_file(dir.join("orders/rows")).expect("the unmanaged file can be removed");
     run(&["down", "shop"]);
 }
+
+#[test]
+fn new_resource_with_the_former_name_of_a_retained_object_does_not_receive_it() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let dir = directory.path();
+    for (moved, name, folder) in [
+        ("{}", "db", "old"),
+        ("{db: legacy}", "legacy", "old"),
+        ("{}", "db", "new"),
+    ] {
+        let (path, policy) = (
+            dir.join(folder),
+            if name == "legacy" { "retain" } else { "delete" },
+        );
+        let template = format!(
+            "heat_template_version: 2021-04-16\nmoved: {moved}\nresources:\n  {name}:\n    \
+             type: Anneal::Directory\n    deletion_policy: {policy}\n    properties: {{ path: {} }}\n",
+            path.display()
+        );
+        fs::write(dir.join("shop.yaml"), template).expect("a template");
+        let result = anneal_in(dir, &["apply", "shop.yaml", "--yes"]);
+        assert_eq!(result.code, 0, "{}", result.stderr);
+    }
+    assert!(dir.join("old").exists() && dir.join("new").exists());
+}

@@ -60,6 +60,9 @@ struct EndpointChange {
 /// The affected objects of each change, with the new names of their resources.
 type EndpointChanges = BTreeMap<EndpointChange, Vec<(Text, AppliedObject)>>;
 
+/// The provider and the name of each other setting that changes for an existing object.
+type OtherSettings = BTreeSet<(String, String)>;
+
 impl Compiler {
     /// Checks that `header` imports or replaces the objects whose endpoint `prepared` changes, and
     /// adds a warning for the objects that are kept.
@@ -73,7 +76,10 @@ impl Compiler {
             return Ok(());
         };
         let difference = &mut prepared.difference;
-        let changes = self.endpoint_changes(stored, current, difference, true)?;
+        let (changes, others) = self.endpoint_changes(stored, current, difference, true)?;
+        prepared
+            .warnings
+            .extend(others.iter().map(other_setting_warning));
         let is_imported = |(name, object): &(Text, AppliedObject)| {
             let id = object.physical_id.as_deref().map(shown_id);
             let mut imports = header.imports.iter();
@@ -120,7 +126,7 @@ impl Compiler {
         difference: &Difference,
         is_resubmission: bool,
     ) -> Result<(), SubmitError> {
-        let changes = self.endpoint_changes(stored, current, difference, is_resubmission)?;
+        let (changes, _) = self.endpoint_changes(stored, current, difference, is_resubmission)?;
         match changes.first_key_value() {
             None => Ok(()),
             Some((change, objects)) => Err(SubmitError::Argument(format!(
@@ -136,12 +142,12 @@ impl Compiler {
         current: &CurrentStack,
         difference: &Difference,
         is_resubmission: bool,
-    ) -> Result<EndpointChanges, SubmitError> {
-        let mut changes = EndpointChanges::new();
+    ) -> Result<(EndpointChanges, OtherSettings), SubmitError> {
+        let (mut changes, mut others) = (EndpointChanges::new(), OtherSettings::new());
         let old = stored_parameters(stored, current)?;
         let mut providers = old.iter().filter(|(name, _)| name.starts_with(PREFIX));
         if !providers.any(|(_, secrets)| secrets.value.get(PLUGIN_KEY).is_some()) {
-            return Ok(changes);
+            return Ok((changes, others));
         }
         let new = difference.parameters.as_ref();
         let new = new.map(|blob| blobs::read_parameters(&blob.bytes));
@@ -195,13 +201,42 @@ impl Compiler {
                     provider.is_none_or(|host| host.is_same_place(&applied.public, &desired.public))
                 });
                 let name = set.map_or(&name, |set| &set.name);
-                if let Some(change) = compare(name, &object, (&applied, desired), [&old, &new])? {
-                    let objects = changes.entry(change).or_default();
-                    objects.push((name.clone(), object));
+                let edited = desired
+                    .as_ref()
+                    .map(|desired| edited_settings(&applied, desired));
+                match compare(name, &object, (&applied, desired), [&old, &new])? {
+                    Some(change) => changes
+                        .entry(change)
+                        .or_default()
+                        .push((name.clone(), object)),
+                    None => others.extend(edited.into_iter().flatten()),
                 }
             }
         }
-        Ok(changes)
+        Ok((changes, others))
+    }
+}
+
+fn edited_settings(applied: &ProviderConfig, desired: &ProviderConfig) -> OtherSettings {
+    let [before, after] = [applied, desired].map(|config| &config.public);
+    let settings = [before, after].into_iter().filter_map(Value::as_object);
+    let names = settings.flat_map(|settings| settings.keys());
+    let edited = names.filter(|name| !name.starts_with('$') && before.get(name) != after.get(name));
+    let provider = applied.name().unwrap_or_default();
+    edited
+        .map(|name| (provider.to_owned(), name.clone()))
+        .collect()
+}
+
+fn other_setting_warning((provider, setting): &(String, String)) -> v1::Problem {
+    v1::Problem {
+        severity: "warning".to_owned(),
+        code: ProblemCode::GuardRemoved.to_string(),
+        message: format!(
+            "this submission changes `{setting}` of provider {provider}. If that setting selects \
+             another account, the stored ids may identify other objects, which would be overwritten"
+        ),
+        ..Default::default()
     }
 }
 

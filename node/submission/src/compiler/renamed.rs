@@ -13,7 +13,10 @@ use std::collections::{HashMap, HashSet};
 
 use anneal_definition::{Evaluator, Moved, rename::properties_with_renames};
 use anneal_provider_core::{OnChange, Registry};
-use anneal_statemachine::{command::Difference, id::Text};
+use anneal_statemachine::{
+    command::{DeletionPolicy, Difference},
+    id::Text,
+};
 use serde_json::json;
 
 use super::define::UnknownValues;
@@ -57,10 +60,21 @@ pub(crate) fn detect_renames(
         };
         let definition_row = stored.definition(digest)?;
         // Detect an undone rename. If A was renamed to B, and the template now declares A instead
-        // of B, move B back to A so that the object is kept.
+        // of B, move B back to A so that the object is kept. A retained object is kept anyway, so
+        // an unrelated resource that reuses its old name must not receive it.
         let before = desired.policy.as_ref().and_then(|it| it.moved_from.clone());
+        let is_retained = (desired.policy.as_ref())
+            .is_some_and(|policy| policy.deletion == DeletionPolicy::Retain);
+        let is_unedited = |before: &Text| {
+            let declared = difference.set.iter().find(|set| set.name == *before);
+            declared
+                .and_then(|set| set.definition.as_ref())
+                .is_some_and(|new| new.body == definition_row.body)
+        };
         let before = before.filter(|before| {
-            types.get(before) == Some(&definition_row.type_name) && !moves.contains_key(before)
+            types.get(before) == Some(&definition_row.type_name)
+                && !moves.contains_key(before)
+                && (!is_retained || is_unedited(before))
         });
         if let Some(before) = before {
             moves.insert(before, name.clone());

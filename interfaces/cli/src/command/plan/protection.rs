@@ -1,30 +1,42 @@
-//! Refuses to destroy a stack if its local template file marks a resource with `protect: true`.
+//! Refuses to destroy a stack if its local template file protects or retains a resource.
 //! This resembles Terraform's `prevent_destroy`.
 //!
-//! The check runs in the CLI, because the file may contain a `protect` setting that was never
+//! The check runs in the CLI, because the file may contain a setting that was never
 //! submitted to the cluster.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use anneal_client::v1;
 use anneal_template::Limits;
 
+use super::super::target::is_template;
 use crate::exit::{Failure, Outcome};
 use crate::output::text;
 use crate::submission::read_document;
 
-/// The top-level resources that have `protect: true` in a local template file.
-#[derive(Debug)]
-pub(super) struct ProtectedResources {
-    file: String,
-    names: BTreeSet<String>,
+/// Ends the search in a template that includes itself.
+const MAX_DEPTH: usize = 10;
+
+#[derive(Debug, PartialEq, Eq)]
+enum Guard {
+    Protect,
+    Retain,
 }
 
+/// The guard of each guarded resource in a local template and its nested templates, with its file.
+#[derive(Debug, Default)]
+pub(super) struct ProtectedResources(BTreeMap<String, (Guard, String)>);
+
 impl ProtectedResources {
-    /// Reads the protected resources from the template at `path`. A template that cannot be parsed
+    /// Reads the guarded resources from the template at `path`. A template that cannot be parsed
     /// is an error, because ignoring the file could allow a protected resource to be deleted.
     pub(super) fn read(path: &Path, limits: &Limits) -> Outcome<Self> {
+        let mut guarded = Self::default();
+        guarded.add(path, "", limits).map(|()| guarded)
+    }
+
+    fn add(&mut self, path: &Path, prefix: &str, limits: &Limits) -> Outcome {
         let file = path.display().to_string();
         let document = read_document(path, limits)?;
         let template = str::from_utf8(&document.data)
@@ -37,24 +49,52 @@ impl ProtectedResources {
                      NAME",
                 )
             })?;
-        let resources = template["resources"].as_object().into_iter().flatten();
-        let protected = resources.filter(|(_, resource)| resource["protect"] == true);
-        let names = protected.map(|(name, _)| name.clone()).collect();
-        Ok(Self { file, names })
+        for (name, resource) in template["resources"].as_object().into_iter().flatten() {
+            let name = format!("{prefix}{name}");
+            let nested = path.with_file_name(resource["type"].as_str().unwrap_or_default());
+            if nested != path
+                && prefix.matches('/').count() < MAX_DEPTH
+                && nested.to_str().is_some_and(is_template)
+            {
+                self.add(&nested, &format!("{name}/"), limits)?;
+            }
+            let policy = resource["deletion_policy"].as_str().unwrap_or_default();
+            if resource["protect"] == true {
+                self.0.insert(name, (Guard::Protect, file.clone()));
+            } else if policy.eq_ignore_ascii_case("retain") {
+                self.0.insert(name, (Guard::Retain, file.clone()));
+            }
+        }
+        Ok(())
     }
 
-    /// Fails if destroying the stack would delete a resource that the local template marks with
-    /// `protect: true`. `planned` lists the resources in the plan. A nested resource is protected
-    /// if its top-level resource is.
+    /// Fails if destroying the stack would delete a guarded resource. `planned` lists the resources
+    /// in the plan. Protection also covers the nested resources.
     pub(super) fn check(&self, planned: &[v1::PreviewResource]) -> Outcome {
-        let mut top_level = planned.iter().filter_map(|it| it.name.split('/').next());
-        let Some(name) = top_level.find(|name| self.names.contains(*name)) else {
-            return Ok(());
-        };
-        let (name, file) = (text::one_line(name), &self.file);
-        Err(Failure::with_hint(
-            format!("resource {name} has `protect: true` in {file}; nothing was changed"),
-            format!("to destroy the stack, first remove `protect: true` from {file}"),
-        ))
+        for resource in planned {
+            let ends = resource.name.match_indices('/').map(|(end, _)| end);
+            for name in ends
+                .chain([resource.name.len()])
+                .map(|end| &resource.name[..end])
+            {
+                let (setting, file) = match self.0.get(name) {
+                    Some((Guard::Protect, file)) => ("protect: true", file),
+                    // A plan does not call an object stateful if the stack already retains it.
+                    Some((Guard::Retain, file)) if resource.stateful && name == resource.name => {
+                        ("deletion_policy: retain", file)
+                    }
+                    _ => continue,
+                };
+                let name = text::one_line(name);
+                return Err(Failure::with_hint(
+                    format!("resource {name} has `{setting}` in {file}; nothing was changed"),
+                    format!(
+                        "to delete the object, first remove `{setting}` from {file}; a setting takes \
+                         effect in the stack only once it is applied"
+                    ),
+                ));
+            }
+        }
+        Ok(())
     }
 }

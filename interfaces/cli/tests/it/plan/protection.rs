@@ -20,6 +20,10 @@ fn destroy_honours_protection_that_is_not_applied_yet() {
         ];
         assert_contains(&project.run(arguments, 1).stderr, &expected);
     }
+    let retained = SHOP.replace("  data:\n", "  data:\n    deletion_policy: retain\n");
+    project.write_template("shop.yaml", &retained);
+    let result = project.run("destroy shop.yaml --yes", 1);
+    assert_contains(&result.stderr, &["has `deletion_policy: retain`"]);
     project.write("shop.yaml", "resources: [");
     let result = project.run("destroy shop.yaml --yes", 1);
     assert_contains(&result.stderr, &["cannot check shop.yaml", "--stack NAME"]);
@@ -30,6 +34,20 @@ fn destroy_honours_protection_that_is_not_applied_yet() {
     project.write_template("shop.yaml", &format!("{SHOP}{unborn}"));
     project.run("destroy shop.yaml --yes", 0);
     assert!(!project.has("data"));
+}
+
+#[test]
+fn destroy_honours_protection_in_a_nested_template() {
+    let project = Project::new("\nresources: { inner: { type: inner.yaml } }");
+    project.write_template("inner.yaml", SHOP);
+    project.run("up shop.yaml", 0);
+    let protected = SHOP.replace("  data:\n", "  data:\n    protect: true\n");
+    project.write_template("inner.yaml", &protected);
+    let result = project.run("destroy shop.yaml --yes", 1);
+    assert_contains(
+        &result.stderr,
+        &["inner/data has `protect: true` in inner.yaml"],
+    );
 }
 
 #[test]
