@@ -206,7 +206,7 @@ impl Cloud {
             false => String::new(),
         };
         let objects = self.list(&kind.collection, &query).await?;
-        let objects: Vec<Value> = objects.into_iter().map(normalize_entry).collect();
+        let objects: Vec<Value> = self.candidates(kind, objects).collect();
         let is_match = |object: &&Value| name(object) == reference || object["id"] == reference;
         let mut found: Vec<&Value> = objects.iter().filter(is_match).collect();
         if found.len() > 1 {
@@ -239,10 +239,8 @@ impl Cloud {
                 } else {
                     self.list(&kind.collection, "").await
                 };
-                let names: Vec<String> = existing
-                    .unwrap_or_default()
-                    .into_iter()
-                    .map(normalize_entry)
+                let names: Vec<String> = self
+                    .candidates(kind, existing.unwrap_or_default())
                     .map(|object| name(&object).to_owned())
                     .filter(|name| !name.is_empty())
                     .collect();
@@ -275,6 +273,23 @@ impl Cloud {
                 format_names(several)
             )),
         })
+    }
+
+    /// Returns the entries of a listing that a name may refer to.
+    ///
+    /// Neutron lists the security groups of all projects for an administrator. Using another
+    /// project's group by accident would let that project control the firewall of a port.
+    fn candidates(&self, kind: &Kind, listed: Vec<Value>) -> impl Iterator<Item = Value> {
+        let is_group = kind.named == ReferenceKind::SecurityGroup;
+        let project = self.owner.as_deref().filter(|_| is_group);
+        listed
+            .into_iter()
+            .map(normalize_entry)
+            .filter(move |object| {
+                project.is_none_or(|project| {
+                    object["project_id"] == project || object["shared"] == true
+                })
+            })
     }
 
     /// Looks up a Keystone object that is written as `NAME{DOMAIN}`.

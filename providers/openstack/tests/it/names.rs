@@ -1,6 +1,7 @@
 //! Tests of the constraint checks that look up names and IDs when a template is submitted. These
 //! run only against the fake cloud, whose contents are known.
 
+use crate::engine::Engine;
 use crate::support::Cloud;
 use anneal_provider::ConstraintCheck;
 use serde_json::json;
@@ -47,4 +48,24 @@ async fn keystone_names_can_be_qualified_with_a_domain() {
         let checked = cloud.check("keystone.user", &json!(reference)).await;
         assert_eq!(checked == ConstraintCheck::Fits, exists, "{checked:?}");
     }
+}
+
+#[tokio::test]
+async fn administrator_cannot_name_the_security_group_of_another_project() {
+    const GROUP: &str = "OS::Neutron::SecurityGroup";
+    let cloud = Cloud::start_as_admin().await;
+    let Some((admin, _)) = Engine::on(&cloud) else {
+        return;
+    };
+    let (web, tenant) = (json!({ "name": "web" }), admin.as_user("demo", "demo"));
+    tenant.create("theirs", GROUP, web.clone()).await;
+    let port = json!({ "network": "private", "security_groups": ["web"] });
+    let refused = cloud.try_create("port", "OS::Neutron::Port", &port).await;
+    let message = refused.expect_err("the name is not resolved").message;
+    assert!(message.contains("`web` not found"), "{message}");
+
+    let own = cloud.create("own", GROUP, &web).await;
+    let port = cloud.create("port", "OS::Neutron::Port", &port).await;
+    let groups = &port.attributes["show"]["security_groups"];
+    assert_eq!(*groups, json!([own.physical_id]));
 }
