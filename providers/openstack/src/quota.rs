@@ -73,15 +73,31 @@ impl Quota {
         Ok(project.as_str().unwrap_or_default().to_owned())
     }
 
-    async fn put(
+    /// Returns the values that restore the defaults of the limits `names`. A `DELETE` would also
+    /// reset the limits that an operator has set.
+    async fn defaults(
         &self,
         call: &Call<'_>,
         project: &str,
-        properties: &Values,
-    ) -> Result<Value, Failure> {
+        names: Vec<&String>,
+    ) -> Result<Values, Failure> {
         let collection = self.0.collection;
-        let body = fields(call, self.0, properties, None).await?;
-        let body = json!({ collection.key: body });
+        let mut defaults = Value::Null;
+        // Octavia needs no request, because null stands for the default.
+        if !names.is_empty() && collection.service != Service::LoadBalancer {
+            let is_neutron = collection.service == Service::Network;
+            let action = if is_neutron { "default" } else { "defaults" };
+            let path = format!("{}/{action}", collection.object_path(project));
+            let request = ServiceRequest::get(collection.service, path);
+            defaults = call.send(request).await?[collection.key].take();
+        }
+        let default = |name: &String| (name.clone(), defaults[name].clone());
+        Ok(names.into_iter().map(default).collect())
+    }
+
+    async fn put(&self, call: &Call<'_>, project: &str, limits: Values) -> Result<Value, Failure> {
+        let collection = self.0.collection;
+        let body = json!({ collection.key: limits });
         let request =
             ServiceRequest::put(collection.service, collection.object_path(project), &body);
         let mut quota = call.send(request).await?[collection.key].take();
@@ -98,7 +114,8 @@ impl ResourceType for Quota {
 
     async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
         let project = self.project(call, properties).await?;
-        self.put(call, &project, properties).await
+        let limits = fields(call, self.0, properties, None).await?;
+        self.put(call, &project, limits).await
     }
 
     async fn change(
@@ -109,12 +126,12 @@ impl ResourceType for Quota {
         changed: &BTreeSet<String>,
     ) -> Result<UpdateOutcome, Failure> {
         let project = id(object)?;
-        if changed.iter().any(|name| !properties.contains_key(name)) {
-            // Reset the quota first, so that limits that are no longer declared return to their
-            // defaults.
-            self.delete(call, project, None).await?;
-        }
-        self.put(call, project, properties).await?;
+        let removed = changed
+            .iter()
+            .filter(|name| !properties.contains_key(*name));
+        let mut limits = self.defaults(call, project, removed.collect()).await?;
+        limits.extend(fields(call, self.0, properties, None).await?);
+        self.put(call, project, limits).await?;
         Ok(UpdateOutcome::Applied)
     }
 

@@ -19,10 +19,13 @@ impl Quotas {
         defaults
     }
 
-    /// Merges `overrides` into the project's quota.
+    /// Merges `overrides` into the project's quota. As in Octavia, null removes an override.
     pub(crate) fn put(&mut self, project: &str, overrides: &Value) {
         let quota = self.0.entry(project.to_owned()).or_default();
         merge(quota, overrides);
+        if let Some(limits) = quota.as_object_mut() {
+            limits.retain(|_, limit| !limit.is_null());
+        }
     }
 
     /// Resets the project's quota to the defaults. Returns `false` if the project had no overrides.

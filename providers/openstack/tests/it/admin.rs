@@ -1,7 +1,7 @@
 //! Tests of resource types that require the admin role. These run only against the fake cloud,
 //! because the credentials for a real cloud may lack that role.
 
-use crate::support::{Cloud, format_differences, found};
+use crate::support::{Cloud, Resource, format_differences, found};
 use anneal_openstack_fake::Fault;
 use anneal_provider::{FailureEffect, Observed};
 use serde_json::{Value, json};
@@ -89,4 +89,28 @@ async fn key_pair_is_managed_under_its_declared_user() {
     found(cloud.read("own", KEY_PAIR, &at_admin).await);
     cloud.delete("own", KEY_PAIR, &at_admin).await;
     assert_eq!(fake.inventory()["keypairs"], json!([]));
+}
+
+#[tokio::test]
+async fn removing_a_limit_from_a_quota_resets_only_that_limit() {
+    let cloud = Cloud::start_as_admin().await;
+    if cloud.fake.is_none() {
+        return;
+    }
+    for (type_name, [kept, removed, undeclared]) in [
+        ("OS::Nova::Quota", ["cores", "ram", "instances"]),
+        ("OS::Cinder::Quota", ["volumes", "gigabytes", "snapshots"]),
+        ("OS::Neutron::Quota", ["port", "router", "network"]),
+        ("OS::Octavia::Quota", ["pool", "member", "listener"]),
+    ] {
+        let by_operator = json!({ "project": "demo", undeclared: 41 });
+        let by_operator = cloud.create("operator", type_name, &by_operator).await;
+        let mut expected = by_operator.attributes["show"].clone();
+        expected[kept] = 42.into();
+        let declared = json!({ "project": "demo", kept: 42, removed: 43 });
+        let mut quota = Resource::create(&cloud, "quota", type_name, declared).await;
+        quota.declared = json!({ "project": "demo", kept: 42 });
+        quota.update().await;
+        assert_eq!(quota.attribute("show").await, expected, "{type_name}");
+    }
 }

@@ -206,6 +206,7 @@ fn dispatch(world: &mut World, request: &ApiRequest) -> ApiResult {
                 "updated_at": crate::time::now_in_micros(), "disabled_reason": null,
             }]),
         ),
+        ("GET", ["os-quota-sets", _, "defaults"]) => ok_response("quota_set", default_quota()),
         (_, ["os-quota-sets", project]) if request.caller.admin => {
             let quotas = &mut world.compute.quotas;
             if request.method == "PUT" {

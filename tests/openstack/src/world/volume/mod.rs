@@ -178,6 +178,7 @@ fn dispatch(world: &mut World, request: &ApiRequest) -> ApiResult {
         (_, ["attachments", rest @ ..]) => attachments::handle(world, request, rest),
         (_, ["backups", rest @ ..]) => backups::handle(world, request, rest),
         (_, ["qos-specs", rest @ ..]) => qos::handle_specs(world, request, rest),
+        ("GET", ["os-quota-sets", _, "defaults"]) => ok_response("quota_set", default_quota()),
         (_, ["os-quota-sets", project]) if request.caller.admin => {
             let quotas = &mut world.volumes.quotas;
             if request.method == "PUT" {
