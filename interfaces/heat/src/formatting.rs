@@ -54,6 +54,14 @@ pub(crate) fn stack_state(stack: &v1::Stack) -> HeatState {
     if is_recent_empty_create(stack, SystemTime::now()) {
         return HeatState::new("create", "in_progress");
     }
+    // Scaling and drift repair are not actions, so their failure leaves the last action complete.
+    // `CREATE_FAILED` would make some clients delete the stack.
+    if (&*stack.status, &*stack.action_status) == ("failed", "complete")
+        && stack.counts.is_some_and(|counts| counts.failed > 0)
+        && !matches!(&*stack.action, "check" | "suspend" | "delete")
+    {
+        return HeatState::new("update", "failed");
+    }
     if !stack.action.is_empty() {
         return HeatState::new(&stack.action, &stack.action_status);
     }

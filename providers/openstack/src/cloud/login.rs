@@ -69,8 +69,8 @@ impl Rejection {
     fn message(&self) -> String {
         if self.dead_trust.is_some() {
             return format!(
-                "{}. That user or the project is disabled or deleted, or the user has lost a role. \
-                 To use your own credentials, update the stack",
+                "{}. That user or the project is disabled or deleted, the user has lost a role, or \
+                 the trust was deleted. To use your own credentials, update the stack",
                 self.reason.trim_end_matches('.')
             );
         }

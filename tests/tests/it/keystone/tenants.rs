@@ -1,6 +1,6 @@
 //! Tests for projects with several users, some of whom leave or are programs.
 
-use std::time::Duration;
+use std::{fs, path::Path, time::Duration};
 
 use anneal_openstack_fake::{FakeOpenStack, Fault};
 use anneal_tests::{TEST_TIMEOUT, eventually};
@@ -104,6 +104,17 @@ impl KeystoneUser {
 
 fn network(name: &str) -> String {
     NETWORK.replace("NAME", name)
+}
+
+/// Returns whether any file at or below `path` contains `text`.
+fn is_on_disk(path: &Path, text: &str) -> bool {
+    match fs::read_dir(path) {
+        Ok(entries) => (entries.flatten()).any(|entry| is_on_disk(&entry.path(), text)),
+        Err(_) => {
+            path.is_file()
+                && String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).contains(text)
+        }
+    }
 }
 
 fn key_pairs(cloud: &FakeOpenStack) -> usize {
@@ -216,6 +227,8 @@ fn trusts_and_application_credentials_change_stacks_without_gaining_roles() {
         "{pair}"
     );
     robot.update(&path, &network("second"));
+    assert!(is_on_disk(cluster.dir(), "second"));
+    assert!(!is_on_disk(cluster.dir(), &robot.token));
 
     // The stack's trust takes over when the token is gone.
     cloud.expire_tokens();
@@ -360,4 +373,43 @@ fn member_cannot_roll_back_with_an_administrators_trust() {
     assert!(refused.err.contains("you lack some of them"), "{refused:?}");
     demo.update(&path, &network("third"));
     anneal.ok(&rollback);
+}
+
+#[test]
+fn scaling_with_a_deleted_trust_fails_the_stack_until_an_update() {
+    let cloud = start_cloud();
+    let cluster = start_cluster(&cloud);
+    let demo = KeystoneUser::log_in(&cloud, "demo", cluster.members[0].address());
+    let template = "heat_template_version: 2021-04-16
+resources:
+  group:
+    type: OS::Heat::AutoScalingGroup
+    properties:
+      min_size: 0
+      max_size: 1
+      resource: { type: OS::Neutron::Net, properties: { name: member } }
+  grow:
+    type: OS::Heat::ScalingPolicy
+    properties:
+      auto_scaling_group_id: { get_resource: group }
+      adjustment_type: exact_capacity
+      scaling_adjustment: 1
+";
+    let path = demo.created("s", template);
+    let trust = cloud.inventory()["trusts"][0]["id"].take();
+    let trust = format!("/identity/v3/OS-TRUST/trusts/{}", trust.as_str().unwrap());
+    demo.cloud_call(&cloud, Method::DELETE, &trust, Value::Null);
+    cloud.expire_tokens();
+
+    let demo = KeystoneUser::log_in(&cloud, "demo", &demo.member);
+    let signal = format!("{path}/resources/grow/signal");
+    assert_eq!(
+        demo.call(Method::POST, &signal, json!({})).0,
+        StatusCode::OK
+    );
+    demo.wait_for("s", "UPDATE_FAILED");
+    let reason = demo.state("s").1;
+    assert!(reason.contains("the trust was deleted"), "{reason}");
+    demo.update(&path, template);
+    assert_eq!(networks(&cloud, "member").len(), 1);
 }
