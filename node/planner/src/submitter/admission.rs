@@ -3,7 +3,10 @@
 
 use anneal_memory::DiskSpace;
 use anneal_resource::storage::added_bytes;
-use anneal_statemachine::{command::Difference, id::StackId};
+use anneal_statemachine::{
+    command::{Difference, StackAction},
+    id::StackId,
+};
 use anneal_submission::{Admission, StackVersion, SubmitError};
 
 use super::{
@@ -17,6 +20,29 @@ impl Submitter {
     pub fn with_data_dir(self, directory: &std::path::Path) -> Self {
         let data_dir = Some(directory.into());
         Self { data_dir, ..self }
+    }
+
+    /// Refuses to delete a stack that has yet to adopt some objects of its export. The deletion would
+    /// succeed and leave those objects behind, although their previous owner has released them.
+    pub(super) fn check_adopted(&self, context: &ChangeContext) -> Result<(), SubmitError> {
+        let pending = self.replica.read(|state| {
+            let stack = state.stack_named(&context.namespace, &context.name)?;
+            (state.last_action(stack)).filter(|last| last.action == StackAction::Adopt)?;
+            state.resources_after(stack, None).find_map(|id| {
+                let resource = state.resource(id)?;
+                let has_object =
+                    !resource.import?.is_leftover() && !resource.desired?.traits.derived_id;
+                has_object.then(|| resource.name.clone())
+            })
+        });
+        pending.map_or(Ok(()), |resource| {
+            Err(SubmitError::Argument(format!(
+                "stack {name} has not adopted the object of {resource}, so a deletion would leave \
+                 that object behind: see `anneal stack explain {name}` to finish the adoption, or \
+                 keep all objects with `anneal stack abandon {name}`",
+                name = context.name
+            )))
+        })
     }
 
     /// Checks a change against the namespace's policy.

@@ -394,6 +394,7 @@ impl Submitter {
         if matches!(change, Change::Delete { .. }) {
             check_prevent_destroy(&self.replica, (&context.namespace, &context.name))?;
             publication::check_deletion(&self.replica, &context.namespace, &context.name)?;
+            self.check_adopted(context)?;
             self.check_objects(&context.namespace, &context.name)
                 .await?;
         }

@@ -10,7 +10,8 @@
 use std::collections::BTreeMap;
 
 use anneal_provider_core::{
-    Failure, Found, ObjectState, PropertyDifference, PropertyDigests, PropertyPath, Values,
+    Failure, FailureClass, FailureEffect, Found, ObjectState, PropertyDifference, PropertyDigests,
+    PropertyPath, Values,
 };
 use serde_json::{Value, json};
 
@@ -59,7 +60,7 @@ impl Flow<'_> {
         // Write the ownership tag only for a real import. A preview must not modify the object, and
         // is recognized by its fencing token of 0.
         if self.call.ctx.fencing_token != 0 {
-            kind.write_tag(&self.call, &object).await?;
+            self.tag_if_possible(&object).await?;
             let tagged = read_live(&self.call, kind, id(&object)?).await?;
             object = self.wait_ready(tagged.unwrap_or(object)).await?;
         }
@@ -86,6 +87,28 @@ impl Flow<'_> {
             }
         }
         self.build_result_with(&object, record).await
+    }
+
+    /// Writes the ownership tag, unless the cloud refuses the tag, as for a locked server or a full
+    /// description. A preview cannot predict a refusal, so failing would strand a stack that Heat
+    /// has already abandoned.
+    ///
+    /// Another instance's tag must be replaced, or that instance could still delete the object.
+    async fn tag_if_possible(&self, object: &Value) -> Result<(), Failure> {
+        let tag = self.descriptor().tag;
+        let is_untagged = tag.field().is_some() && tag.instance_on(object).is_none();
+        match self.kind.write_tag(&self.call, object).await {
+            Err(failure)
+                if is_untagged
+                    && failure.class == FailureClass::Permanent
+                    && failure.verdict == FailureEffect::NothingDone =>
+            {
+                let remark = format!("imported without an ownership tag: {}", failure.message);
+                self.call.ctx.remark(&remark);
+                Ok(())
+            }
+            written => written,
+        }
     }
 
     /// Reads an object that Anneal does not manage, for an import preview or a resource with an

@@ -327,7 +327,13 @@ pub(crate) async fn tag_existing(
             // metadata keys.
             let request =
                 ServiceRequest::post(collection.service, format!("{path}/metadata"), &body);
-            call.send(request).await?;
+            let response = call.cloud.execute(call.ctx, request).await?;
+            // Nova answers 409 for a locked, shelved or rescued server, and 403 if the metadata is
+            // full. Neither condition ends by itself.
+            if matches!(response.status.as_u16(), 403 | 409) {
+                return Err(Failure::refused(response.failure().message));
+            }
+            response.into_body()?;
         }
     }
     Ok(())

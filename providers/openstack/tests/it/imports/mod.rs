@@ -2,6 +2,7 @@
 //! cloud.
 
 mod catalog;
+mod untagged;
 
 use std::collections::BTreeSet;
 
