@@ -7,9 +7,14 @@
 use crate::command::{IdScope, ReportedScope, TypeTraits, Value};
 use crate::digest::{Digest, value_digest};
 use crate::id::InstanceId;
+use crate::level::Feature;
 use crate::row::{Action, ID_SUFFIX_SEPARATOR, ObservedState};
 use crate::state::State;
 use crate::state::physical_ids::display_id;
+
+/// Prefix of the types whose [`IdScope`] names the user or project that owns the object. Other types
+/// derive the account from credentials, several of which may reach the same object.
+const EXACT_ACCOUNT_PREFIX: &str = "OS::";
 
 /// A view of the state that also knows the id scope of the report that is being applied.
 pub(crate) struct Holders<'s> {
@@ -84,7 +89,9 @@ impl Holders<'_> {
             // the recorded location or account.
             return None;
         }
-        if self.state.is_importing_by_id(id) {
+        let has_exact_account = self.state.has(Feature::Permits)
+            && (self.state.type_name_of(id)).starts_with(EXACT_ACCOUNT_PREFIX);
+        if self.state.is_importing_by_id(id) && !has_exact_account {
             // Look for an owner in all accounts, because different credentials may reach the same
             // object. A false match is safe here: unlike a create, a rejected import leaves no new
             // object behind.
