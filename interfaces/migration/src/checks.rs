@@ -134,6 +134,11 @@ pub(crate) fn adoption_blockers(export: &Value) -> Vec<String> {
                 "Heat cannot adopt a deployment group created by an earlier Anneal release"
                     .to_owned()
             }
+            _ if physical_id(resource).is_empty() && members.is_none() && kind != NESTED_TYPE => {
+                "Heat cannot adopt a resource without a physical ID; if the resource has an \
+                 `external_id`, write the ID as a literal string"
+                    .to_owned()
+            }
             _ => return None,
         };
         Some(format!("{path}: {reason}"))

@@ -27,6 +27,22 @@ pub(crate) fn objects_mut(export: &mut Value, is_wanted: fn(&str) -> bool) -> Ve
     found
 }
 
+/// Copies each literal `external_id` of a cloud object from the template to the resource's entry.
+/// Heat needs an id to adopt a resource, even an external resource.
+pub(crate) fn add_external_ids(export: &mut Value) {
+    let declared = export["template"]["resources"].clone();
+    let resources = export.get_mut("resources").and_then(Value::as_object_mut);
+    for (name, resource) in resources.into_iter().flatten() {
+        if is_nested_stack(resource) {
+            add_external_ids(resource);
+        } else if let Some(id) = declared[name]["external_id"].as_str()
+            && !type_name(resource).starts_with("OS::Heat::")
+        {
+            resource["resource_id"] = id.into();
+        }
+    }
+}
+
 pub(crate) fn is_nested_stack(resource: &Value) -> bool {
     resource["resources"].is_object()
 }

@@ -35,6 +35,11 @@ pub trait Cloud: Send + Sync {
     /// Returns the ids of the network ports that Anneal created implicitly, for the entries in a
     /// server's `networks` property.
     async fn implicit_ports(&self, server: &str) -> Result<Vec<String>, String>;
+
+    /// Returns the ids of all ports that are attached to a server.
+    async fn attached_ports(&self, _server: &str) -> Result<Vec<String>, String> {
+        Ok(Vec::new())
+    }
 }
 
 /// The summary of a stack in Heat.

@@ -104,19 +104,36 @@ impl Orchestration {
     ///
     /// Returns an error if the server or its ports cannot be read.
     pub async fn implicit_ports(&self, server: &str) -> Result<Vec<String>, Failure> {
-        let id = url_encode(server);
-        let get = async |service, path: String| {
-            let request = ServiceRequest::get(service, path);
-            self.0.exchange(request).await?.into_body()
-        };
-        let server = get(Service::Compute, format!("servers/{id}")).await?;
-        let Some(owner) = TagLocation::Metadata.instance_on(&server["server"]) else {
+        let path = format!("servers/{}", url_encode(server));
+        let request = ServiceRequest::get(Service::Compute, path);
+        let body = self.0.exchange(request).await?.into_body()?;
+        let Some(owner) = TagLocation::Metadata.instance_on(&body["server"]) else {
             return Ok(Vec::new());
         };
-        let ports = get(Service::Network, format!("ports?device_id={id}")).await?;
-        let ports = ports["ports"].as_array().into_iter().flatten();
-        let own = ports.filter(|port| TagLocation::Description.instance_on(port) == Some(owner));
-        Ok(own
+        let is_own = |port: &Value| TagLocation::Description.instance_on(port) == Some(owner);
+        self.ports(server, is_own).await
+    }
+
+    /// Returns the IDs of all ports that are attached to a server.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the ports cannot be read.
+    pub async fn attached_ports(&self, server: &str) -> Result<Vec<String>, Failure> {
+        self.ports(server, |port| port["device_id"] == server).await
+    }
+
+    async fn ports(
+        &self,
+        server: &str,
+        is_wanted: impl Fn(&Value) -> bool,
+    ) -> Result<Vec<String>, Failure> {
+        let path = format!("ports?device_id={}", url_encode(server));
+        let request = ServiceRequest::get(Service::Network, path);
+        let body = self.0.exchange(request).await?.into_body()?;
+        let ports = body["ports"].as_array().into_iter().flatten();
+        Ok(ports
+            .filter(|port| is_wanted(port))
             .filter_map(|port| Some(port["id"].as_str()?.to_owned()))
             .collect())
     }

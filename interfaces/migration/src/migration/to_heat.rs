@@ -8,12 +8,13 @@ use super::Migration;
 use crate::backup::{Backup, Direction};
 use crate::checks::{self, NESTED_TYPE};
 use crate::error::Error;
-use crate::export::{decoded_data, entries, objects_mut, physical_id, type_name};
+use crate::export::{add_external_ids, decoded_data, entries, objects_mut, physical_id, type_name};
 use crate::heat::HeatStack;
 use crate::plan::{Plan, Progress};
 use crate::software::{self, created_id};
 
 const INTERNAL_PORTS: &str = "internal_ports";
+const EXTERNAL_PORTS: &str = "external_ports";
 
 impl Migration<'_> {
     /// Checks whether a stack can be migrated from Anneal to Heat, and returns the plan. Has no
@@ -122,21 +123,30 @@ impl Migration<'_> {
         }
         anneal_heat::to_heat_format(&mut export);
         // List the ports that were created for each server's `networks` in its `resource_data`.
-        // Otherwise, Heat would not delete these ports with the server.
+        // Otherwise, Heat would not delete these ports with the server. List the other ports too,
+        // so that Heat detaches them before it replaces the server.
+        let cloud_error = |message| Error::Cloud {
+            status: None,
+            message,
+        };
         for server in objects_mut(&mut export, |it| it == "OS::Nova::Server") {
             let tagged = self.heat.0.implicit_ports(physical_id(server)).await;
-            let mut tagged = tagged.map_err(|message| Error::Cloud {
-                status: None,
-                message,
-            })?;
+            let mut tagged = tagged.map_err(cloud_error)?;
             let imported = decoded_data(server, INTERNAL_PORTS);
             let imported = imported.as_array().into_iter().flatten();
             tagged.extend(imported.filter_map(|it| Some(it["id"].as_str()?.to_owned())));
             tagged.sort();
             tagged.dedup();
-            let ports: Value = tagged.iter().map(|id| json!({ "id": id })).collect();
-            server["resource_data"][INTERNAL_PORTS] = ports.to_string().into();
+            let others = self.heat.0.attached_ports(physical_id(server)).await;
+            let mut others = others.map_err(cloud_error)?;
+            others.retain(|id| !tagged.contains(id));
+            others.sort();
+            for (key, ids) in [(INTERNAL_PORTS, tagged), (EXTERNAL_PORTS, others)] {
+                let ports: Value = ids.iter().map(|id| json!({ "id": id })).collect();
+                server["resource_data"][key] = ports.to_string().into();
+            }
         }
+        add_external_ids(&mut export);
         Ok(export)
     }
 

@@ -1,7 +1,7 @@
 //! Tests migrations between Heat and Anneal for stacks that manage objects in a fake OpenStack.
 
-use anneal_client::{StackName, Submission, SubmitOptions, Text};
-use anneal_openstack_fake::FakeOpenStack;
+use anneal_client::{RequestId, StackName, Submission, SubmitOptions, Text};
+use anneal_openstack_fake::{FakeOpenStack, Fault};
 use regex::Regex;
 use serde_json::{Map, Value, json};
 
@@ -9,15 +9,27 @@ use crate::fixture::{Fixture, parameter_update, recorded};
 
 async fn start() -> (Fixture, FakeOpenStack) {
     let (mut fixture, cloud) = (Fixture::start().await, FakeOpenStack::start().await);
-    let auth = cloud
-        .env()
+    log_in(&mut fixture, cloud.env());
+    (fixture, cloud)
+}
+
+/// Makes later stacks use the credentials in the `OS_*` `variables`.
+fn log_in(fixture: &mut Fixture, variables: Vec<(&str, String)>) {
+    let auth = variables
         .into_iter()
         .filter(|(name, _)| *name != "OS_REGION_NAME");
     let auth = auth.map(|(name, value)| (name[3..].to_lowercase(), Value::from(value)));
     let config = json!({ "auth": auth.collect::<Map<_, _>>() });
     let providers = json!({ "openstack": { "source": "openstack", "config": config } });
     fixture.environments = vec![json!({ "providers": providers }).to_string()];
-    (fixture, cloud)
+}
+
+/// Applies a template with the given `resources` in Anneal.
+async fn apply(fixture: &Fixture, name: &str, resources: Value) {
+    let template = json!({ "heat_template_version": "2021-04-16", "resources": resources });
+    let mut up = Submission::up(StackName::new(name), "template", template.to_string());
+    up.environments = vec![Text::new("providers", fixture.environments[0].clone())];
+    fixture.converge(&up, &SubmitOptions::default()).await;
 }
 
 /// Returns the ids of a stack's cloud objects, sorted by path.
@@ -184,6 +196,10 @@ resources:
     up.environments = vec![Text::new("providers", fixture.environments[0].clone())];
     fixture.converge(&up, &SubmitOptions::default()).await;
     fixture.export("web").await.unwrap();
+    let server = fixture.heat.state().stacks["web"].export["resources"]["web"].clone();
+    let port = format!("port-of-{}", server["resource_id"].as_str().unwrap());
+    let ports = json!([{ "id": port }]).to_string();
+    assert_eq!(server["resource_data"]["external_ports"], ports);
     import_unchanged(&fixture, &cloud, "web").await;
     fixture.delete("web").await;
     assert_eq!(object_count(&cloud), initial);
@@ -279,5 +295,72 @@ async fn preview_blocks_a_stack_whose_objects_would_change() {
     fixture.heat.add("copy", &export);
     let error = fixture.import("copy").await.unwrap_err().to_string();
     assert!(error.contains("already owns"), "{error}");
+    fixture.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn key_pairs_of_different_users_move_under_the_same_name() {
+    let (mut fixture, cloud) = start().await;
+    let key = json!({ "key": { "type": "OS::Nova::KeyPair", "properties": { "name": "ci" } } });
+    for (name, variables) in [("first", cloud.env()), ("second", cloud.admin_env())] {
+        log_in(&mut fixture, variables);
+        apply(&fixture, name, key.clone()).await;
+        fixture.export(name).await.unwrap();
+        import_unchanged(&fixture, &cloud, name).await;
+    }
+    let export = fixture.exported("second").await;
+    fixture.heat.add("copy", &export);
+    assert!(
+        fixture.import("copy").await.is_err(),
+        "the pair has an owner"
+    );
+    fixture.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stack_cannot_be_deleted_until_it_has_adopted_its_objects() {
+    let (fixture, cloud) = start().await;
+    let initial = object_count(&cloud);
+    apply(
+        &fixture,
+        "s",
+        json!({ "net": { "type": "OS::Neutron::Net" } }),
+    )
+    .await;
+    fixture.export("s").await.unwrap();
+    cloud.fault(Fault::on("network", "PUT", "/networks/").refused(403));
+    fixture.import("s").await.unwrap_err();
+    let (id, stack) = (RequestId::fresh(), StackName::new("s"));
+    let refused = fixture.client.delete_stack(&id, &stack, None).await;
+    let error = refused.unwrap_err().to_string();
+    assert!(
+        error.contains("has not adopted the object of net"),
+        "{error}"
+    );
+
+    cloud.clear_faults();
+    fixture.import("s").await.unwrap();
+    fixture.delete("s").await;
+    assert_eq!(object_count(&cloud), initial);
+    fixture.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn external_resource_moves_to_heat_only_with_a_literal_id() {
+    let (fixture, cloud) = start().await;
+    let inventory = cloud.inventory();
+    let mut networks = inventory["networks"].as_array().unwrap().iter();
+    let id = &networks.find(|net| net["name"] == "private").unwrap()["id"];
+    let external = |id: &Value| json!({ "net": { "type": "OS::Neutron::Net", "external_id": id } });
+    apply(&fixture, "s", external(&json!({ "list_join": ["", [id]] }))).await;
+    let error = fixture.export("s").await.unwrap_err().to_string();
+    assert!(error.contains("without a physical ID"), "{error}");
+    assert!(fixture.has("s").await);
+
+    apply(&fixture, "s", external(id)).await;
+    fixture.export("s").await.unwrap();
+    let export = fixture.heat.state().stacks["s"].export.clone();
+    assert_eq!(export["resources"]["net"]["resource_id"], *id);
+    import_unchanged(&fixture, &cloud, "s").await;
     fixture.stop().await;
 }

@@ -194,4 +194,8 @@ impl Cloud for FakeHeat {
     async fn implicit_ports(&self, _server: &str) -> Result<Vec<String>, String> {
         Ok(Vec::new())
     }
+
+    async fn attached_ports(&self, server: &str) -> Result<Vec<String>, String> {
+        Ok(vec![format!("port-of-{server}")])
+    }
 }

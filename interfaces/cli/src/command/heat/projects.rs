@@ -167,4 +167,9 @@ impl Cloud for Project {
         let ports = self.session.implicit_ports(server).await;
         ports.map_err(|failure| failure.message)
     }
+
+    async fn attached_ports(&self, server: &str) -> Result<Vec<String>, String> {
+        let ports = self.session.attached_ports(server).await;
+        ports.map_err(|failure| failure.message)
+    }
 }
