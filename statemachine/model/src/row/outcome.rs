@@ -181,7 +181,10 @@ pub enum Rejection {
         limit: u64,
     },
     /// The request is older than the deduplication window.
-    #[error("the request is older than {window_ms} ms")]
+    #[error(
+        "the request is older than {window_ms} ms by the leader's clock: if the request is new, \
+         correct the clock of the client or the leader, or run `anneal cluster transfer-leader`"
+    )]
     RequestTooOld { window_ms: u64 },
     /// The staged change does not exist or is missing parts.
     #[error("the upload of change {stage} is incomplete: received {present} of {expected} parts")]
