@@ -6,8 +6,10 @@ use crate::command::RegisterEngine;
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{EngineRef, InstanceId, Text};
+use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
+use crate::permit::{Evidence, Permit, is_protected};
 use crate::row::{EngineRow, LeaseState};
 use crate::state::{Engine, State};
 
@@ -211,7 +213,16 @@ impl ApplyContext<'_> {
             }
             let message = Message::ObjectLostWithHost { host: host.clone() };
             self.emit_instance(id, EventKind::Forgotten, message);
-            self.forget_lost(id);
+            let row = &self.state.instance(id).row;
+            if self.state.has(Feature::Permits)
+                && row.seen_present
+                && is_protected(self.state, row.resource)
+            {
+                // The command names only the host, so it does not permit recreating this object.
+                self.forget(Permit::to_forget(self.state, id, Evidence::Requested));
+            } else {
+                self.forget_lost(id);
+            }
         }
         true
     }
