@@ -19,7 +19,7 @@ use tonic::{
     transport::{Channel, Endpoint},
 };
 
-use super::Tls;
+use super::{Tls, revocation::RevocableStream};
 
 /// Connection timeout. Longer than any realistic round trip, and shorter than callers' request
 /// timeouts.
@@ -111,7 +111,7 @@ fn endpoint(address: &str) -> Result<Endpoint, tonic::transport::Error> {
 }
 
 /// Opens a TLS connection and verifies that the peer presents a member certificate.
-async fn connect(tls: &Tls, to: &Uri) -> io::Result<TlsStream<TcpStream>> {
+async fn connect(tls: &Tls, to: &Uri) -> io::Result<RevocableStream<TlsStream<TcpStream>>> {
     let host = to.host().unwrap_or_default();
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
@@ -122,6 +122,6 @@ async fn connect(tls: &Tls, to: &Uri) -> io::Result<TlsStream<TcpStream>> {
         .await?;
     let chain = connected.get_ref().1.peer_certificates();
     let checked = tls.check_member(chain.unwrap_or_default());
-    checked.map_err(io::Error::other)?;
-    Ok(connected)
+    let digest = checked.map_err(io::Error::other)?;
+    Ok(tls.revoked.guard(connected, digest))
 }

@@ -9,6 +9,7 @@ mod client;
 pub mod identify;
 mod level;
 pub(crate) mod receive_checkpoint;
+mod revocation;
 pub mod roles;
 mod send_checkpoint;
 mod tls;

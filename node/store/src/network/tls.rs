@@ -23,7 +23,7 @@ use rustls::{
     },
 };
 
-use super::{certificate::Identity, roles::CertificateRoles};
+use super::{certificate::Identity, revocation::Revocations, roles::CertificateRoles};
 
 /// ALPN identifier of HTTP/2, which both the client and the server offer.
 const HTTP2: &[u8] = b"h2";
@@ -67,8 +67,7 @@ pub struct Tls {
     /// Whether a certificate that specifies no role gets both member and administrator access.
     any_certificate: bool,
     loaded: Arc<RwLock<Arc<LoadedCertificates>>>,
-    /// Digests of revoked certificates, according to this member's replica.
-    revoked: Arc<RwLock<HashSet<String>>>,
+    pub(super) revoked: Revocations,
 }
 
 struct LoadedCertificates {
@@ -93,7 +92,7 @@ impl Tls {
             files,
             any_certificate,
             loaded: Arc::new(RwLock::new(Arc::new(loaded))),
-            revoked: Arc::default(),
+            revoked: Revocations::default(),
         })
     }
 
@@ -147,22 +146,21 @@ impl Tls {
 
     /// Verifies that a server's certificate belongs to a member. TLS verification alone is not
     /// enough, because a certificate issued to a client may also be valid for server
-    /// authentication.
+    /// authentication. Returns the certificate's digest.
     ///
     /// # Errors
     ///
     /// Returns an error if the certificate is missing, revoked or not a member certificate.
-    pub(crate) fn check_member(&self, chain: &[CertificateDer<'_>]) -> Result<(), String> {
+    pub(crate) fn check_member(&self, chain: &[CertificateDer<'_>]) -> Result<String, String> {
         let first = chain.first().ok_or("the peer presented no certificate")?;
         let certificate = Identity::from_der(first).map_err(|error| error.to_string())?;
         let roles = CertificateRoles::parse(&certificate)?;
         let name = certificate.name();
-        let revoked = self.revoked.read().unwrap_or_else(PoisonError::into_inner);
-        if revoked.contains(&certificate.tbs_digest) {
+        if self.revoked.contains(&certificate.tbs_digest) {
             return Err(format!("the certificate of {name} was revoked"));
         }
         if roles.is_member || (self.any_certificate && roles.grants.is_empty()) {
-            Ok(())
+            Ok(certificate.tbs_digest.clone())
         } else {
             Err(format!(
                 "the certificate of {name} is not a member certificate"
@@ -170,9 +168,9 @@ impl Tls {
         }
     }
 
-    /// Replaces the set of revoked certificates, which is checked when connecting to other members.
+    /// Replaces the set of revoked certificates. Outgoing connections to their holders then fail.
     pub fn set_revoked(&self, digests: HashSet<String>) {
-        *self.revoked.write().unwrap_or_else(PoisonError::into_inner) = digests;
+        self.revoked.set(digests);
     }
 
     /// Returns the file, name and expiry time of each CA certificate and of the member's
