@@ -1,6 +1,7 @@
 //! `Anneal::Process`: a supervised process whose lifetime is tied to its resource instead of the
 //! engine.
 
+mod elsewhere;
 mod health;
 mod health_history;
 mod listener;
@@ -423,6 +424,7 @@ impl Provider for ProcessProvider {
         ctx: &CallContext,
         request: ApplyRequest<'_>,
     ) -> Result<Applied, Failure> {
+        elsewhere::check(ctx)?;
         match request {
             ApplyRequest::Create { properties, .. } => {
                 self.create(ctx, &ProcessSpec::parse(ctx, properties)?)
@@ -439,6 +441,7 @@ impl Provider for ProcessProvider {
     }
 
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
+        elsewhere::check(ctx)?;
         let record = ProcessRecord::of(ctx);
         // Encrypt any data that was written before a key was configured. Ignore errors, because the
         // next read tries again.

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::support::{
-    Call, Host, create, delete, expect_done, expect_present, format_differences, is_running,
-    log_tail, probe, read, retry_with_longer_timeouts, update, values,
+    Call, Host, create, delete, expect_done, expect_present, failed_probe, format_differences,
+    is_running, log_tail, probe, read, retry_with_longer_timeouts, update, values,
 };
 use anneal_provider::{
     ActionKind, Aim, Applied, BootTime, Companion, FailureClass, FailureEffect, ObjectState,
@@ -110,6 +110,23 @@ async fn process_runs_until_resource_is_deleted() {
         probe(&provider, &host.call("lives-2", 4), PROCESS, aim).await,
         Observed::absent()
     );
+
+    // An engine with another host directory leaves the process alone.
+    let mut misplaced = host.call("lives-1", 5);
+    misplaced.ctx.host_dir = PathBuf::from(host.path("other")).into();
+    let failures = [
+        failed_probe(&provider, &misplaced, PROCESS, aim).await,
+        update(&provider, &misplaced, PROCESS, &created, &wanted)
+            .await
+            .unwrap_err(),
+        delete(&provider, &misplaced, PROCESS, &created)
+            .await
+            .unwrap_err(),
+    ];
+    for failure in failures {
+        assert!(failure.message.contains(&host.path("host")), "{failure:?}");
+    }
+    assert!(is_running(&pid(&created)));
 
     assert_eq!(
         delete(&provider, &call, PROCESS, &created).await.unwrap(),
