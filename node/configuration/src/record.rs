@@ -259,7 +259,7 @@ fn describe(change: &mut RecordedChange, planned: &ResourceChange, skipped: &[St
         let attributes = &planned.schema.block.attributes;
         for (name, before) in planned.before.entries() {
             let is_read_only =
-                (attributes.get(name)).is_some_and(|it| !it.optional && !it.required);
+                (attributes.get(&**name)).is_some_and(|it| !it.optional && !it.required);
             if !is_read_only {
                 add_value(&mut prior, name, before);
             }
