@@ -1,4 +1,4 @@
-//! Keeps the values of outputs whose resources leave the stack, in plans that do not recompute them.
+//! Keeps the values of outputs whose resources leave the stack, if a plan does not recompute them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
