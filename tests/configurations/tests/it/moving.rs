@@ -126,7 +126,10 @@ fn export_keeps_indirect_dependencies_and_every_digit_of_outputs() {
     let project = Project::new(&format!(
         r#"
         resource "rehearsal_thing" "base" {{ name = "base" }}
-        data "rehearsal_thing" "near" {{ name = rehearsal_thing.base.name }}
+        data "rehearsal_thing" "near" {{
+          name       = "outside"
+          depends_on = [rehearsal_thing.base]
+        }}
         data "rehearsal_thing" "far" {{ name = data.rehearsal_thing.near.name }}
         resource "terraform_data" "reader" {{ input = data.rehearsal_thing.far.name }}
         resource "terraform_data" "empty" {{
@@ -138,6 +141,7 @@ fn export_keeps_indirect_dependencies_and_every_digit_of_outputs() {
         "#
     ));
     let project = project.with_provider();
+    project.cloud.insert("outside", 1);
     project.apply();
     let mut state = export(&project);
     let through_data = json!([
