@@ -247,7 +247,8 @@ pub(super) fn created_with(operation: ProviderOperation<'_>) -> Option<&Values> 
 
 fn reported_object(response: &ProviderResponse) -> Option<&ObjectState> {
     match response {
-        ProviderResponse::Applied(Ok(Applied::Done(object))) => Some(object),
+        ProviderResponse::Applied(Ok(Applied::Done(object)))
+        | ProviderResponse::Imported(Applied::Done(object)) => Some(object),
         ProviderResponse::Observed(Ok(Observed::Present(found))) => Some(&found.made),
         ProviderResponse::Applied(Err(failure)) => match &failure.verdict {
             FailureEffect::LeftBehind(object) => Some(object),
