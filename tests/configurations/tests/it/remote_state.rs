@@ -104,7 +104,8 @@ fn sensitive_output_of_a_state_file_is_masked_but_stays_usable() {
         let state = json!({ "version": 4, "serial": 1, "outputs": outputs, "resources": [] });
         project.write("network/terraform.tfstate", &state.to_string());
         let show = ["resource", "show", ROOT, "terraform_data.server"];
-        let shown = project.apply().out + &project.ok(&show).out;
+        let shown =
+            project.apply().out + &project.ok(&show).out + &project.ok(&["tofu", "show"]).out;
         assert!(
             !shown.contains("swordfish") && !shown.contains(key),
             "{shown}"
