@@ -125,10 +125,8 @@ pub(crate) fn adoption_blockers(export: &Value) -> Vec<String> {
         let has_gaps = members.is_some_and(|members| {
             (0..members.len()).any(|number| !members.contains_key(&number.to_string()))
         });
-        // An empty group or nested template has no `resources`, and needs no id.
-        let is_composite = members.is_some()
-            || kind == NESTED_TYPE
-            || (kind.starts_with("OS::Heat::") && kind.ends_with("Group"));
+        // An empty group and a resource whose condition is false have no type, and need no id.
+        let needs_id = members.is_none() && !["", NESTED_TYPE].contains(&kind);
         let reason = match kind {
             _ if NOT_ADOPTABLE.contains(&kind) => format!("Heat cannot adopt an {kind}"),
             "OS::Heat::ResourceGroup" if has_gaps => {
@@ -138,7 +136,7 @@ pub(crate) fn adoption_blockers(export: &Value) -> Vec<String> {
                 "Heat cannot adopt a deployment group created by an earlier Anneal release"
                     .to_owned()
             }
-            _ if physical_id(resource).is_empty() && !is_composite => {
+            _ if needs_id && physical_id(resource).is_empty() => {
                 "Heat cannot adopt a resource without a physical ID; if the resource has an \
                  `external_id`, write the ID as a literal string"
                     .to_owned()
