@@ -104,6 +104,28 @@ fn restore_warns_about_certificates_and_revokes_them_on_request() {
 }
 
 #[test]
+fn deletion_that_was_pending_at_the_backup_needs_confirmation() {
+    let (mut cluster, service) = (Cluster::start(1, &[]), RestService::start());
+    let anneal = cluster.anneal();
+    let resources = json!({"disk": service.resource("named", "disk", json!({}))});
+    let file = write_template(&cluster, "shop", &resources);
+    anneal.ok(&["up", "shop", "-f", &file]);
+    anneal.ok(&["cluster", "pause"]);
+    anneal.ok(&["stack", "delete", "shop"]);
+    anneal.ok(&["cluster", "backup", "backup"]);
+
+    restore(&mut cluster, "restored", &[]);
+    wait_for_whoami(&anneal, "");
+    let refused = anneal.run(&["cluster", "resume"]);
+    let warning = "disk in stack shop will be deleted";
+    assert!(
+        refused.code == 1 && refused.err.contains(warning),
+        "{refused:?}"
+    );
+    assert_eq!(service.names(), ["disk"]);
+}
+
+#[test]
 fn objects_created_after_the_backup_are_adopted_or_announced() {
     let (mut cluster, service) = (Cluster::start(1, &[]), RestService::start());
     let anneal = cluster.anneal();

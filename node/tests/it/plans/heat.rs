@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Fixture, STACK, document, id_of, object};
+use super::{Fixture, STACK, document, id_of, object, submission};
 use crate::heat_responses::{call, until_status};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -29,6 +29,23 @@ async fn update_preview_lists_possible_replacements_as_replaced() {
     };
     assert_eq!(names("replaced"), ["net", "port"]);
     assert_eq!(names("updated"), ["dns"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_deletes_what_the_snapshot_lacks() {
+    let mut resources = json!({"net": object(json!({}))});
+    let fixture = Fixture::with(&resources).await;
+    let (server, path) = (&fixture.server, path(&fixture).await);
+    let (_, taken) = call(server, &format!("POST {path}/snapshots"), json!({})).await;
+    resources["disk"] = object(json!({"size": 1}));
+    fixture.converge(&submission(&resources)).await;
+
+    let snapshot = taken["id"].as_str().unwrap();
+    let request = format!("POST {path}/snapshots/{snapshot}/restore");
+    let (status, error) = call(server, &request, json!({})).await;
+    assert_eq!(status, 202, "{error}");
+    until_status(server, &path, "RESTORE_COMPLETE").await;
+    assert_eq!(fixture.cloud.take_effects(), ["delete disk"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
