@@ -98,11 +98,11 @@ class History:
         """Fails the replacement of a tainted object. A later apply must still replace the object."""
         user = self._user
         singles = [resource for resource in user.accepted if resource.count is None and not resource.protected]
-        if not singles:
-            return
+        if not singles or self._profile.drift is not Drift.REPORT:
+            return self._replace_group()  # Drift repair would replace the object without a plan.
         victim = self._rng.choice(singles)
         old = tuple(found for found in user.cloud.objects() if found.owner == victim.key)
-        if user.run("tofu", "taint", user.language.address(victim)).code:
+        if user.run("resource", "mark", STACK, user.language.address(victim)).code:
             raise HarnessError("the taint was refused")
         if change := user.plan(user.accepted):
             self._submit(change, Fault(Symptom.REFUSED, self._rng.choice([Verb.CREATE, Verb.DELETE]), victim.key))

@@ -288,7 +288,7 @@ fn plan_warns_that_a_deletion_with_an_unknown_outcome_continues() {
     eventually("the plan has the warning", TEST_TIMEOUT, || {
         let plan = project.anneal().run(&["plan"]);
         let text = plan.out + &plan.err;
-        let has_warning = text.contains("no plan can cancel the deletion of rehearsal_thing.a");
+        let has_warning = text.contains("the deletion of rehearsal_thing.a was interrupted");
         has_warning.then_some(()).ok_or(text)
     });
     apply.kill().unwrap();
