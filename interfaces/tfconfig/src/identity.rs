@@ -27,6 +27,7 @@ pub(crate) use self::init::{RECORD_FILE, remember};
 use self::repository::Remote;
 pub(crate) use self::select::workspace_of;
 pub use self::select::{Choice, Refusal, Related, Selection, conflicting_workspace, is_link_tag};
+pub(crate) use self::stack::RECORDS;
 pub(crate) use self::stack::Request;
 pub use self::stack::StackIdentity;
 pub use self::storage::{Storage, state_directory, state_directory_problem};

@@ -8,7 +8,7 @@ mod decision;
 mod objects;
 mod survey;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::{fmt, fs, io};
 
 use anneal_atomic_file::Durability;
@@ -20,10 +20,7 @@ pub use self::claim::{EMPTY_BACKEND_TAG, ImportableState, is_import_tag};
 pub use self::decision::{Stage, StartMode};
 pub use self::survey::{Clearance, Survey};
 use crate::backend::StateLocation;
-use crate::identity::{Refusal, StackIdentity, data_dir, state_directory};
-
-/// The directory of the records, within the data directory.
-pub(crate) const RECORDS: &str = "anneal-applied";
+use crate::identity::{RECORDS, Refusal, StackIdentity, data_dir, state_directory};
 
 /// Describes `./.anneal` in messages.
 pub const LOCAL_STATE: &str = "the local state in .anneal";
@@ -83,12 +80,6 @@ struct Record {
     stack: String,
     /// The stack's identity tag.
     identity: Option<String>,
-}
-
-/// Returns the identity tag in the record `name`. [`Origin::check_place`] reports a damaged record.
-pub(crate) fn last_identity(data_dir: &Path, name: &str) -> Option<String> {
-    let bytes = fs::read(data_dir.join(RECORDS).join(name)).ok()?;
-    serde_json::from_slice::<Record>(&bytes).ok()?.identity
 }
 
 /// A configuration's directory, its backend, and the place in which a command looks for its stack.

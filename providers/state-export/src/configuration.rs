@@ -1,5 +1,7 @@
 //! Converts a stack that was applied from a Terraform configuration into a state file.
 
+mod dependencies;
+
 use std::collections::BTreeMap;
 
 use anneal_definition::{KnownValue, Lookup};
@@ -13,8 +15,8 @@ use anneal_terraform::state_file::{Instance, Output, Resource, StateFile, raw};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
+use self::dependencies::{Dependencies, is_managed};
 use super::{TERRAFORM_VERSION, conflict, lineage, stored_instance};
-use crate::dependencies::{Dependencies, is_managed};
 use crate::error::Error;
 
 /// Terraform's registry host, for provider addresses in exported state files. OpenTofu maps this

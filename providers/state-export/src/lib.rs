@@ -1,7 +1,6 @@
 //! Converts the export of a stack into a Terraform state file, for the CLI and for members alike.
 
 mod configuration;
-mod dependencies;
 mod error;
 
 use std::collections::BTreeMap;

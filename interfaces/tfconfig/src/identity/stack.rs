@@ -15,7 +15,9 @@ use super::{
     BACKEND_TAG, DEFAULT_WORKSPACE, IDENTITY_TAG, Identity, SOURCE_TAG, Storage, digest, init,
     terragrunt,
 };
-use crate::origin::last_identity;
+
+/// The directory that records the last apply of each stack, within the data directory.
+pub(crate) const RECORDS: &str = "anneal-applied";
 
 /// Maximum number of characters in a stack's tag.
 pub(super) const MAX_TAG_CHARS: usize = 80;
@@ -432,4 +434,11 @@ fn readable_tag(prefix: &str, text: &str) -> String {
     let text = readable(text);
     let excess = (prefix.len() + text.len()).saturating_sub(MAX_TAG_CHARS);
     format!("{prefix}{}", &text[excess..])
+}
+
+/// Returns the identity tag in the record `name`. The `origin` module reports a damaged record.
+fn last_identity(data_dir: &Path, name: &str) -> Option<String> {
+    let bytes = std::fs::read(data_dir.join(RECORDS).join(name)).ok()?;
+    let record: serde_json::Value = serde_json::from_slice(&bytes).ok()?;
+    record["identity"].as_str().map(str::to_owned)
 }

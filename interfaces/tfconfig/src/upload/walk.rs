@@ -412,7 +412,7 @@ fn is_tool_data(name: &str) -> bool {
             | ".terraform"
             | ".terraform.tfstate.lock.info"
             | crate::identity::RECORD_FILE
-            | crate::origin::RECORDS
+            | crate::identity::RECORDS
     )
 }
 

@@ -4,15 +4,13 @@
 //! `for_each` or in a plain root output. The mark therefore must not reach expressions. Instead,
 //! the output's strings are masked wherever they occur.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::ParameterValues;
 use anneal_definition::source_stack::{STATE_FILE_SECRETS, hidden};
 use anneal_hcl_plan::Plan;
 use anneal_hcl_value::{Marks, Value};
 use anneal_mask::SecretSet;
-
-use crate::data_sources::Results;
 
 /// Ends the key under which the results of a plan hold the secrets of a read.
 const KEY_SUFFIX: &str = " secrets";
@@ -28,7 +26,7 @@ pub(crate) struct FileSecrets {
 }
 
 impl FileSecrets {
-    pub(crate) fn new(results: &Results, parameters: &ParameterValues) -> Self {
+    pub(crate) fn new(results: &BTreeMap<String, String>, parameters: &ParameterValues) -> Self {
         let lists = results.iter().filter(|(key, _)| key.ends_with(KEY_SUFFIX));
         let lists = lists.filter_map(|(_, list)| serde_json::from_str::<Vec<String>>(list).ok());
         let stored = parameters.get(STATE_FILE_SECRETS);

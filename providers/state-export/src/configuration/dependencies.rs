@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anneal_hcl_compile::{InstanceRecord, is_auxiliary};
 use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
 
-use crate::configuration::StoredObject;
+use super::StoredObject;
 
 pub(crate) struct Dependencies {
     /// The [`node`] of every object in the stack.
