@@ -204,9 +204,8 @@ fn check_instance_change(
     check_absence_has_evidence(before, command, id, old, Some(new))?;
     let is_kept_by_operator = matches!(command.kind, CommandKind::MarkHealth { unhealthy, .. } if !unhealthy)
         && before.is_held(id);
-    if !(old.delete_begun && !new.delete_begun && history.restored.remove(&id))
-        && !is_kept_by_operator
-    {
+    let is_restored = old.delete_begun && !new.delete_begun && history.restored.remove(&id);
+    if !(is_restored || is_kept_by_operator) {
         check_deletion_irreversible(command, id, old, new)?;
     }
     if let Some(assignment) = &new.assignment
