@@ -40,7 +40,13 @@ pub(crate) fn independent_replacements(plan: &Plan) -> BTreeSet<String> {
 struct DeletedObjects<'a> {
     objects: Vec<&'a Value>,
     /// The distinct values of `objects` at each path that has been examined.
-    values: BTreeMap<Path, BTreeSet<String>>,
+    values: BTreeMap<Path, DistinctValues>,
+}
+
+struct DistinctValues {
+    count: usize,
+    /// The [`stem`] of each value.
+    stems: BTreeSet<String>,
 }
 
 impl DeletedObjects<'_> {
@@ -62,12 +68,12 @@ impl DeletedObjects<'_> {
             _ => false,
         };
         if is_open {
-            return self.values_at(path).len() > 1;
+            return self.values_at(path).count > 1;
         }
         let parts = old.into_iter().chain(new).flat_map(Value::steps);
         let steps: BTreeSet<_> = parts.map(|(step, _)| step).collect();
         if steps.is_empty() {
-            return key(old) != key(new) && self.values_at(path).contains(&key(new));
+            return key(old) != key(new) && self.values_at(path).stems.contains(&stem(new));
         }
         steps.into_iter().any(|step| {
             let [old, new, part] = [old, new, config].map(|value| value?.child(&step));
@@ -76,10 +82,27 @@ impl DeletedObjects<'_> {
         })
     }
 
-    fn values_at(&mut self, path: &Path) -> &BTreeSet<String> {
-        let values = self.objects.iter().map(|object| key(object.at(path)));
-        (self.values.entry(path.clone())).or_insert_with(|| values.collect())
+    fn values_at(&mut self, path: &Path) -> &DistinctValues {
+        let values = self.objects.iter().map(|object| object.at(path));
+        self.values
+            .entry(path.clone())
+            .or_insert_with(|| DistinctValues {
+                count: BTreeSet::from_iter(values.clone().map(key)).len(),
+                stems: values.map(stem).collect(),
+            })
     }
+}
+
+/// Returns what the spellings of one name have in common, such as a relative and an absolute path,
+/// a name and an ARN, or a host name with and without its final dot.
+fn stem(value: Option<&Value>) -> String {
+    let Some(text) = value.and_then(Value::as_str) else {
+        return key(value);
+    };
+    let letters = |part: &str| part.replace(|c: char| !c.is_alphanumeric(), "");
+    let mut parts = text.rsplit(['/', '\\', ':']).map(letters);
+    let last = parts.find(|part| !part.is_empty());
+    last.unwrap_or_default().to_lowercase()
 }
 
 /// Returns a key for comparing values. Many APIs ignore case, and many providers store an omitted
@@ -123,6 +146,8 @@ mod tests {
             (object(text("a"), unknown()), false),
             (object(text("c"), text("1")), false),
             (object(text("B"), text("2")), true),
+            (object(text("./b"), text("1")), true),
+            (object(text("arn:service:b."), text("1")), true),
             (object(unknown(), text("1")), true),
         ] {
             assert_eq!(may_take(&new, &new), expected, "{new:?}");

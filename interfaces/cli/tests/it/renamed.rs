@@ -101,7 +101,8 @@ fn new_resource_with_the_former_name_of_a_retained_object_does_not_receive_it() 
         );
         fs::write(dir.join("shop.yaml"), template).expect("a template");
         let result = anneal_in(dir, &["apply", "shop.yaml", "--yes"]);
-        assert_eq!(result.code, 0, "{}", result.stderr);
+        let is_refused = result.stderr.contains("add `moved: {legacy: db}`");
+        assert_eq!(is_refused, folder == "new", "{}", result.stderr);
     }
-    assert!(dir.join("old").exists() && dir.join("new").exists());
+    assert!(dir.join("old").exists() && !dir.join("new").exists());
 }

@@ -34,7 +34,7 @@ use super::{
     },
     keep_absent,
     plugin_catalog::{PluginCatalog, check_plugin_support},
-    renamed::{check_deferred, detect_renames},
+    renamed::{self, check_deferred, detect_renames},
     sources::{OutputReader, Sources},
     suspend,
 };
@@ -252,7 +252,7 @@ impl Compiler {
                 &self.registry,
                 stored,
                 current_stack,
-                &extras.moved,
+                (&extras.moved, renamed::Origin::Submission),
                 &mut difference,
             )?;
         }

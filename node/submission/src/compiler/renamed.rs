@@ -25,18 +25,25 @@ use crate::{
     reader::{CurrentStack, StackReader, each_desired},
 };
 
+/// Where the declarations of a change come from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origin {
+    Submission,
+    EarlierRevision,
+}
+
 /// Sets `moved_from` on each new resource in `difference` that turns out to be a renamed version of
 /// a removed resource. Explicit `moved` entries take precedence over matching by properties.
 ///
 /// # Errors
 ///
-/// Returns an error if a `moved` entry is invalid, or storage cannot be read.
+/// Returns an error if a `moved` entry is invalid or necessary, or storage cannot be read.
 pub(crate) fn detect_renames(
     evaluator: &dyn Evaluator,
     registry: &Registry,
     stored: &dyn StackReader,
     current: &CurrentStack,
-    moved: &Moved,
+    (moved, origin): (&Moved, Origin),
     difference: &mut Difference,
 ) -> Result<(), SubmitError> {
     if difference.remove.is_empty() && moved.is_empty() {
@@ -60,8 +67,8 @@ pub(crate) fn detect_renames(
         };
         let definition_row = stored.definition(digest)?;
         // Detect an undone rename. If A was renamed to B, and the template now declares A instead
-        // of B, move B back to A so that the object is kept. A retained object is kept anyway, so
-        // an unrelated resource that reuses its old name must not receive it.
+        // of B, move B back to A so that the object is kept. In a submission, an edited A may
+        // instead be an unrelated resource, which must not receive a retained object.
         let before = desired.policy.as_ref().and_then(|it| it.moved_from.clone());
         let is_retained = (desired.policy.as_ref())
             .is_some_and(|policy| policy.deletion == DeletionPolicy::Retain);
@@ -72,11 +79,16 @@ pub(crate) fn detect_renames(
                 .is_some_and(|new| new.body == definition_row.body)
         };
         let before = before.filter(|before| {
-            types.get(before) == Some(&definition_row.type_name)
-                && !moves.contains_key(before)
-                && (!is_retained || is_unedited(before))
+            types.get(before) == Some(&definition_row.type_name) && !moves.contains_key(before)
         });
         if let Some(before) = before {
+            if is_retained && origin == Origin::Submission && !is_unedited(&before) {
+                return Err(SubmitError::Argument(format!(
+                    "cannot tell whether {before} is a new resource, or the retained object that was \
+                     renamed to {name}: to keep managing that object, add `moved: {{{name}: \
+                     {before}}}`; otherwise, remove {name} in a change of its own first"
+                )));
+            }
             moves.insert(before, name.clone());
         } else {
             let resource = (&**name, &definition_row.type_name, &*definition_row.body);

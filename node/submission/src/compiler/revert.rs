@@ -7,7 +7,7 @@ use anneal_statemachine::{command::Difference, id::Revision, outcome::Rejection}
 use super::{
     constraints::ConstraintChecks,
     prepare::{Compiler, PreparedChange},
-    renamed::detect_renames,
+    renamed::{self, detect_renames},
     rollback::{reject_failed_values, rollback_difference},
     suspend::set_suspended,
 };
@@ -75,7 +75,7 @@ impl Compiler {
             &self.registry,
             stored,
             current,
-            moved,
+            (moved, renamed::Origin::EarlierRevision),
             &mut difference,
         )?;
         if to != Revision(0) {

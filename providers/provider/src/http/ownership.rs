@@ -115,18 +115,19 @@ impl HttpSpec {
         Some(Finder::at(read.cloned().unwrap_or_else(get_request)))
     }
 
-    /// Returns whether `create` writes to another fixed URL than the create of `previous` did. The
-    /// object there is a different one, and may have another owner.
+    /// Returns whether `create` writes to another fixed URL than the create of `previous` did, and
+    /// later requests follow. The object there is a different one, and may have another owner.
     pub(super) fn has_other_address(&self, previous: &Self) -> bool {
         let [before, after] = [previous, self].map(|spec| {
             let create = spec.create.as_ref();
-            create
-                .filter(|create| spec.overwrite_finder(create).is_some())
-                .map(|create| &create.path)
+            let create = create.filter(|create| spec.overwrite_finder(create).is_some())?;
+            let mut later = [&spec.read, &spec.delete, &spec.update]
+                .into_iter()
+                .flatten();
+            Some((&create.path, &later.next().unwrap_or(create).path))
         });
-        before
-            .zip(after)
-            .is_some_and(|(before, after)| before != after)
+        (before.zip(after))
+            .is_some_and(|(before, after)| before.0 != after.0 && before.1 != after.1)
     }
 
     pub(super) fn candidate(&self, ctx: &CallContext, id: String, object: &Value) -> Candidate {

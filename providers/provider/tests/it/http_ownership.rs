@@ -547,6 +547,9 @@ async fn edit_of_a_fixed_path_replaces_the_object() {
     };
     let call = host.call("1", 1);
     let object = expect_done(create(&provider, &call, HTTP, &at("/ours")).await);
+    let mut with_option = at("/ours");
+    with_option["create"]["path"] = json!("/ours?timeout=60");
+    expect_done(update(&provider, &call, HTTP, &object, &with_option).await);
     let applied = update(&provider, &call, HTTP, &object, &at("/theirs")).await;
     assert!(
         matches!(applied, Ok(Applied::NeedsReplace { .. })),

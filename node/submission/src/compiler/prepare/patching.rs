@@ -9,7 +9,10 @@ use super::{
 };
 use crate::{
     blobs,
-    compiler::{adoption, patch, renamed::detect_renames},
+    compiler::{
+        adoption, patch,
+        renamed::{self, detect_renames},
+    },
     difference,
     error::SubmitError,
     reader::{CurrentStack, StackReader},
@@ -71,7 +74,7 @@ impl Compiler {
             &self.registry,
             stored,
             &current_stack,
-            &patched.moved,
+            (&patched.moved, renamed::Origin::Submission),
             &mut difference,
         )?;
         let (base, mut warnings) = (Some(&current_stack), patched.warnings);
