@@ -44,13 +44,24 @@ impl Api {
             if !restarts || stack.unwanted == 0 || stack.row.deleting {
                 return None;
             }
-            first_pending_deletion(state, stack.id)
+            let resource = first_pending_deletion(state, stack.id)?;
+            Some((resource, stack.row.is_configuration()))
         });
-        pending.map_or(Ok(()), |resource| {
+        pending.map_or(Ok(()), |(resource, is_configuration)| {
+            // A template's plan replaces an object whose deletion may have begun.
+            let remedy = if is_configuration {
+                "apply a version that declares it".to_owned()
+            } else {
+                format!(
+                    "run `anneal stack rollback {name} --to REVISION` with a revision that declares \
+                     it, and then, if the rollback is held, `anneal resource mark {name} {resource} \
+                     --healthy`"
+                )
+            };
             Err(to_status(SubmitError::Argument(format!(
                 "this request would resume a stopped change of stack {name}, which deletes the \
-                 stateful object of {resource}: to keep the object, apply a version that declares \
-                 it; to delete it, run `anneal stack resume {name} --wait`"
+                 stateful object of {resource}: to keep the object, {remedy}; to delete it, run \
+                 `anneal stack resume {name} --wait`"
             ))))
         })
     }
