@@ -4,7 +4,7 @@
 use crate::command::{ConsentScope, Import, item_cost};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
-use crate::id::{RequestId, Revision, StackId, Text};
+use crate::id::{InstanceId, RequestId, Revision, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::Outcome;
@@ -190,12 +190,8 @@ impl ApplyContext<'_> {
                 continue;
             };
             let settled = self.state.is_revision_settled(stack);
-            if settled
-                && stack.row.settled_revision != stack.row.revision
-                && !is_still_deleting(self.state, stack)
-            {
-                let row = self.edit_stack(id);
-                row.settled_revision = row.revision;
+            if settled && stack.row.settled_revision != stack.row.revision {
+                self.settle_revision(id);
             }
             let stack = self.state.stack(id);
             let converged = settled && stack.unwanted == 0;
@@ -235,6 +231,29 @@ impl ApplyContext<'_> {
         }
     }
 
+    /// Records that all resources of the latest revision have settled. While a template's deletions
+    /// remain, `settled_revision` stays behind, so that a rollback can cancel them.
+    fn settle_revision(&mut self, id: StackId) {
+        let stack = self.state.stack(id);
+        let has_deletions =
+            self.state.has(Feature::Permits) && !stack.row.is_configuration() && stack.unwanted > 0;
+        let is_finished = !has_deletions || awaits_approval_to_delete(self.state, stack);
+        if has_deletions && !stack.row.permits.is_live {
+            self.edit_stack(id).permits.is_live = true;
+            self.keep_objects_from_rollback(id);
+        }
+        if is_finished {
+            let row = self.edit_stack(id);
+            row.settled_revision = row.revision;
+        }
+    }
+
+    /// Makes a later rollback without a plan hold the destruction of every existing stateful object.
+    pub(crate) fn keep_objects_from_rollback(&mut self, id: StackId) {
+        let last_instance = InstanceId(self.state.cluster.last_instance);
+        self.edit_stack(id).permits.last_earlier_instance = last_instance;
+    }
+
     fn remove_stack(&mut self, id: StackId) {
         self.end_action(id, StackActionResult::Complete);
         self.record_deleted_stack(id);
@@ -257,17 +276,8 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Returns whether a template's change has deletions left, which a rollback must be able to cancel.
-///
-/// Deletions that only wait for an approval do not count. They may wait for weeks, during which a
-/// failed drift repair would otherwise roll the change back.
-fn is_still_deleting(state: &State, stack: &Stack) -> bool {
-    let awaits_approval = || {
-        let is_unwanted = |id| state.instance(id).unwanted;
-        stack.running == 0 && stack.is_idle() && stack.held.iter().copied().any(is_unwanted)
-    };
-    state.has(Feature::Permits)
-        && !stack.row.is_configuration()
-        && stack.unwanted > 0
-        && !awaits_approval()
+/// Returns whether the stack's remaining deletions only wait for an approval, which may take weeks.
+fn awaits_approval_to_delete(state: &State, stack: &Stack) -> bool {
+    let is_unwanted = |id| state.instance(id).unwanted;
+    stack.running == 0 && stack.is_idle() && stack.held.iter().copied().any(is_unwanted)
 }

@@ -109,10 +109,14 @@ impl ApplyContext<'_> {
             match subject {
                 RetrySubject::Resource(id) => {
                     self.record_replacement_failure(id, &stored);
-                    self.on_resource_failed(id);
+                    let stack = self.state.stack(self.state.resource(id).row.stack);
+                    self.on_resource_failed(id, stack.row.has_gone_live());
                 }
                 RetrySubject::Instance(id) if is_undoable_removal(self.state, id) => {
-                    self.on_resource_failed(self.state.instance(id).row.resource);
+                    // Other deletions may have succeeded, so a new object may be the only copy.
+                    let owner = self.state.instance(id).row.resource;
+                    self.keep_objects_from_rollback(self.state.resource(owner).row.stack);
+                    self.on_resource_failed(owner, false);
                 }
                 RetrySubject::Instance(_) => {}
             }
@@ -297,13 +301,12 @@ impl ApplyContext<'_> {
     }
 
     /// Applies the stack's `on_failure` policy after a resource has failed.
-    fn on_resource_failed(&mut self, id: ResourceId) {
+    fn on_resource_failed(&mut self, id: ResourceId, is_drift_repair: bool) {
         let stack = self.state.resource(id).row.stack;
         let row = &self.state.stack(stack).row;
         if row.stop.is_some() || row.deleting {
             return;
         }
-        let is_drift_repair = row.settled_revision == row.revision;
         let stop = match row.options.on_failure {
             OnFailure::Continue => return,
             // Do not halt the stack for a failed drift repair, because that would block the repair

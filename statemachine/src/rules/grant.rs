@@ -173,7 +173,8 @@ fn begin_change(
     if difference.consent == Consent::Rollback {
         row.permits.is_undoing = true;
     } else if starts_change {
-        row.permits.is_undoing = false;
+        // Restoring a snapshot undoes changes too, but may destroy none of their objects.
+        row.permits.is_undoing = is_rollback && difference.consent == Consent::Withheld;
         row.permits.undo_to = row.revision;
         row.permits.last_earlier_instance = last_instance;
     }
@@ -221,6 +222,7 @@ pub(super) fn reset_permits(
         last_earlier_instance,
         renews_failed: false,
         is_undoing: false,
+        is_live: false,
     };
 }
 

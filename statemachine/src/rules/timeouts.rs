@@ -51,11 +51,10 @@ impl ApplyContext<'_> {
         if row.stop.is_some() {
             return;
         }
-        let is_drift_repair = row.settled_revision == row.revision;
         let should_roll_back = row.options.on_failure == OnFailure::Rollback
             && !row.deleting
             && !row.rolling_back
-            && !is_drift_repair;
+            && !row.has_gone_live();
         let stop = if should_roll_back {
             StopReason::RollbackDue
         } else {

@@ -120,7 +120,10 @@ impl Submitter {
             if action == Some(StackAction::Restore) {
                 difference.consent = Consent::Withheld;
             }
-            if to < current.settled_revision {
+            let is_live = replica.read(|state| {
+                (state.stack(current.id)).is_some_and(|stack| stack.row.permits.is_live)
+            });
+            if to < current.settled_revision || (is_live && !has_failed) {
                 check_protection_stays(replica, &current, &difference, to)?;
             }
             // A manual rollback must not remove protected data. A rollback to revision 0 needs no

@@ -53,6 +53,7 @@ pub(super) fn stack_permits(permits: StackPermits) -> Option<proto::StackPermits
         last_earlier_instance: permits.last_earlier_instance.0,
         renews_failed: permits.renews_failed,
         is_undoing: permits.is_undoing,
+        is_live: permits.is_live,
     })
 }
 
@@ -64,6 +65,7 @@ pub(super) fn read_stack_permits(permits: Option<proto::StackPermits>) -> StackP
         last_earlier_instance: InstanceId(permits.last_earlier_instance),
         renews_failed: permits.renews_failed,
         is_undoing: permits.is_undoing,
+        is_live: permits.is_live,
     }
 }
 

@@ -32,6 +32,7 @@ async fn paused_deletion_survives_unrelated_requests_and_is_rolled_back() {
         rejection(client.submit(&patch).await),
     ] {
         assert!(message.contains("stateful object of disk"), "{message}");
+        assert!(message.contains("`anneal stack rollback"), "{message}");
     }
     // A mark does not end the pause, and so is harmless.
     let resource = ResourceName {
@@ -72,4 +73,18 @@ async fn return_to_a_snapshot_keeps_protection_and_newer_objects() {
     outcome(&fixture, reply.unwrap()).await;
     assert_eq!(fixture.held(STACK).await, ["delete disk"]);
     assert_eq!(fixture.cloud.take_effects(), [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rollback_keeps_protection_of_a_revision_with_unfinished_deletions() {
+    let net = object(json!({}));
+    let fixture = Fixture::with(&json!({"net": net, "disk": object(json!({"size": 1}))})).await;
+    let (client, stack) = (&fixture.server.client, StackName::new(STACK));
+    let mut resources = json!({"net": net});
+    resources["net"]["protect"] = true.into();
+    client.pause_cluster(&id()).await.unwrap();
+    client.submit(&submission(&resources)).await.unwrap();
+
+    let (_, message) = rejection(client.rollback(&id(), &stack, Some(1), None).await);
+    assert!(message.contains("`protect` from resource net"), "{message}");
 }

@@ -221,7 +221,7 @@ fn instance_that_was_marked() -> Row {
     (key, RowValue::Instance(row.into()))
 }
 
-fn stack() -> Row {
+fn stack(is_live: bool) -> Row {
     let mut row = rows::stack(None, None);
     row.queue = vec![
         PendingStep::ApplyStage {
@@ -240,6 +240,7 @@ fn stack() -> Row {
         last_earlier_instance: InstanceId(5),
         renews_failed: true,
         is_undoing: true,
+        is_live,
     };
     (RowKey::Stack(StackId(9)), RowValue::Stack(row.into()))
 }
@@ -295,7 +296,8 @@ pub(super) fn rows() -> Vec<Sample<Row>> {
         ("instance_update_held", instance(update)),
         ("instance_new_attributes", instance_with_new_attributes()),
         ("instance_was_marked", instance_that_was_marked()),
-        ("stack_with_permits", stack()),
+        ("stack_with_permits", stack(false)),
+        ("stack_gone_live", stack(true)),
         ("staged_plan", staged()),
         ("undo_without_object", undo()),
     ];

@@ -80,12 +80,14 @@ pub struct StackPermits {
     /// The revision that preceded the user's unfinished change. An automatic rollback returns to
     /// this revision.
     pub undo_to: Revision,
-    /// The newest instance that existed before the user's unfinished change. A rollback without a
-    /// plan may destroy only instances with a higher id.
+    /// The newest instance that existed before the user's unfinished change, or when that change
+    /// went live. A rollback without a plan may destroy only instances with a higher id.
     pub last_earlier_instance: InstanceId,
     /// Set if the latest change is a submission without a plan, which permits another attempt at
     /// failed creates.
     pub renews_failed: bool,
     /// Set from a rollback without a plan until the user's next change.
     pub is_undoing: bool,
+    /// Set once all resources of the latest revision have settled, while deletions remain.
+    pub is_live: bool,
 }

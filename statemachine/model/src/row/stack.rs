@@ -17,7 +17,8 @@ pub struct StackRow {
     /// The latest revision.
     pub revision: Revision,
     /// The most recent revision at which all resources were settled and, from feature level 3, a
-    /// template's deletions had finished or were held. This is the default target of a rollback.
+    /// template's deletions had finished, were held, or were followed by another change. This is
+    /// the default target of a rollback.
     pub settled_revision: Revision,
     pub options: StackOptions,
     /// Digest of the template without its resources.
@@ -178,6 +179,12 @@ impl StackRow {
     /// Returns whether a later log entry must examine any instance or resource.
     pub fn has_deferrals(&self) -> bool {
         !self.deferred_instances.is_empty() || !self.deferred_resources.is_empty()
+    }
+
+    /// Returns whether all resources of the latest revision have been settled at some time. Any
+    /// later create or update repairs drift, and is not part of the change.
+    pub fn has_gone_live(&self) -> bool {
+        self.settled_revision == self.revision || self.permits.is_live
     }
 
     /// Returns the revision that an automatic rollback restores.

@@ -62,6 +62,10 @@ impl ApplyContext<'_> {
         self.replace_head_and_parameters(id, difference);
         let wall_ms = self.stamp.wall_ms;
         let row = self.edit_stack(id);
+        // A change that builds on a live revision is rolled back to that revision, and no further.
+        if std::mem::take(&mut row.permits.is_live) && cause == RevisionCause::Declared {
+            row.settled_revision = row.revision;
+        }
         row.revision = revision;
         row.revised_wall_ms = wall_ms;
         row.deleting = false;

@@ -55,7 +55,8 @@ pub(super) struct Ledger {
     missing: BTreeSet<InstanceId>,
     /// Instances that a plan forgets.
     forgotten: BTreeSet<InstanceId>,
-    /// Instances that a rollback must spare: imports, and those from before the user's last change.
+    /// Instances that a rollback must spare: imports, those from before the user's last change, and
+    /// those of a revision that has gone live.
     spared: BTreeSet<InstanceId>,
     /// Instances that a rollback may destroy.
     undoable: BTreeSet<InstanceId>,
@@ -241,6 +242,12 @@ impl Ledger {
             let affected = model.instances_of_stack(self.stack).filter(is_affected);
             self.undoable
                 .extend(affected.filter(|id| !self.spared.contains(id)));
+        }
+        let is_live = |model: &ReferenceModel| {
+            (model.stacks.get(&self.stack)).is_some_and(|row| row.permits.is_live)
+        };
+        if is_live(entry.after) && !is_live(entry.before) {
+            self.spared.extend(entry.after.instances.keys());
         }
     }
 
