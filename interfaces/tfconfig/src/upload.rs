@@ -111,7 +111,8 @@ impl<'a> Layout<'a> {
         let top = top.unwrap_or(modules_top);
         let [root, parents] = [self.root, modules_top].map(|path| below(top, path));
         let cwd = name_of_cwd(&loaded.config, top, cwd)?.unwrap_or(root);
-        let host = RecordingHost::new(self.select_modules(top, inputs)?, top, root);
+        let selection = self.select_modules(top, inputs)?;
+        let host = RecordingHost::new(selection, top, root, configuration.destroy);
         // The scan has its own budget, because an incomplete scan is not an error.
         Budget::new(limits).run(|| scan::scan(loaded, &configuration.workspace, cwd, &host));
         let (mut selection, found) = host.finish()?;

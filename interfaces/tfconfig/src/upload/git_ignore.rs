@@ -69,7 +69,7 @@ pub(super) fn add_needed(
     for source in variables {
         add_strings(selection, root, &source.text, ".")?;
     }
-    if !runs_programs(config) {
+    if !selection.has_unknown_path && !runs_programs(config) {
         return Ok(None);
     }
     let mut unnamed = Vec::from_iter(selection.git_ignored.iter().cloned());
@@ -119,8 +119,8 @@ fn warning(names: &[PathBuf]) -> Diagnostic {
     }
     let summary = format!("the upload contains paths that Git ignores: {listed}");
     Diagnostic::warning(summary).with_detail(
-        "A provisioner or an external program may read these paths, so the cluster and every saved \
-         plan receive them. List each in .terraformignore: `PATH` omits the path, and `!PATH` \
-         keeps the path without this warning.",
+        "The configuration runs a program or has a path that is not known yet, so the cluster and \
+         every saved plan receive these paths. List each in .terraformignore: `PATH` omits the \
+         path, and `!PATH` keeps the path without this warning.",
     )
 }

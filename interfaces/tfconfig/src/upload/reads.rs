@@ -40,6 +40,8 @@ pub(super) struct RecordingHost {
     top: PathBuf,
     /// The path of the root module, relative to `top`.
     root: PathBuf,
+    /// Whether the plan only deletes objects, which a missing file must not prevent.
+    is_destroy: bool,
     /// The first reason why the upload is impossible, such as its size.
     failure: OnceCell<Diagnostic>,
     /// At most one warning for each directory.
@@ -47,11 +49,12 @@ pub(super) struct RecordingHost {
 }
 
 impl RecordingHost {
-    pub(super) fn new(selection: Selection, top: &Path, root: &Path) -> Self {
+    pub(super) fn new(selection: Selection, top: &Path, root: &Path, is_destroy: bool) -> Self {
         Self {
             selection: RefCell::new(selection),
             top: top.to_owned(),
             root: root.to_owned(),
+            is_destroy,
             failure: OnceCell::new(),
             warnings: RefCell::default(),
         }
@@ -64,6 +67,10 @@ impl RecordingHost {
         }
         let warnings = self.warnings.into_inner().into_values();
         Ok((self.selection.into_inner(), warnings.collect()))
+    }
+
+    pub(super) fn add_unknown_path(&self) {
+        self.selection.borrow_mut().has_unknown_path = true;
     }
 
     /// Adds the file or the directory tree that `value` names. For a command line, adds the paths
@@ -110,7 +117,7 @@ impl RecordingHost {
         let is_ancestor = self.root.starts_with(name) || name.ends_with("..");
         let is_present = name.is_absolute() || self.selection.borrow().is_uploaded(name);
         let path = normalized(&self.top.join(name));
-        if !is_ancestor && !is_present && path.exists() {
+        if !self.is_destroy && !is_ancestor && !is_present && path.exists() {
             let summary = format!(
                 "`program` reads {}, which cannot be uploaded",
                 path.display()
@@ -124,14 +131,11 @@ impl RecordingHost {
     /// if the whole directory is missing.
     fn check_contents(&self, argument: &Argument<'_>, directory: &Path) {
         let selection = self.selection.borrow();
-        let is_wanted = |(name, kind): &(&Path, Kind)| {
-            let parts = names_below(directory, name);
-            (argument.excludes).ignores(&parts, *kind != Kind::ExcludedFile) != Some(true)
-        };
+        let is_wanted = |name: &&Path| self.has_wanted_file(&argument.excludes, directory, name);
         let is_ancestor = self.root.starts_with(directory) || directory.ends_with("..");
         let missing = if is_ancestor && !selection.is_uploaded(directory) {
             directory
-        } else if let Some((name, _)) = selection.withheld(directory).find(is_wanted) {
+        } else if let Some(name) = selection.withheld(directory).find(is_wanted) {
             name
         } else {
             return;
@@ -141,13 +145,30 @@ impl RecordingHost {
             argument.name,
             normalized(&self.top.join(missing)).display()
         );
-        if argument.is_archive {
+        // The user can change neither the files nor the `excludes` of a downloaded module.
+        if argument.is_archive && !self.is_destroy && !selection.is_downloaded(missing) {
             let detail = format!("{NOT_UPLOADED} To leave the path out, list it in `excludes`.");
             let error = Diagnostic::error(summary).with_detail(detail);
             let _ = self.failure.set(error.at(argument.span));
         } else {
             let warning = Diagnostic::warning(summary).with_detail(NOT_UPLOADED);
             self.warn(directory, warning.at(argument.span));
+        }
+    }
+
+    /// Returns whether `name` is or contains a file that the `excludes` of `directory` keep. A
+    /// symbolic link or an unreadable directory counts as a file.
+    fn has_wanted_file(&self, excludes: &Rules, directory: &Path, name: &Path) -> bool {
+        let path = self.top.join(name);
+        if excludes.ignores(&names_below(directory, name), path.is_dir()) == Some(true) {
+            return false;
+        }
+        match fs::read_dir(&path) {
+            Ok(mut entries) if !path.is_symlink() => entries.any(|entry| {
+                let child = entry.ok().map(|entry| name.join(entry.file_name()));
+                child.is_none_or(|child| self.has_wanted_file(excludes, directory, &child))
+            }),
+            _ => true,
         }
     }
 

@@ -148,6 +148,9 @@ impl<'a> ModuleScope<'_, 'a> {
                 } else {
                     self.evaluate(expr, &bindings)
                 };
+                if !value.is_wholly_known() {
+                    self.add_unknown_path();
+                }
                 let argument = Argument {
                     name,
                     span: expr.span(),
@@ -200,13 +203,28 @@ impl<'a> ModuleScope<'_, 'a> {
     fn visit_calls(&self, expr: &Expr, bindings: &Bindings) {
         for expr in file_calls(expr) {
             self.evaluate(expr, bindings);
-            if let ExprKind::Call(call) = expr.kind()
-                && call.name.as_str().ends_with("templatefile")
-                && let Some(path) = call.args.first()
-                && let Some(path) = self.evaluate(path, bindings).as_str()
+            let ExprKind::Call(call) = expr.kind() else {
+                continue;
+            };
+            let arguments = call.args.iter();
+            let values = Vec::from_iter(arguments.map(|arg| self.evaluate(arg, bindings)));
+            let mut has_paths = true;
+            if call.name.as_str().ends_with("templatefile")
+                && let Some(path) = values.first().and_then(Value::as_str)
+                && let Ok(Some(template)) = self.scanner.host.read_file(path)
             {
-                let _ = self.scanner.host.file_kind(path);
+                has_paths = may_read_files(&String::from_utf8_lossy(&template));
             }
+            if has_paths && !values.iter().all(Value::is_wholly_known) {
+                self.add_unknown_path();
+            }
+        }
+    }
+
+    /// While validating, all variables are unknown, and no unknown path is read.
+    fn add_unknown_path(&self) {
+        if self.scanner.inputs.is_some() {
+            self.scanner.host.add_unknown_path();
         }
     }
 
@@ -394,6 +412,14 @@ impl<'a> ModuleScope<'_, 'a> {
         };
         Some((value, 1))
     }
+}
+
+/// Returns whether the text of a template may call a file function.
+fn may_read_files(template: &str) -> bool {
+    template.split("file").skip(1).any(|rest| {
+        let rest = rest.trim_start_matches(|c: char| c.is_ascii_alphanumeric());
+        rest.trim_start().starts_with('(')
+    })
 }
 
 /// Builds the value of a reference to a block from the values of the block's instances.

@@ -20,6 +20,15 @@ impl Upload {
     }
 
     fn try_of(main: &str, child: &str, files: &str) -> Result<Self, Diagnostic> {
+        Self::with(v1::Configuration::default(), main, child, files)
+    }
+
+    fn with(
+        mut configuration: v1::Configuration,
+        main: &str,
+        child: &str,
+        files: &str,
+    ) -> Result<Self, Diagnostic> {
         let directory = tempfile::tempdir().unwrap();
         let repository = directory.path().canonicalize().unwrap().join("repo");
         let write = |name: &str, text: &str| {
@@ -37,8 +46,8 @@ impl Upload {
         let mut errors = Vec::new();
         let loaded = anneal_hcl_config::load(&mut loader, &[], &NoHost, "default", &mut errors);
         let loaded = loaded.unwrap_or_else(|| panic!("{errors:?}"));
-        let (root, mut configuration) = (repository.join("envs/app"), v1::Configuration::default());
-        let layout = Layout::new(&root, &loaded.config, &[]);
+        let root = repository.join("envs/app");
+        let layout = Layout::new(&root, &loaded.config, &configuration.modules);
         let files = layout.read(
             &loaded,
             &repository,
@@ -171,9 +180,59 @@ fn path_that_the_member_would_see_only_in_part_is_reported() {
     ] {
         let error = Upload::try_of(main, "", files).err().expect(main);
         assert!(error.summary.contains(missing), "{error}");
+        let destroy = v1::Configuration {
+            destroy: true,
+            ..Default::default()
+        };
+        Upload::with(destroy, main, "", files).expect(main);
     }
     let upload = Upload::of(r#"resource "a_b" "a" { context = "../../src" }"#, "", files);
     assert!(upload.warnings.contains("src/b/a.log cannot be uploaded"));
+}
+
+#[test]
+fn archive_needs_neither_excluded_files_nor_the_git_directory_of_a_package() {
+    let main = r#"data "archive_file" "a" {
+      source_dir = "src"
+      excludes   = ["**/*.tmp"]
+    }"#;
+    let files = "envs/app/src/a.py envs/app/src/old.log/b/c.tmp";
+    assert_eq!(Upload::of(main, "", files).warnings, "");
+    assert!(Upload::try_of(main, "", &format!("{files} envs/app/src/old.log/b/d")).is_err());
+
+    let configuration = v1::Configuration {
+        modules: vec![InstalledModule {
+            package: ".terraform/modules/m".into(),
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let main = r#"data "archive_file" "a" { source_dir = ".terraform/modules/m" }"#;
+    for (file, is_reported) in [(".git/HEAD", false), ("example.tfvars", true)] {
+        let file = format!("envs/app/.terraform/modules/m/{file}");
+        let upload = Upload::with(configuration.clone(), main, "", &file).unwrap();
+        assert_eq!(upload.warnings.contains("lacks files"), is_reported);
+    }
+}
+
+#[test]
+fn unknown_path_uploads_the_files_that_git_ignores() {
+    for (argument, is_uploaded) in [
+        (r#"source = "cache/${a_b.other.id}.zip""#, true),
+        ("text = file(data.a_b.c.name)", true),
+        (r#"names = fileset(".", data.a_b.c.pattern)"#, true),
+        (r#"text = templatefile("file(name)", a_b.other)"#, true),
+        (r#"text = templatefile("plain", a_b.other)"#, false),
+        (r#"text = "${file(var.name)}${a_b.other.id}""#, false),
+    ] {
+        let variable = r#"variable "name" { default = "plain" }"#;
+        let main = format!("{variable}\nresource \"a_b\" \"a\" {{ {argument} }}");
+        let files = "envs/app/cache/a.zip envs/app/plain envs/app/file(name)";
+        let upload = Upload::of(&main, "", files);
+        let has_file = upload.names.iter().any(|name| name.ends_with("a.zip"));
+        let has_warning = upload.warnings.contains("Git ignores");
+        assert_eq!([has_file, has_warning], [is_uploaded; 2], "{argument}");
+    }
 }
 
 #[test]

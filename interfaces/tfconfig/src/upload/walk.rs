@@ -52,6 +52,10 @@ pub(super) struct Selection {
     /// The paths in local modules that were passed over because Git ignores them. Such a path can
     /// still be added.
     pub(super) git_ignored: BTreeSet<PathBuf>,
+    /// Whether the configuration reads a path that is not known before planning.
+    pub(super) has_unknown_path: bool,
+    /// The directories of the downloaded packages.
+    packages: Vec<PathBuf>,
     file_bytes: u64,
     inventory_bytes: usize,
     /// The selected files, and whether each is executable.
@@ -81,6 +85,8 @@ impl Selection {
             inputs,
             git_rules: GitIgnore::default(),
             git_ignored: BTreeSet::new(),
+            has_unknown_path: false,
+            packages: Vec::new(),
             file_bytes: 0,
             inventory_bytes: 0,
             files: BTreeMap::new(),
@@ -100,6 +106,9 @@ impl Selection {
     /// Adds the files below `directory` that are not excluded. In a local module, also passes over
     /// what Git ignores, unless Git ignores the module itself.
     pub(super) fn add_tree(&mut self, directory: &Path, is_local: bool) -> Result<(), Diagnostic> {
+        if !is_local {
+            self.packages.push(directory.to_owned());
+        }
         let mut ancestors = directory.ancestors();
         let obeys_git = is_local && !ancestors.any(|name| self.is_git_ignored(name, true));
         self.walk(directory, &mut Vec::new(), obeys_git)
@@ -131,16 +140,21 @@ impl Selection {
         self.files.contains_key(name) || self.inventory.get(name) == Some(&Kind::Directory)
     }
 
+    pub(super) fn is_downloaded(&self, name: &Path) -> bool {
+        let mut packages = self.packages.iter();
+        packages.any(|package| name.starts_with(package))
+    }
+
     /// Returns the paths inside `directory` that exist, but may not be uploaded. Anneal's own data
-    /// does not count.
-    pub(super) fn withheld(&self, directory: &Path) -> impl Iterator<Item = (&Path, Kind)> {
+    /// does not count, nor does the `.git` that remains from downloading a package.
+    pub(super) fn withheld(&self, directory: &Path) -> impl Iterator<Item = &Path> {
         let below = self.inventory.range(directory.to_owned()..);
         let below = below.take_while(move |(name, _)| name.starts_with(directory));
         below.filter_map(move |(name, kind)| {
             let is_excluded = matches!(kind, Kind::ExcludedFile | Kind::ExcludedDirectory)
-                || (*kind == Kind::ToolData && name.ends_with(".git"));
+                || (*kind == Kind::ToolData && name.ends_with(".git") && !self.is_downloaded(name));
             let is_withheld = is_excluded && name != directory && !self.files.contains_key(name);
-            is_withheld.then_some((name.as_path(), *kind))
+            is_withheld.then_some(name.as_path())
         })
     }
 
