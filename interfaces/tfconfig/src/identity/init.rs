@@ -50,6 +50,13 @@ pub struct BackendOptions {
     pub reconfigure: bool,
 }
 
+impl BackendOptions {
+    /// Returns whether `init` replaces the remembered settings.
+    pub(crate) fn selects_backend(&self) -> bool {
+        !self.arguments.is_empty() || self.reconfigure
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 struct Record {
     format: u32,
@@ -72,14 +79,15 @@ pub(crate) fn remember(
     root: &Module,
     options: &BackendOptions,
 ) -> Result<(), Diagnostic> {
-    if options.arguments.is_empty() && !options.reconfigure {
+    if !options.selects_backend() {
         return Ok(());
     }
     let kind = Backend::of_block(root.backend.as_ref(), "").kind;
     let is_readable = kind == "local" || anneal_backend::Backend::is_supported(kind);
     let (mut settings, mut arguments) = (Settings::new(), Map::new());
     for argument in options.arguments.iter().filter(|text| !text.is_empty()) {
-        if root.backend.is_none() || kind == "cloud" || settings::identifying(kind).is_empty() {
+        let is_known = kind == "inmem" || !settings::identifying(kind).is_empty();
+        if root.backend.is_none() || kind == "cloud" || !is_known {
             let summary = "-backend-config needs a `backend` block of a type that Anneal knows";
             let detail = "Add such a block, or omit the flag and select a stack with --stack.";
             return Err(Diagnostic::error(summary).with_detail(detail));

@@ -14,15 +14,16 @@ fn unused_settings(kind: &str) -> &'static str {
         "s3" => "ec2_metadata_service_endpoint_mode use_legacy_workflow",
         "gcs" => "universe_domain",
         "azurerm" => {
-            "ado_pipeline_service_connection_id client_certificate client_certificate_password \
-             client_certificate_path customer_provided_key encryption_scope endpoint \
-             lookup_blob_endpoint metadata_host use_microsoft_graph"
+            "ado_pipeline_service_connection_id ado_service_connection_id client_certificate \
+             client_certificate_password client_certificate_path customer_provided_key \
+             encryption_scope endpoint lookup_blob_endpoint metadata_host use_microsoft_graph"
         }
         "consul" => "access_token ca_file cert_file gzip http_auth key_file lock scheme",
         "cos" => {
             "accelerate acl assume_role cam_role_name domain encrypt endpoint profile region \
              secret_id secret_key security_token shared_credentials_dir"
         }
+        "inmem" => "lock_id",
         "kubernetes" => {
             "client_certificate client_key cluster_ca_certificate config_context_auth_info \
              config_context_cluster config_paths exec in_cluster_config insecure labels \
@@ -61,8 +62,10 @@ pub(super) fn check_name(kind: &str, name: &str) -> Result<(), Diagnostic> {
     }
     let summary =
         format!("`{name}` in -backend-config is not a known setting of the {kind} backend");
-    Err(Diagnostic::error(summary).with_detail(format!(
-        "Correct or remove the name. These settings select a state: {}.",
-        identifying.join(", ")
-    )))
+    let mut detail = "Correct or remove the name.".to_owned();
+    if !identifying.is_empty() {
+        let names = identifying.join(", ");
+        detail = format!("{detail} These settings select a state: {names}.");
+    }
+    Err(Diagnostic::error(summary).with_detail(detail))
 }

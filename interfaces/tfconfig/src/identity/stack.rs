@@ -210,8 +210,14 @@ impl StackIdentity {
         readable_tag(SOURCE_TAG, &self.source)
     }
 
+    /// A digest replaces the start of a long state, so that the tags of two buckets still differ.
     pub(super) fn backend_tag(&self) -> Option<String> {
-        Some(readable_tag(BACKEND_TAG, self.backend.as_ref()?))
+        let state = self.backend.as_ref()?;
+        let mut prefix = BACKEND_TAG.to_owned();
+        if prefix.len() + readable(state).len() > MAX_TAG_CHARS {
+            prefix = format!("{prefix}{}...", &digest(&[state])[..NAME_DIGEST_CHARS]);
+        }
+        Some(readable_tag(&prefix, state))
     }
 
     /// Returns whether other parameters alone may select the state that a stack's `tags` name.
@@ -225,8 +231,7 @@ impl StackIdentity {
         // A full tag may have lost its start, which names the backend's type and bucket.
         let is_whole = ours.len().max(theirs.len()) < MAX_TAG_CHARS;
         let is_other_kind = is_whole && ours.split(':').next() != theirs.split(':').next();
-        let has_server = self.state.len() > 1;
-        let is_alias = ours == *theirs && !self.is_incomplete() && (is_whole || has_server);
+        let is_alias = ours == *theirs && !self.is_incomplete();
         let delimited = |text: &str| format!("/{}/", text.replace([':', '='], "/"));
         let (ours, theirs) = (delimited(&ours), delimited(theirs));
         let mut constants = self.constants.iter().map(|text| delimited(&readable(text)));

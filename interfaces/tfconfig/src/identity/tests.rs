@@ -154,6 +154,34 @@ fn added_backend_or_other_endpoint_is_not_another_environment() {
 }
 
 #[test]
+fn long_key_hides_neither_the_bucket_nor_the_endpoint() {
+    let (clone, mut stacks) = (Checkout::new("h:a/infra", r#"backend "s3" {}"#), Vec::new());
+    let key = format!("key={}", "long/".repeat(20));
+    let apply = |bucket: &str, endpoint: &str, stacks: &mut Vec<Stack>| {
+        clone.init(&[&key, bucket, endpoint]).unwrap();
+        clone.apply(stacks, &Choice::ByIdentity).unwrap()
+    };
+    apply("bucket=a", "endpoint=http://one", &mut stacks);
+    let alias = apply("bucket=a", "endpoint=http://two", &mut stacks.clone());
+    assert!(!alias.related[0].is_other_environment);
+    let other = apply("bucket=b", "endpoint=http://one", &mut stacks);
+    assert!(other.related[0].is_other_environment);
+}
+
+#[test]
+fn settings_that_anneal_does_not_use_are_accepted() {
+    for (block, setting) in [
+        (r#"backend "azurerm" {}"#, "ado_service_connection_id=a"),
+        (r#"backend "inmem" {}"#, "lock_id=a"),
+    ] {
+        let clone = Checkout::new("h:a/infra", block);
+        clone.init(&[setting]).unwrap();
+        clone.identity().unwrap();
+        clone.init(&["other=a"]).unwrap_err();
+    }
+}
+
+#[test]
 fn stored_identities_never_change() {
     let tags = [tag("h:a/infra", S3, ""), tag("h:a/infra", "", "")];
     assert_eq!(
