@@ -103,12 +103,15 @@ pub async fn run(program: Program, command: &Workspace, places: &Places) -> Outc
         Workspace::New(name) | Workspace::Select { name, .. } => select(places, name)
             .map(|()| format!("Created and switched to workspace \"{name}\"!\n")),
         Workspace::Delete(name) => {
-            check_deletion(program, name, &selected, places).await?;
-            // Another checkout may have the only record, so a missing workspace is no error.
+            let is_in_backend = check_deletion(program, name, &selected, places).await?;
             if !names.contains(name) {
-                return Ok(format!(
-                    "Workspace \"{name}\" has no stack or record to delete.\n"
-                ));
+                return if is_in_backend {
+                    Ok(format!(
+                        "Workspace \"{name}\" has no stack or record to delete.\n"
+                    ))
+                } else {
+                    Err(Failure::new(format!("Workspace \"{name}\" doesn't exist.")))
+                };
             }
             let path = places.records().join(name);
             fs::remove_file(&path).map_err(|error| failed("remove", &path, &error))?;
@@ -117,8 +120,14 @@ pub async fn run(program: Program, command: &Workspace, places: &Places) -> Outc
     }
 }
 
-/// Fails if the workspace `name` is in use, or may have objects.
-async fn check_deletion(program: Program, name: &str, selected: &str, places: &Places) -> Outcome {
+/// Fails if the workspace `name` is in use, or may have objects. Returns whether the backend has an
+/// empty state for the workspace.
+async fn check_deletion(
+    program: Program,
+    name: &str,
+    selected: &str,
+    places: &Places,
+) -> Outcome<bool> {
     let refuse = |reason: &str, hint: String| {
         Err(Failure::with_hint(
             format!("cannot delete the workspace {name}: {reason}"),
@@ -146,12 +155,14 @@ async fn check_deletion(program: Program, name: &str, selected: &str, places: &P
         return refuse("Terraform has a state for the workspace", hint);
     }
     let Some(backend) = &places.backend else {
-        return Ok(());
+        return Ok(false);
     };
     let hint =
         "Anneal deletes no state from a backend; use the real OpenTofu or Terraform for that";
-    let reason = match backend.peek_workspace(name).await {
-        Ok(None) => return Ok(()),
+    let state = backend.peek_workspace(name).await;
+    let has_state = state.is_ok();
+    let reason = match state {
+        Ok(None) => return Ok(false),
         Ok(Some(state)) if state.has_objects => {
             return refuse("its state in the backend has objects", hint.to_owned());
         }
@@ -165,7 +176,7 @@ async fn check_deletion(program: Program, name: &str, selected: &str, places: &P
         Err(reason) => format!("the workspace may remain in the backend: {reason}"),
     };
     note(&format!("warning: {reason}\n  {hint}"));
-    Ok(())
+    Ok(has_state)
 }
 
 fn select(places: &Places, name: &str) -> Outcome {
