@@ -6,6 +6,7 @@
 
 mod complete;
 mod init;
+mod last_init;
 mod moved;
 mod names;
 mod repository;
@@ -24,6 +25,7 @@ use std::{env, fs, io};
 pub(crate) use self::complete::all_settings;
 pub use self::init::{BackendOptions, has_backend_settings};
 pub(crate) use self::init::{RECORD_FILE, remember};
+pub use self::last_init::LastInit;
 use self::repository::Remote;
 pub(crate) use self::select::workspace_of;
 pub use self::select::{Choice, Refusal, Related, Selection, conflicting_workspace, is_link_tag};

@@ -63,7 +63,8 @@ pub enum Task {
     Init {
         upgrade: bool,
         read_only_lock_file: bool,
-        backend: BackendOptions,
+        /// `None` for `-backend=false`.
+        backend: Option<BackendOptions>,
     },
     Validate {
         json: bool,
@@ -137,7 +138,10 @@ pub fn prepare(invocation: &Invocation, options: &RequestOptions<'_>) -> Option<
 /// Blocks, and changes the working directory of the process to the root module.
 pub fn identify(invocation: &Invocation, is_local: bool) -> Option<StackIdentity> {
     evaluate(invocation, || {
-        let identity = enter(invocation).and_then(|session| session.identify(is_local));
+        let identity = enter(invocation).and_then(|session| {
+            session.check_last_init(&*session.root_module()?)?;
+            session.identify(is_local)
+        });
         identity.map_err(|errors| report::print(&errors)).ok()
     })
 }
@@ -259,7 +263,7 @@ fn run_task(
             &session,
             *upgrade,
             *read_only_lock_file,
-            backend,
+            backend.as_ref(),
             diagnostics,
         ),
         Task::Validate { json } => tasks::validate(&session, *json, diagnostics),

@@ -12,7 +12,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use anneal_output::exit::{Failure, Outcome};
-use anneal_tfconfig::identity::{data_dir, has_backend_settings};
+use anneal_tfconfig::identity::{LastInit, data_dir, has_backend_settings};
 
 use crate::Program;
 use crate::command::Init;
@@ -24,9 +24,6 @@ const RECORD: &str = "anneal-initialized";
 /// The content of [`RECORD`] for a configuration without a `backend` block.
 const NO_BACKEND: &str = "none";
 
-/// The file in the data directory that exists if the last `init` failed.
-const FAILED: &str = "anneal-init-failed";
-
 /// Fails unless the last `init` succeeded and selected `backend`, which is `None` without a `backend`
 /// block, and empty if the settings are unknown.
 pub fn check(program: Program, backend: Option<String>) -> Outcome {
@@ -34,11 +31,13 @@ pub fn check(program: Program, backend: Option<String>) -> Outcome {
         return Ok(());
     };
     let previous = read_record()?;
-    let reason = match previous.as_deref() {
-        _ if data_dir().join(FAILED).exists() => "the last `init` failed",
-        Some(NO_BACKEND) => "the backend was added after the last `init`",
-        None if !has_backend_settings(&data_dir()) => "`init` has not configured the backend",
-        previous => return check_unchanged(program, previous, &backend),
+    let reason = match (LastInit::read(&data_dir()), previous.as_deref()) {
+        (LastInit::Failed, _) => "the last `init` failed",
+        (LastInit::Unknown, Some(NO_BACKEND)) => "the backend was added after the last `init`",
+        (LastInit::Unknown, None) if !has_backend_settings(&data_dir()) => {
+            "`init` has not configured the backend"
+        }
+        (_, previous) => return check_unchanged(program, previous, &backend),
     };
     Err(Failure::with_hint(
         format!("Backend initialization required: {reason}; no stack was changed"),
@@ -46,27 +45,14 @@ pub fn check(program: Program, backend: Option<String>) -> Outcome {
     ))
 }
 
-/// Records the result of `init`, whose installation has ended with `installed`. Fails if the
-/// installation has failed, or if the flags do not allow a change to `backend`.
-pub fn conclude(
-    program: Program,
-    init: &Init,
-    installed: Outcome,
-    backend: impl FnOnce() -> Option<String>,
-) -> Outcome {
-    if !init.backend {
-        return installed;
-    }
-    let path = data_dir().join(FAILED);
-    let recorded =
-        installed.and_then(|()| record(program, backend().as_deref().unwrap_or(NO_BACKEND), init));
-    if let Err(failure) = recorded {
-        return write(&path, "").and(Err(failure));
-    }
-    match fs::remove_file(&path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(failed("remove", &path, &error)),
-        _ => Ok(()),
-    }
+/// Records that a successful `init` has selected `backend`. Fails if the flags do not allow a change
+/// to `backend`.
+pub fn conclude(program: Program, init: &Init, backend: Option<&str>) -> Outcome {
+    record(program, backend.unwrap_or(NO_BACKEND), init).or_else(|failure| {
+        let marked = LastInit::Failed.write(&data_dir());
+        marked.map_err(|error| Failure::new(error.summary.to_string()))?;
+        Err(failure)
+    })
 }
 
 fn read_record() -> Outcome<Option<String>> {

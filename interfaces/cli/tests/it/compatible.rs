@@ -108,8 +108,13 @@ fn prompts_exit_codes_and_closing_lines_follow_opentofu() {
     let mut encrypted = estate.tofu("plan -var name=b -out clear");
     encrypted.env("TF_ENCRYPTION", "plan {}");
     expect(finish(encrypted.spawn().unwrap()), 1, "TF_ENCRYPTION asks");
-    estate.write("encryption.tf", "terraform {\n  encryption {}\n}");
+    let encryption = |kind| format!("terraform {{\nencryption {{\n{kind} {{}}\n}}\n}}");
+    estate.write("encryption.tf", &encryption("plan"));
     expect(run("plan -var name=b -out clear"), 1, "block asks");
+    estate.write("encryption.tf", &encryption("state"));
+    let mut plain = estate.tofu("plan -var name=b -out plain");
+    plain.env("TF_ENCRYPTION", r#"{"state": {}}"#);
+    expect(finish(plain.spawn().unwrap()), 0, "1 to change");
     fs::remove_file(estate.0.path().join("encryption.tf")).unwrap();
     assert!(!estate.0.path().join("clear").exists());
     expect(run("apply -var name=c saved"), 1, "its variables");
@@ -148,7 +153,7 @@ fn a_workspace_exists_as_long_as_its_stack() {
     expect(run("destroy -auto-approve"), 0, "1 destroyed");
     expect(run("workspace select default"), 0, "Switched");
     expect(run("workspace delete prod"), 0, "Deleted");
-    expect(run("workspace delete prod"), 0, "no stack or record");
+    expect(run("workspace delete prod"), 1, "doesn't exist");
 }
 
 #[test]
@@ -208,7 +213,16 @@ fn a_remote_backend_needs_a_lasting_state() {
     expect(estate.run("init -force-copy", ""), 0, "initialized");
     expect(estate.run("init -backend-config=absent", ""), 1, "absent");
     requires_init("the last `init` failed");
+    let native = |arguments| finish(estate.tofu(arguments).arg0("anneal").spawn().unwrap());
+    expect(native("apply . --yes"), 1, "the last `init` failed");
+    fs::remove_dir_all(estate.0.path().join(".terraform")).unwrap();
+    expect(native("init"), 0, "ready");
+    expect(estate.run("output", ""), 1, "ANNEAL_STATE_DIR");
     expect(estate.run("init", ""), 0, "initialized");
+    // A module that cannot be installed leaves the backend configured.
+    estate.write("absent.tf", r#"module "a" { source = "./absent" }"#);
+    expect(estate.run("init", ""), 1, "absent");
+    fs::remove_file(estate.0.path().join("absent.tf")).unwrap();
     for arguments in [
         "apply -auto-approve -start-empty",
         "plan -out=saved",

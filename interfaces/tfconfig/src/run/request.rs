@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use anneal_hcl_config::address::{InstanceAddress, Target};
-use anneal_hcl_config::{InputSource, Loaded};
+use anneal_hcl_config::{InputSource, Loaded, encrypts_plans};
 use anneal_hcl_host::files::{LocalHost, Phase};
 use anneal_hcl_host::sources::Reader;
-use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source, has_errors, parse_file};
 use anneal_hcl_value::{Value, json};
 use anneal_proto::v1::{self, variable_source::Kind};
 
@@ -26,6 +26,7 @@ use crate::usage::Usage;
 pub struct RequestOptions<'a> {
     /// Whether the files are uploaded, instead of being read in place by a member on this machine.
     pub is_upload: bool,
+    pub is_destroy: bool,
     /// The arguments of `-target`.
     pub targets: &'a [String],
     /// The arguments of `-replace`.
@@ -51,7 +52,7 @@ pub struct Prepared {
     pub terraform_state: Option<String>,
     pub state_location: StateLocation,
     pub usage: Usage,
-    /// Names the setting that asks for OpenTofu's encryption of states and plans, if any.
+    /// Names the setting that asks for OpenTofu's encryption of plans, if any.
     pub encryption: Option<&'static str>,
 }
 
@@ -69,6 +70,7 @@ pub(super) fn prepare(
     // warnings.
     diagnostics.clear();
     let root = &loaded.config.root().module;
+    session.check_last_init(root)?;
     let stack = session.stack_identity(root, &loaded.inputs, !options.is_upload)?;
     let (config, identity) = (&loaded.config, &session.identity);
     let layout = Layout::new(&identity.directory, config, &inputs.modules);
@@ -83,6 +85,7 @@ pub(super) fn prepare(
         modules: inputs.modules,
         variables: variables.filter_map(|it| encode(it, is_declared)).collect(),
         targets: options.targets.to_vec(),
+        destroy: options.is_destroy,
         ..Default::default()
     };
     let mut files = Vec::new();
@@ -115,10 +118,13 @@ pub(super) fn prepare(
 }
 
 fn encryption(loaded: &Loaded) -> Option<&'static str> {
-    if loaded.config.root().module.encryption.is_some() {
+    if loaded.config.root().module.encrypts_plans {
         return Some("the `encryption` block");
     }
-    setting("TF_ENCRYPTION").map(|_| "TF_ENCRYPTION")
+    let text = setting("TF_ENCRYPTION")?.display().to_string();
+    let is_json = text.trim_start().starts_with('{');
+    let (body, errors) = parse_file(&Source::new(if is_json { ".json" } else { "" }, text));
+    (has_errors(&errors) || encrypts_plans(&body)).then_some("TF_ENCRYPTION")
 }
 
 /// A plan's variables, split into those that may be saved to a plan file and the ephemeral

@@ -11,7 +11,9 @@ use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors, printable};
 
 use super::{Invocation, report};
 use crate::backend::StateLocation;
-use crate::identity::{self, BackendOptions, DEFAULT_WORKSPACE, Identity, StackIdentity, setting};
+use crate::identity::{
+    self, BackendOptions, DEFAULT_WORKSPACE, Identity, LastInit, StackIdentity, setting,
+};
 use crate::install::{self, Installer};
 use crate::load::{self, Inputs, VariableOption};
 use anneal_hcl_host::files::{LocalHost, Phase};
@@ -91,12 +93,35 @@ impl<'a> Session<'a> {
     /// Records the backend arguments of `init`. Reads only the root module, so that the arguments
     /// take effect even if a module or a provider cannot be installed.
     pub(super) fn remember_backend(&self, options: &BackendOptions) -> Result<(), Diagnostics> {
+        if !options.selects_backend() {
+            return Ok(());
+        }
+        LastInit::Failed.write(&self.data_dir)?;
         let (root, mut diagnostics) = (Path::new(ROOT), Diagnostics::new());
         let module = decode_module(Reader::new(root).module(ROOT)?, &mut diagnostics);
         if has_errors(&diagnostics) {
             return Err(diagnostics);
         }
-        Ok(identity::remember(&self.data_dir, &module, options)?)
+        identity::remember(&self.data_dir, &module, options)?;
+        Ok(LastInit::Unknown.write(&self.data_dir)?)
+    }
+
+    /// Records that `init` has succeeded for `root`.
+    pub(super) fn complete_init(&self, root: &Module) -> Result<(), Diagnostic> {
+        match root.backend {
+            Some(_) => LastInit::Configured.write(&self.data_dir),
+            None => LastInit::Unknown.write(&self.data_dir),
+        }
+    }
+
+    /// Fails if the backend of `root` may select another stack than the last `init` asked for.
+    pub(super) fn check_last_init(&self, root: &Module) -> Result<(), Diagnostic> {
+        if root.backend.is_none() || LastInit::read(&self.data_dir) != LastInit::Failed {
+            return Ok(());
+        }
+        let summary = "cannot select a stack, because the last `init` failed";
+        let detail = "Run `anneal init` with the -backend-config arguments of your environment.";
+        Err(Diagnostic::error(summary).with_detail(detail))
     }
 
     /// Identifies the stack without loading the whole configuration. Ignores errors outside the

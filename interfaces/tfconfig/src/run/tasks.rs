@@ -23,10 +23,12 @@ pub(super) fn init(
     session: &Session<'_>,
     upgrade: bool,
     read_only_lock_file: bool,
-    backend: &BackendOptions,
+    backend: Option<&BackendOptions>,
     diagnostics: &mut Diagnostics,
 ) -> Result<Status, Diagnostics> {
-    session.remember_backend(backend)?;
+    if let Some(backend) = backend {
+        session.remember_backend(backend)?;
+    }
     let host = LocalHost::new(ROOT, Phase::Validate);
     let (loaded, _, installer) = session.load(&host, upgrade, diagnostics)?;
     installer.save()?;
@@ -37,6 +39,9 @@ pub(super) fn init(
     let installed = providers::init(&loaded.config.provider_requirements(), &options, upgrade)?;
     diagnostics.extend(installed.warnings);
     conclude(diagnostics)?;
+    if backend.is_some() {
+        session.complete_init(&loaded.config.root().module)?;
+    }
     // The backend may need variables that only `plan` receives, so an error is left to `plan`.
     let stack = session.stack_identity(&loaded.config.root().module, &loaded.inputs, true);
     let is_incomplete = stack.as_ref().is_ok_and(|stack| stack.is_incomplete());

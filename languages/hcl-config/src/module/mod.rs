@@ -47,6 +47,14 @@ pub struct Module {
     /// The source location of the `encryption` block, if any. The block configures state encryption
     /// in OpenTofu, and Anneal ignores it.
     pub encryption: Option<Span>,
+    /// Whether an `encryption` block also applies to plan files.
+    pub encrypts_plans: bool,
+}
+
+/// Returns whether the body of an `encryption` block has a `plan` block.
+pub fn encrypts_plans(encryption: &anneal_hcl_syntax::Body) -> bool {
+    let content = encryption.content(|name| (name == "plan").then_some(0), &mut Vec::new());
+    content.blocks_of("plan").next().is_some()
 }
 
 impl Module {

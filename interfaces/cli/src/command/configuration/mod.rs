@@ -89,17 +89,17 @@ impl Init {
         execute(ctx, &self.directory, self.variables, limits, task)
     }
 
-    fn backend_options(&self) -> Outcome<BackendOptions> {
+    fn backend_options(&self) -> Outcome<Option<BackendOptions>> {
         if self.backend == Some(Some(false)) {
-            return Ok(BackendOptions::default());
+            return Ok(None);
         }
-        Ok(BackendOptions {
+        Ok(Some(BackendOptions {
             arguments: self.backend_config.clone(),
             directory: std::env::current_dir().map_err(|error| {
                 Failure::new(format!("cannot use the working directory: {error}"))
             })?,
             reconfigure: self.reconfigure,
-        })
+        }))
     }
 }
 

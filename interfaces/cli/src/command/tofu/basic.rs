@@ -28,8 +28,10 @@ impl Tofu<'_> {
         if !run::is_configuration(Path::new(".")) {
             return print("The directory has no configuration files, so nothing was installed.\n");
         }
-        let installed = self.run_native("init", ".", &init.native).await;
-        migration::conclude(self.mode.program, init, installed, || self.backend_digest())?;
+        self.run_native("init", ".", &init.native).await?;
+        if init.backend {
+            migration::conclude(self.mode.program, init, self.backend_digest().as_deref())?;
+        }
         print(&text::initialized(self.mode))
     }
 

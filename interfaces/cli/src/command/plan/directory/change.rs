@@ -73,6 +73,7 @@ impl Change {
         let (targets, excludes) = (flags.targets()?, flags.excludes()?);
         let options = RequestOptions {
             is_upload: ctx.has_endpoints(),
+            is_destroy: args.destroy,
             targets: &targets,
             replace: &args.replace,
             state_file: state_file.map(absolute).transpose()?,
@@ -82,7 +83,6 @@ impl Change {
         let mode = args.state.publish_state;
         let publishing = mode.map(|mode| publishing::request(&prepared.state_location, mode));
         let settings = v1::Configuration {
-            destroy: args.destroy,
             excludes,
             refresh_only: args.refresh_only,
             skip_refresh: args.refresh == Some(false),

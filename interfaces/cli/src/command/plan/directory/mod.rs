@@ -80,7 +80,7 @@ impl Plan {
                 format!("{setting} asks for encryption, but Anneal saves plans in plain text"),
                 format!(
                     "no plan was saved; to keep the plan in a cluster, pass --request-review \
-                     instead of --out\n  to accept a file that contains secrets, remove {setting}"
+                     instead of --out\n  to accept a file that contains secrets, remove `plan` from {setting}"
                 ),
             ));
         }
