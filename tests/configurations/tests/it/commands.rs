@@ -181,7 +181,7 @@ fn saved_plan_applies_once_and_contains_its_files() {
         .mode();
     assert_eq!(mode & 0o777, 0o600);
     project.write("main.tf", "not valid");
-    assert_fails(&project, "apply --yes -var name=b saved", "saved plan");
+    assert_fails(&project, "apply --yes -var name=b saved", "its variables");
     assert_contains(&ok(&project, "apply --yes saved"), "2 to add");
     assert_eq!(project.output("name"), "a!");
     assert_fails(&project, "apply --yes saved", "stale");
