@@ -1,5 +1,7 @@
 //! Helpers for running in-process members on loopback with short timeouts.
 
+mod exit;
+
 use std::{io::ErrorKind, path::Path, time::Duration};
 
 use anneal_node::{
@@ -18,6 +20,7 @@ use anneal_test_support::{TEST_TIMEOUT, eventually_async, free_address};
 
 /// Returns a member configuration for `directory` with a free port and short timeouts.
 pub(crate) fn config(directory: &Path, join: &[&str]) -> Config {
+    exit::skip_static_destructors();
     let mut config = Config::new(directory);
     config.listen = Some(free_address());
     config.join = join.iter().map(ToString::to_string).collect();
