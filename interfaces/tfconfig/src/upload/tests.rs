@@ -196,9 +196,9 @@ fn archive_needs_neither_excluded_files_nor_the_git_directory_of_a_package() {
       source_dir = "src"
       excludes   = ["**/*.tmp"]
     }"#;
-    let files = "envs/app/src/a.py envs/app/src/old.log/b/c.tmp";
+    let files = "envs/app/src/a.py envs/app/src/.git/b/c.tmp";
     assert_eq!(Upload::of(main, "", files).warnings, "");
-    assert!(Upload::try_of(main, "", &format!("{files} envs/app/src/old.log/b/d")).is_err());
+    assert!(Upload::try_of(main, "", &format!("{files} envs/app/src/.git/b/d")).is_err());
 
     let configuration = v1::Configuration {
         modules: vec![InstalledModule {
