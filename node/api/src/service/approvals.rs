@@ -1,7 +1,6 @@
 //! Lists the actions that are held for approval, and releases them.
 
 use anneal_mask::MASK;
-use anneal_planner::submitter::SubmitOutcome;
 use anneal_proto::v1;
 use anneal_provider_core::shown_id;
 use anneal_statemachine::{
@@ -92,8 +91,8 @@ impl Api {
                 }
             })
         };
-        let outcome = self.submitter.commit_stack_command(&target, command).await;
-        self.start_work(outcome.map(|outcome| SubmitOutcome { changed, ..outcome }))
+        let response = self.unblock(&target, command).await?;
+        Ok(response.map(|reply| v1::ChangeReply { changed, ..reply }))
     }
 }
 

@@ -157,7 +157,7 @@ pub(super) async fn restore_snapshot(api: &Api, message: &v1::SnapshotRequest) -
     let id = request_id(&message.snapshot).map_err(|_| invalid_argument(NO_SNAPSHOT))?;
     api.check_unplanned(&target, Unplanned::Restore).await?;
     let outcome = api.submitter.restore(&target, id).await;
-    api.start_work(outcome)
+    api.start_undo(&target, outcome)
 }
 
 pub(super) async fn delete_snapshot(api: &Api, message: &v1::SnapshotRequest) -> ChangeResult {

@@ -107,15 +107,12 @@ impl Resources for Api {
             None,
         )?;
         let resource = Text::from(message.name);
-        let outcome = self
-            .submitter
-            .commit_stack_command(&target, |request, stack| CommandKind::Retry {
-                request,
-                stack,
-                resource,
-            })
-            .await;
-        self.start_work(outcome)
+        let command = |request, stack| CommandKind::Retry {
+            request,
+            stack,
+            resource,
+        };
+        self.unblock(&target, command).await
     }
 
     async fn resolve(
@@ -145,17 +142,14 @@ impl Resources for Api {
         };
         let resource = Text::from(message.name);
         let instance = Some(message.instance).filter(|id| *id != 0).map(InstanceId);
-        let outcome = self
-            .submitter
-            .commit_stack_command(&target, |request, stack| CommandKind::Resolve {
-                request,
-                stack,
-                resource,
-                instance,
-                physical_id,
-            })
-            .await;
-        self.start_work(outcome)
+        let command = |request, stack| CommandKind::Resolve {
+            request,
+            stack,
+            resource,
+            instance,
+            physical_id,
+        };
+        self.unblock(&target, command).await
     }
 
     async fn import(
@@ -185,15 +179,12 @@ impl Resources for Api {
             let compliance = self.submitter.check_not_frozen(id).await;
             compliance.map_err(to_status)?;
         }
-        let outcome = self
-            .submitter
-            .commit_stack_command(&target, |request, stack| CommandKind::Import {
-                request,
-                stack,
-                items: imports,
-            })
-            .await;
-        self.start_work(outcome)
+        let command = |request, stack| CommandKind::Import {
+            request,
+            stack,
+            items: imports,
+        };
+        self.unblock(&target, command).await
     }
 
     async fn preview_import(

@@ -28,6 +28,7 @@ use super::{
     explain::resource_not_found,
     forward::{CallRoute, route_call},
     reads::{begin_read, retry_if_stack_changed},
+    stack_gate::Restart,
     stacks::{on_leader, parse_target},
 };
 use crate::{
@@ -240,8 +241,7 @@ impl Signals for Api {
             resource,
             hook,
         };
-        let outcome = self.submitter.commit_stack_command(&target, clear).await;
-        self.start_work(outcome)
+        self.unblock(&target, clear).await
     }
 }
 
@@ -291,6 +291,13 @@ impl Api {
             true => Some(Text::from(random_signal_id(&request).to_string())),
             false => id,
         };
+        let stack = self.replica.read(|state| {
+            let row = state.stack(found.stack)?.row;
+            Some((row.namespace.clone(), row.name.clone()))
+        });
+        if let Some((namespace, name)) = stack {
+            self.refuse_stopped_deletion((&namespace, &name), Restart::Unblocks)?;
+        }
         let signal = CommandKind::Signal {
             request,
             instance: found.instance,

@@ -3,12 +3,12 @@
 //! The gate opens only after a request has been committed. A rejected request must not resume the
 //! work of an earlier change.
 
-use anneal_planner::submitter::SubmitOutcome;
+use anneal_planner::submitter::{ChangeContext, SubmitOutcome};
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
-    command::DeletionPolicy,
-    id::{StackId, Text},
+    command::{CommandKind, DeletionPolicy},
+    id::{RequestId, StackId, Text},
     view::InstanceView,
 };
 use anneal_submission::SubmitError;
@@ -20,6 +20,9 @@ use crate::status::to_status;
 /// What a request does to a stack whose work has been stopped.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Restart {
+    /// Like `OpensGate`, for a request that a change may be waiting for, such as a retry. A change
+    /// that ran until it was blocked has not been stopped, and continues as planned.
+    Unblocks,
     /// The request opens the gate, but a paused stack stays paused.
     OpensGate,
     /// The request also ends a pause, as every revision does.
@@ -41,7 +44,13 @@ impl Api {
             } else {
                 (self.stack_gate.as_ref()).is_some_and(|gate| gate.holds_back(stack.id))
             };
-            if !restarts || stack.unwanted == 0 || stack.row.deleting {
+            let was_stopped = if restart == Restart::Unblocks {
+                // The time 0 leaves out scheduled work: retries, and the timeouts of signals.
+                stack.running > 0 || state.ready_in(stack.id, 0).next().is_some()
+            } else {
+                !stack.row.deleting
+            };
+            if !restarts || !was_stopped || stack.unwanted == 0 {
                 return None;
             }
             let resource = first_pending_deletion(state, stack.id)?;
@@ -64,6 +73,29 @@ impl Api {
                  `anneal stack resume {name} --wait`"
             ))))
         })
+    }
+
+    /// Commits a command that a blocked change may be waiting for, and lets that change continue.
+    pub(super) async fn unblock(
+        &self,
+        target: &ChangeContext,
+        command: impl FnOnce(RequestId, StackId) -> CommandKind,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        self.refuse_stopped_deletion((&target.namespace, &target.name), Restart::Unblocks)?;
+        self.start_work(self.submitter.commit_stack_command(target, command).await)
+    }
+
+    /// Like [`Self::start_work`], for a return to a revision or snapshot. If the stack already has
+    /// that declaration, the request has undone nothing.
+    pub(super) fn start_undo(
+        &self,
+        target: &ChangeContext,
+        outcome: Result<SubmitOutcome, SubmitError>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        if outcome.as_ref().is_ok_and(|outcome| !outcome.changed) {
+            self.refuse_stopped_deletion((&target.namespace, &target.name), Restart::OpensGate)?;
+        }
+        self.start_work(outcome)
     }
 
     /// Lets the actions of `stack` start. Has no effect on a member without a gate.

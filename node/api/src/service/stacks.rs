@@ -245,17 +245,14 @@ impl Stacks for Api {
         let message = on_leader!(self, request, StacksClient, cancel, forward_without_timeout);
         let target = parse_target(&message.request_id, &message.namespace, &message.name, None)?;
         let target = with_author(&message.by, target)?;
-        let outcome = if message.rollback {
+        if message.rollback {
             let rollback = Unplanned::Rollback(None);
             self.check_unplanned(&target, rollback).await?;
-            self.submitter.rollback(&target, None).await
-        } else {
-            let lets_finish = message.lets_finish;
-            let change = Change::Cancel {
-                allow_finish: lets_finish,
-            };
-            self.submitter.change(&target, change).await
-        };
+            return self.start_undo(&target, self.submitter.rollback(&target, None).await);
+        }
+        let allow_finish = message.lets_finish;
+        let change = Change::Cancel { allow_finish };
+        let outcome = self.submitter.change(&target, change).await;
         self.start_work(outcome)
     }
 
@@ -280,10 +277,7 @@ impl Stacks for Api {
         self.check_unplanned(&target, rollback).await?;
         let to = message.to_revision.map(Revision);
         let outcome = self.submitter.rollback(&target, to).await;
-        if outcome.as_ref().is_ok_and(|outcome| !outcome.changed) {
-            self.refuse_stopped_deletion((&target.namespace, &target.name), Restart::OpensGate)?;
-        }
-        self.start_work(outcome)
+        self.start_undo(&target, outcome)
     }
 
     async fn check(

@@ -41,6 +41,36 @@ fn check_repairs_drift_only_if_no_work_is_unfinished() {
 }
 
 #[test]
+fn request_about_one_resource_continues_a_blocked_change_but_no_stopped_deletion() {
+    let data = DATA.replace("{ type", "{ stateful: true, type");
+    let handle = "  handle: { type: OS::Heat::WaitConditionHandle }\n";
+    let user = PAGE.replace("{ type", "{ depends_on: data, type");
+    let project = Project::local(&format!("{data}{handle}{user}"));
+    project.run("up app.yaml", 0);
+    // `data` is deleted after the update of `page`, which waits for a command that fails.
+    let check = "  check: { type: Anneal::Command, properties: { create: test -e HOME/ok } }\n";
+    let user = user
+        .replace("data", "check")
+        .replace("content: one", "content: two");
+    project.write_template(&format!("{check}{handle}{user}"));
+    project.run("stack update app -f app.yaml", 0);
+    for request in [
+        "retry app page",
+        "resolve app page --absent",
+        "signal app handle",
+    ] {
+        let refusal = project.run(&format!("resource {request} --wait"), 1);
+        assert_says(&refusal, &["stateful object of data", RESUME], &[]);
+    }
+
+    project.run("stack resume app --wait", 3);
+    assert!(project.path("data").exists());
+    fs::write(project.path("ok"), "").expect("a file");
+    project.run("resource retry app check --wait", 0);
+    assert!(!project.path("data").exists());
+}
+
+#[test]
 fn change_to_one_stack_leaves_the_work_of_another_stack_pending() {
     let project = with_pending_deletion();
     project.write_template(&PAGE.replace("page", "other"));
