@@ -77,7 +77,10 @@ async fn stack_status_omits_only_outputs_and_parameters() {
     let mut shown = world.show("web").await;
     assert!(!shown.outputs.is_empty() && !shown.parameters.is_empty());
     (shown.outputs, shown.parameters) = Default::default();
-    assert_eq!(world.client.stack_status(&web()).await.unwrap(), shown);
+    let status = world.client.stack_status(&web()).await.unwrap();
+    // A drift check may finish between the two reads.
+    shown.verified_ms = status.verified_ms;
+    assert_eq!(status, shown);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -192,9 +192,12 @@ fn object_that_cannot_be_found_is_not_created_again() {
     let object = cluster.project.cloud.object("b");
     let present = format!("--present={}", object["id"].as_str().unwrap());
     let anneal = cluster.anneal();
+    // Without the pause, an engine could read the object before the plan starts.
+    anneal.ok(&["stack", "pause", ROOT]);
     anneal.ok(&["resource", "resolve", ROOT, "rehearsal_thing.b", &present]);
     let warnings = anneal.ok(&["plan"]).err;
     assert!(warnings.contains("resolved as present"), "{warnings}");
+    anneal.ok(&["stack", "resume", ROOT]);
     // The engine on the lost host may have been assigned the creates of `b` and `c` together. In
     // that case Anneal does not know whether `c` exists either, and the apply fails. Tell Anneal
     // that `c` does not exist.
