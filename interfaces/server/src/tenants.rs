@@ -48,9 +48,17 @@ impl Identities for KeystoneIdentities {
         &self,
         token: &str,
         stored: Option<&Delegated>,
+        label: Option<&str>,
     ) -> Result<Delegated, String> {
         let stored = stored.map_or(&Value::Null, |stored| &stored.config);
-        self.0.credentials(token, stored).await.map(delegated)
+        self.0
+            .credentials(token, stored, label)
+            .await
+            .map(delegated)
+    }
+
+    async fn revoke(&self, token: &str, stored: &Delegated) -> Result<(), String> {
+        self.0.revoke(token, &stored.config).await
     }
 
     async fn covers(&self, token: &str, stored: &Delegated) -> Result<bool, String> {

@@ -20,7 +20,6 @@ pub(crate) mod login;
 pub(crate) mod servers;
 pub(crate) mod service;
 pub(crate) mod session;
-pub(crate) mod token_cipher;
 pub(crate) mod transport;
 pub(crate) mod validation;
 pub(crate) mod waiting;
@@ -124,8 +123,7 @@ pub(crate) struct Clouds {
     sessions: Mutex<BTreeMap<String, Arc<OnceCell<Arc<Cloud>>>>>,
 }
 
-/// Maximum number of cached sessions. A stack usually needs a single session, and stacks submitted
-/// by the same user share that session.
+/// Maximum number of cached sessions. A stack usually needs a single session.
 const MAX_SESSIONS: usize = 4096;
 
 impl Clouds {

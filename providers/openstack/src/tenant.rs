@@ -4,7 +4,7 @@
 //! Requests to Keystone use the caller's own token, so Anneal needs no privileged account for them.
 //! Only the validation of a trust's token needs the `service` role.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -18,7 +18,6 @@ use crate::cloud::auth::{self, LoginError};
 use crate::cloud::config::settings::Settings;
 use crate::cloud::config::{CloudEntry, Environment};
 use crate::cloud::delegation::Delegation;
-use crate::cloud::token_cipher::TokenCipher;
 use crate::cloud::validation::{Validator, error_message};
 
 /// How long Keystone's responses are cached. A revoked token is accepted for at most this long.
@@ -28,6 +27,8 @@ const CACHE_TTL: Duration = Duration::from_secs(60);
 const MAX_CACHE_ENTRIES: usize = 10_000;
 /// Maximum number of existing trusts to inspect before a new trust is created.
 const MAX_INSPECTED_TRUSTS: usize = 10;
+/// The extra attribute of a trust that identifies the stack to which the trust belongs.
+const LABEL_KEY: &str = "anneal_stack";
 
 type TtlCache<K, V> = Mutex<HashMap<K, (Instant, V)>>;
 
@@ -35,7 +36,6 @@ type TtlCache<K, V> = Mutex<HashMap<K, (Instant, V)>>;
 pub struct Keystone {
     /// Credentials of the trustee, the user to whom callers delegate their roles.
     pub(crate) trustee: CloudEntry,
-    token_cipher: TokenCipher,
     validator: Validator,
     url: Url,
     trustee_id: OnceCell<String>,
@@ -69,6 +69,48 @@ impl TokenIdentity {
     fn is_admin(&self) -> bool {
         let mut roles = self.roles.iter();
         roles.any(|(name, _)| name.eq_ignore_ascii_case("admin"))
+    }
+}
+
+/// The trust that a request needs.
+struct TrustTerms<'a> {
+    trustor: &'a TokenIdentity,
+    trustee: &'a str,
+    roles: BTreeSet<&'a str>,
+    label: Option<&'a str>,
+}
+
+impl TrustTerms<'_> {
+    /// Compares everything except the label and the roles. Keystone's listings omit the roles.
+    fn match_listed(&self, trust: &Value) -> bool {
+        trust["trustor_user_id"] == *self.trustor.user_id
+            && trust["trustee_user_id"] == self.trustee
+            && trust["project_id"] == *self.trustor.project
+            && trust["impersonation"] == true
+            && trust["expires_at"].is_null()
+            && trust["remaining_uses"].is_null()
+    }
+
+    fn are_granted_by(&self, trust: &Value) -> bool {
+        let roles = trust["roles"].as_array().into_iter().flatten();
+        let roles: BTreeSet<&str> = roles.filter_map(|role| role["id"].as_str()).collect();
+        self.match_listed(trust) && roles == self.roles
+    }
+
+    fn to_json(&self) -> Value {
+        let roles: Value = self.roles.iter().map(|id| json!({ "id": id })).collect();
+        let mut trust = json!({
+            "trustor_user_id": self.trustor.user_id,
+            "trustee_user_id": self.trustee,
+            "project_id": self.trustor.project,
+            "impersonation": true,
+            "expires_at": null,
+            "roles": roles,
+        });
+        if let Some(label) = self.label {
+            trust[LABEL_KEY] = label.into();
+        }
+        trust
     }
 }
 
@@ -123,7 +165,7 @@ impl Keystone {
     ///
     /// Returns an error if the entry does not exist, or lacks `auth_url` or a password.
     pub fn from_cloud(name: &str) -> Result<Self, String> {
-        let mut trustee = CloudEntry::load(Some(name), &Environment::current())?;
+        let trustee = CloudEntry::load(Some(name), &Environment::current())?;
         let settings = trustee.resolve(&Settings::default())?;
         let has = |key| settings.get(key).is_some();
         if auth::auth_type(&settings) != "password" || !has("password") || !has("auth_url") {
@@ -132,10 +174,7 @@ impl Keystone {
                  require password authentication"
             ));
         }
-        let token_cipher = TokenCipher::new(settings.get("password").unwrap_or_default());
-        trustee.token_cipher = Some(token_cipher.clone());
         Ok(Self {
-            token_cipher,
             url: auth::keystone_url(&settings)?,
             trustee,
             validator: Validator::new(settings, Arc::default()),
@@ -181,12 +220,16 @@ impl Keystone {
     ///
     /// Returns an error if Keystone rejects the request or is unreachable.
     pub async fn trust(&self, token: &str) -> Result<String, String> {
-        let trust = self.trust_of(token, &self.holder(token).await?).await;
+        let holder = self.holder(token).await?;
+        let trust = self.trust_of(token, &holder, None, None).await;
         trust.map_err(|(TrustError::Forbidden(reason) | TrustError::Failed(reason))| reason)
     }
 
     /// Returns the credentials with which a stack acts for the token's user, as the `delegated`
     /// entry of a provider configuration. `stored` is the stack's current entry, or null.
+    ///
+    /// Each `label` gets a separate trust, so that revoking a stack's trust affects no other stack.
+    /// Requests without a label share a trust, unless the stack has a trust of the same user.
     ///
     /// A trust's token or an application credential cannot create a trust. As in Heat, the change
     /// then uses the token, and later work uses the stack's trust. That trust is dropped if it has
@@ -195,14 +238,25 @@ impl Keystone {
     /// # Errors
     ///
     /// Returns an error if the token is invalid or Keystone is unreachable.
-    pub async fn credentials(&self, token: &str, stored: &Value) -> Result<Value, String> {
+    pub async fn credentials(
+        &self,
+        token: &str,
+        stored: &Value,
+        label: Option<&str>,
+    ) -> Result<Value, String> {
         let holder = self.holder(token).await?;
-        match self.trust_of(token, &holder).await {
+        let current = Delegation::from_json(stored).trust;
+        let mut trust = self.trust_of(token, &holder, current, label).await;
+        if label.is_some() && stored.is_null() && matches!(trust, Err(TrustError::Forbidden(_))) {
+            // A login that may only list trusts can still create a stack with the shared trust.
+            trust = self.trust_of(token, &holder, None, None).await;
+        }
+        match trust {
             Ok(trust) => return Ok(json!(Delegation::of_trust(trust))),
             Err(TrustError::Failed(reason)) => return Err(reason),
             Err(TrustError::Forbidden(_)) => {}
         }
-        let mut delegation = Delegation::of_token(&self.token_cipher, token, holder.expires);
+        let mut delegation = Delegation::of_token(token, holder.expires);
         if let Some((trust, trustor)) = self.working_trust(stored).await?
             && trustor.project == holder.project
         {
@@ -234,7 +288,7 @@ impl Keystone {
             Some((trust, _)) => Delegation::of_trust(trust),
             None => Delegation {
                 for_project: Some(project.to_owned()),
-                ..Delegation::of_token(&self.token_cipher, token, self.holder(token).await?.expires)
+                ..Delegation::of_token(token, self.holder(token).await?.expires)
             },
         }))
     }
@@ -251,10 +305,37 @@ impl Keystone {
                 .await?
                 .map(|(_, trustor)| trustor),
         );
-        if let Some(token) = Delegation::from_json(stored).current_token(&self.token_cipher) {
-            others.extend(self.validate_token(&token).await?);
+        if let Some(token) = Delegation::from_json(stored).current_token() {
+            others.extend(self.validate_token(token).await?);
         }
         Ok(others.iter().all(|other| holder.has_roles_of(other)))
+    }
+
+    /// Deletes the trust in `stored`, the credentials of a stack that no longer exists. Keeps a
+    /// trust without a label, which other stacks may use.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if Keystone is unreachable or refuses.
+    pub async fn revoke(&self, token: &str, stored: &Value) -> Result<(), String> {
+        let Some(trust) = Delegation::from_json(stored).trust else {
+            return Ok(());
+        };
+        // Only its user or an administrator may delete a trust, so act as that user if possible.
+        let settings = self.trustee.through_trust(&trust, None)?;
+        let login = self.validator.log_in(&settings).await.ok();
+        let as_trustor = login.as_ref().and_then(|login| login.token.to_str().ok());
+        let token = as_trustor.unwrap_or(token);
+        let path = format!("OS-TRUST/trusts/{trust}");
+        let send = |method| self.validator.send(method, &path, token, None);
+        let (mut status, mut body) = send(Method::GET).await?;
+        if body["trust"][LABEL_KEY].is_string() {
+            (status, body) = send(Method::DELETE).await?;
+        }
+        if status.is_success() || status == StatusCode::NOT_FOUND {
+            return Ok(());
+        }
+        Err(format!("trust {trust}: {}", error_message(status, &body)))
     }
 
     async fn holder(&self, token: &str) -> Result<TokenIdentity, String> {
@@ -280,62 +361,71 @@ impl Keystone {
         }
     }
 
-    async fn trust_of(&self, token: &str, holder: &TokenIdentity) -> Result<String, TrustError> {
-        let mut roles: Vec<&str> = holder.roles.iter().map(|(_, id)| &**id).collect();
-        roles.sort_unstable();
-        let key = format!("{} {} {}", holder.user_id, holder.project, roles.join(" "));
-        let key: [u8; 32] = Sha256::digest(key).into();
-        if let Some(trust) = cache_get(&self.trusts, &key) {
-            // The user may have deleted the trust since.
-            let path = format!("OS-TRUST/trusts/{trust}");
-            let (status, _) = self.validator.send(Method::GET, &path, token, None).await?;
-            if status == StatusCode::OK {
-                return Ok(trust);
-            }
-        }
-        let trustee = self
-            .trustee_id
-            .get_or_try_init(|| self.find_trustee())
-            .await?;
-        let trust = match self.find_trust(token, holder, trustee, &roles).await? {
-            Some(trust) => trust,
-            None => self.create_trust(token, holder, trustee, &roles).await?,
-        };
-        cache_insert(&self.trusts, key, trust.clone());
-        Ok(trust)
-    }
-
-    /// Finds an existing trust with the same trustor, trustee, project and roles.
-    async fn find_trust(
+    /// Returns `current` if that trust belongs to a single stack and delegates exactly the roles of
+    /// `holder`. Otherwise finds or creates the trust with `label`.
+    async fn trust_of(
         &self,
         token: &str,
         holder: &TokenIdentity,
-        trustee: &str,
-        roles: &[&str],
+        current: Option<String>,
+        label: Option<&str>,
+    ) -> Result<String, TrustError> {
+        let trustee = self.trustee_id.get_or_try_init(|| self.find_trustee());
+        let terms = TrustTerms {
+            trustor: holder,
+            trustee: trustee.await?,
+            roles: holder.roles.iter().map(|(_, id)| &**id).collect(),
+            label,
+        };
+        if let Some(id) = current {
+            let trust = self.read_trust(token, &id).await?;
+            if trust[LABEL_KEY].is_string() && terms.are_granted_by(&trust) {
+                return Ok(id);
+            }
+        }
+        let key: [u8; 32] = Sha256::digest(terms.to_json().to_string()).into();
+        // The user may have deleted a cached trust.
+        if let Some(id) = cache_get(&self.trusts, &key)
+            && !self.read_trust(token, &id).await?.is_null()
+        {
+            return Ok(id);
+        }
+        let id = match self.find_trust(token, &terms).await? {
+            Some(id) => id,
+            None => self.create_trust(token, &terms).await?,
+        };
+        cache_insert(&self.trusts, key, id.clone());
+        Ok(id)
+    }
+
+    /// Returns a trust, or null if the trust is deleted or hidden from the token.
+    async fn read_trust(&self, token: &str, id: &str) -> Result<Value, String> {
+        let path = format!("OS-TRUST/trusts/{id}");
+        match self.validator.send(Method::GET, &path, token, None).await? {
+            (StatusCode::OK, body) => Ok(body["trust"].clone()),
+            (StatusCode::FORBIDDEN | StatusCode::NOT_FOUND, _) => Ok(Value::Null),
+            (status, body) => Err(error_message(status, &body)),
+        }
+    }
+
+    async fn find_trust(
+        &self,
+        token: &str,
+        terms: &TrustTerms<'_>,
     ) -> Result<Option<String>, TrustError> {
-        let path = format!("OS-TRUST/trusts?trustor_user_id={}", holder.user_id);
+        let path = format!("OS-TRUST/trusts?trustor_user_id={}", terms.trustor.user_id);
         let (status, body) = self.validator.send(Method::GET, &path, token, None).await?;
         if status != StatusCode::OK {
             return Err(TrustError::of_response(status, &body));
         }
-        let fits = |trust: &&Value| {
-            trust["trustee_user_id"] == trustee
-                && trust["project_id"] == *holder.project
-                && trust["impersonation"] == true
-                && trust["expires_at"].is_null()
-                && trust["remaining_uses"].is_null()
-        };
+        let fits =
+            |trust: &&Value| trust[LABEL_KEY].as_str() == terms.label && terms.match_listed(trust);
         let trusts = body["trusts"].as_array().into_iter().flatten().filter(fits);
         for id in trusts
             .filter_map(|trust| trust["id"].as_str())
             .take(MAX_INSPECTED_TRUSTS)
         {
-            let path = format!("OS-TRUST/trusts/{id}");
-            let (status, body) = self.validator.send(Method::GET, &path, token, None).await?;
-            let role_ids = body["trust"]["roles"].as_array().into_iter().flatten();
-            let mut role_ids: Vec<&str> = role_ids.filter_map(|role| role["id"].as_str()).collect();
-            role_ids.sort_unstable();
-            if status == StatusCode::OK && role_ids == roles {
+            if terms.are_granted_by(&self.read_trust(token, id).await?) {
                 return Ok(Some(id.to_owned()));
             }
         }
@@ -345,19 +435,9 @@ impl Keystone {
     async fn create_trust(
         &self,
         token: &str,
-        holder: &TokenIdentity,
-        trustee: &str,
-        roles: &[&str],
+        terms: &TrustTerms<'_>,
     ) -> Result<String, TrustError> {
-        let roles: Vec<Value> = roles.iter().map(|id| json!({ "id": id })).collect();
-        let body = json!({ "trust": {
-            "trustor_user_id": holder.user_id,
-            "trustee_user_id": trustee,
-            "project_id": holder.project,
-            "impersonation": true,
-            "expires_at": null,
-            "roles": roles,
-        }});
+        let body = json!({ "trust": terms.to_json() });
         let path = "OS-TRUST/trusts";
         let (status, body) = self
             .validator

@@ -143,7 +143,10 @@ fn start_cluster(cloud: &FakeOpenStack) -> Cluster {
     let path = file.path().to_string_lossy().into_owned();
     // The member reads this `clouds.yaml` only at startup, so the file can be deleted once the
     // cluster is running.
-    let variables = vec![("OS_CLIENT_CONFIG_PATH".to_owned(), path)];
+    let variables = vec![
+        ("OS_CLIENT_CONFIG_PATH".to_owned(), path),
+        ("ANNEAL_ENCRYPTION_KEY".to_owned(), "k".repeat(32)),
+    ];
     let cluster = Cluster::start_with(variables, 1, &["--keystone", SERVICE]);
     drop(file);
     cluster
@@ -176,13 +179,6 @@ fn stacks_use_submitter_credentials_even_after_token_expires() {
         created[0].1, demo.project,
         "the network must belong to the submitter's project"
     );
-
-    // A second stack of the same user must reuse the Keystone trust, through which the user
-    // delegates access to Anneal.
-    let (status, json) = demo.create("more", &NETWORK.replace("NAME", "more"));
-    assert_eq!(status, StatusCode::CREATED, "{json}");
-    let trusts = cloud.inventory()["trusts"].clone();
-    assert_eq!(trusts.as_array().map(Vec::len), Some(1), "{trusts}");
 
     // Check that drift repair works after the user's token has expired. Delete the network outside
     // Anneal. The member must recreate it in the user's project, using the access that the user

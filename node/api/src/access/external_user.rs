@@ -35,6 +35,9 @@ pub trait Identities: fmt::Debug + Send + Sync {
     /// example with credentials that [expire](Delegated::is_temporary). `stored` holds the
     /// credentials of the stack, if it has any.
     ///
+    /// `label` identifies a stack that needs credentials of its own. Repeated calls must return the
+    /// same credentials, because a plan's id depends on them.
+    ///
     /// # Errors
     ///
     /// Returns an error message if the service rejects the request or cannot be reached.
@@ -42,8 +45,18 @@ pub trait Identities: fmt::Debug + Send + Sync {
         &self,
         token: &str,
         _stored: Option<&Delegated>,
+        _label: Option<&str>,
     ) -> Result<Delegated, String> {
         self.hand_on(token).await
+    }
+
+    /// Revokes the credentials of a stack that no longer exists, unless other stacks may use them.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error message if the service rejects the request or cannot be reached.
+    async fn revoke(&self, _token: &str, _stored: &Delegated) -> Result<(), String> {
+        Ok(())
     }
 
     /// Returns the credentials with which an administrator deletes or checks a stack in
@@ -151,6 +164,7 @@ impl ExternalUser {
         namespace: &str,
         stored: Option<Delegated>,
         purpose: Purpose,
+        label: Option<&str>,
     ) -> Result<Delegated, String> {
         let (identities, token) = (&self.identities, &self.token);
         match (self.is_foreign_to(namespace).await?, stored, purpose) {
@@ -159,8 +173,13 @@ impl ExternalUser {
             (true, Some(stored), Purpose::DeleteOrCheck) => {
                 (identities.foreign_credentials(token, namespace, &stored)).await
             }
-            (_, stored, _) => identities.credentials(token, stored.as_ref()).await,
+            (_, stored, _) => identities.credentials(token, stored.as_ref(), label).await,
         }
+    }
+
+    /// See [`Identities::revoke`].
+    pub(crate) async fn revoke(&self, stored: &Delegated) -> Result<(), String> {
+        self.identities.revoke(&self.token, stored).await
     }
 
     /// See [`Identities::covers`].

@@ -3,13 +3,18 @@
 //! Only the member that authenticates the caller has the caller's token. That member obtains the
 //! credentials, and forwards them to the leader with the request.
 
+use std::time::Duration;
+
 use anneal_definition::Delegated;
 use anneal_proto::v1;
 use anneal_statemachine::{StateMachine, access::Role, id::Text, level::Feature};
-use anneal_submission::{StackReader as _, SubmitError, namespace, values::stored_delegation};
+use anneal_submission::{
+    StackReader as _, SubmitError, namespace, predecessor, values::stored_delegation,
+};
+use tokio::time::{Instant, sleep};
 use tonic::{Request, Status, metadata::MetadataValue};
 
-use super::Api;
+use super::{Api, reads::begin_read};
 use crate::{
     access::{
         caller::{AuthMethod, Caller},
@@ -25,6 +30,12 @@ const HEADER: &str = "anneal-caller-credentials-bin";
 const SNAPSHOT_DATA_TAG: &str = "snapshot";
 /// Marks the stacks in which the Heat API stores a software config or deployment.
 const SOFTWARE_TAG: &str = "software";
+/// How often a member checks whether a stack is gone, in order to revoke the stack's credentials.
+const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// A deletion that has not begun after this time is assumed to be refused, or only previewed.
+const REMOVAL_START_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long to wait for a deletion, which is Heat's default timeout. A retry waits again.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(3600);
 
 impl Api {
     /// Sets `header.delegated` to the caller's delegated credentials, if the caller is an external
@@ -71,11 +82,79 @@ impl Api {
             self.require_roles_of_stack(caller, (within, &header.name))
                 .await?;
         }
-        let purpose = match header.verb() {
-            v1::Verb::Delete => Purpose::DeleteOrCheck,
-            _ => Purpose::Change,
+        let stack = (within, &*header.name);
+        let (purpose, label) = match header.verb() {
+            v1::Verb::Delete => {
+                self.revoke_after_removal(caller, stack);
+                (Purpose::DeleteOrCheck, None)
+            }
+            _ => (
+                Purpose::Change,
+                self.credentials_label(within, header).await?,
+            ),
         };
-        header.delegated = self.delegate(user, (within, &header.name), purpose).await?;
+        header.delegated = self
+            .delegate(user, stack, purpose, label.as_deref())
+            .await?;
+        Ok(())
+    }
+
+    /// Identifies the stack in `header`, which may have no id yet. Returns `None` if the request
+    /// stores no credentials for later work.
+    async fn credentials_label(
+        &self,
+        within: &str,
+        header: &v1::SubmitHeader,
+    ) -> Result<Option<String>, Status> {
+        // A member of release 0.2.0 ignores labels, and would give the credentials to other stacks.
+        if self.replica.read(StateMachine::feature_level) < Feature::HeatTenants.since()
+            || header.verb() == v1::Verb::Rollback
+            || has_tag(header, SNAPSHOT_DATA_TAG)
+            || has_tag(header, SOFTWARE_TAG)
+        {
+            return Ok(None);
+        }
+        // The label must differ from that of a deleted stack with the same name, whose credentials
+        // may be about to be revoked.
+        begin_read(&self.replica, false).await?;
+        let predecessor = predecessor(&self.replica, header).unwrap_or_default();
+        let (cluster, name) = (&self.replica.addressee().cluster_id, &header.name);
+        Ok(Some(format!("{within}/{name}/{cluster}/{predecessor}")))
+    }
+
+    /// Revokes a stack's credentials once the stack is gone. The credentials stay valid if this
+    /// member stops first.
+    fn revoke_after_removal(&self, caller: &Caller, (within, name): (&str, &str)) {
+        let AuthMethod::ExternalUser(user) = &caller.auth_method else {
+            return;
+        };
+        let stack = self.replica.stack(within, name);
+        let Some(stack) = stack.filter(|_| caller.has_role(Role::Operator, Some(within))) else {
+            return;
+        };
+        let Some(stored) = stored_delegation(&self.replica, stack.id) else {
+            return;
+        };
+        let (replica, user, id) = (self.replica.clone(), user.clone(), stack.id);
+        tokio::spawn(self.stop.clone().run_until_cancelled_owned(async move {
+            let start = Instant::now();
+            while let Some(is_deleting) = replica.read(|state| Some(state.stack(id)?.row.deleting)) {
+                let waited = start.elapsed();
+                if waited > REMOVAL_TIMEOUT || (!is_deleting && waited > REMOVAL_START_TIMEOUT) {
+                    return;
+                }
+                sleep(REMOVAL_POLL_INTERVAL).await;
+            }
+            if let Err(error) = user.revoke(&stored).await {
+                anneal_telemetry::warn!(%error, "failed to revoke the credentials of a deleted stack");
+            }
+        }));
+    }
+
+    /// Calls [`Self::revoke_after_removal`] for a request to delete or abandon a stack.
+    pub(super) fn watch_removal(&self, request: &Request<v1::DeleteRequest>) -> Result<(), Status> {
+        let (caller, message) = (Permit::from_request(request)?.caller, request.get_ref());
+        self.revoke_after_removal(&caller, (&message.namespace, &message.name));
         Ok(())
     }
 
@@ -96,7 +175,9 @@ impl Api {
             return Ok(None);
         };
         let stack = (namespace(within).map_err(to_status)?, name);
-        let credentials = self.delegate(user, stack, Purpose::DeleteOrCheck).await?;
+        let credentials = self
+            .delegate(user, stack, Purpose::DeleteOrCheck, None)
+            .await?;
         Ok(Some(credentials.into()))
     }
 
@@ -132,10 +213,11 @@ impl Api {
         user: &ExternalUser,
         (namespace, name): (&str, &str),
         purpose: Purpose,
+        label: Option<&str>,
     ) -> Result<String, Status> {
         let stack = self.replica.stack(namespace, name);
         let stored = stack.and_then(|stack| stored_delegation(&self.replica, stack.id));
-        let delegated = user.delegate(namespace, stored, purpose).await;
+        let delegated = user.delegate(namespace, stored, purpose, label).await;
         let delegated = delegated.map_err(refusal)?;
         let level = self.replica.read(StateMachine::feature_level);
         if delegated.is_temporary()

@@ -7,7 +7,7 @@ mod resource_data;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use anneal_definition::head_language;
+use anneal_definition::{head_language, provider};
 use anneal_proto::v1;
 use anneal_provider_core::{Registry, shown_id};
 use anneal_statemachine::{
@@ -248,8 +248,10 @@ impl ExportWriter {
             Some(digest) => read_parameters(&self.replica.blob(digest)?)?,
             None => Default::default(),
         };
+        // The retained credentials of a removed provider may include another user's token.
         let visible = values
             .into_iter()
+            .filter(|(name, _)| !name.starts_with(provider::PREFIX))
             .filter(|(_, value)| value.given && (self.show_secrets || !value.hidden));
         let visible: Map<String, Value> =
             visible.map(|(name, value)| (name, value.value)).collect();

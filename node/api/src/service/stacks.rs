@@ -199,6 +199,7 @@ impl Stacks for Api {
         &self,
         request: Request<v1::DeleteRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
+        self.watch_removal(&request)?;
         let (message, credentials) = on_leader_as_caller!(self, request, delete);
         let (request, name) = (&message.request_id, &message.name);
         let target = parse_target(request, &message.namespace, name, message.base_revision)?;
@@ -410,6 +411,7 @@ impl Stacks for Api {
         &self,
         request: Request<v1::DeleteRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
+        self.watch_removal(&request)?;
         let message = on_leader!(self, request, StacksClient, abandon);
         let (request, name) = (&message.request_id, &message.name);
         let target = parse_target(request, &message.namespace, name, message.base_revision)?;

@@ -258,12 +258,13 @@ pub(crate) fn handle(world: &mut World, mut request: ApiRequest) -> ApiResult {
         return outcome;
     }
     let is_trust = identity.is_token_of(&request, "OS-TRUST:trust");
-    let is_delegated = is_trust || identity.is_token_of(&request, "application_credential");
+    let is_restricted =
+        (is_trust && method == "POST") || identity.is_token_of(&request, "application_credential");
     match (method, path.as_slice()) {
         ("GET", ["v3", "auth", "tokens"]) if is_trust && !caller.admin => {
             Err(forbidden("validate_token"))
         }
-        (_, ["v3", "OS-TRUST", "trusts", ..]) if is_delegated => Err(forbidden("manage_trusts")),
+        (_, ["v3", "OS-TRUST", "trusts", ..]) if is_restricted => Err(forbidden("manage_trusts")),
         (_, ["v3", "auth", "tokens"]) => handle_token(identity, &request),
         ("GET", ["v3", "auth", "catalog"]) => {
             let location = format!("{url}/identity/v3/auth/catalog");

@@ -131,6 +131,7 @@ fn stack_is_checked_and_deleted_with_the_callers_credentials() {
     let with_key = |name: &str| network(name) + &KEY_PAIR.replace("KEY", name);
     let [shared, left, foreign] =
         ["shared", "left", "foreign"].map(|name| ann.created(name, &with_key(name)));
+    let kept = ann.created("kept", &network("kept"));
     let hidden = "heat_template_version: 2021-04-16\nresources:\n  \
         first: { type: OS::Swift::Container }\n  second: { type: OS::Swift::Container }\n";
     let hidden = ann.created("hidden", hidden);
@@ -145,7 +146,8 @@ fn stack_is_checked_and_deleted_with_the_callers_credentials() {
 
     cloud.set_user_enabled("ann", false);
     assert_eq!(demo.check(&left).0, "CHECK_COMPLETE");
-    let report = ["stack", "check", "left", "--namespace", &demo.project];
+    assert_eq!(demo.check(&kept).0, "CHECK_COMPLETE");
+    let report = ["stack", "check", "kept", "--namespace", &demo.project];
     let unchecked = cluster.anneal().run(&report);
     assert!(
         format!("{unchecked:?}").contains("lost a role"),
@@ -183,17 +185,12 @@ fn stack_is_checked_and_deleted_with_the_callers_credentials() {
         1,
         "only the pair that nobody could reach remains"
     );
-    assert_eq!(cloud.inventory()["trusts"].as_array().unwrap().len(), 2);
 
     // A rejected trust is paused only briefly, unlike a rejected password.
     cloud.set_user_enabled("ann", true);
-    let ann = demo.colleague(&cloud, "ann");
-    let mut names = (0..).map(|number| format!("back{number}"));
     eventually("the trust works again", Duration::from_secs(30), || {
-        let name = names.next().unwrap();
-        ann.create(&name, &network(&name));
-        let (status, reason) = ann.outcome(&name);
-        (status == "CREATE_COMPLETE").then_some(()).ok_or(reason)
+        let checked = cluster.anneal().run(&report);
+        (checked.code == 0).then_some(()).ok_or(checked.err)
     });
 }
 
@@ -226,8 +223,19 @@ fn trusts_and_application_credentials_change_stacks_without_gaining_roles() {
         cloud.inventory()["trusts"][0]["trustor_user_id"],
         "{pair}"
     );
+    // Removing a provider retains its credentials, which include the token.
+    let provider = "providers: { old: { source: openstack, config: { interface: public } } }\n";
+    robot.update(&path, &(network("second") + provider));
     robot.update(&path, &network("second"));
-    assert!(is_on_disk(cluster.dir(), "second"));
+    let export = [
+        "stack",
+        "export",
+        "s",
+        "--show-secrets",
+        "--namespace",
+        &demo.project,
+    ];
+    assert!(!cluster.anneal().ok(&export).out.contains(&robot.token));
     assert!(!is_on_disk(cluster.dir(), &robot.token));
 
     // The stack's trust takes over when the token is gone.
@@ -376,7 +384,7 @@ fn member_cannot_roll_back_with_an_administrators_trust() {
 }
 
 #[test]
-fn scaling_with_a_deleted_trust_fails_the_stack_until_an_update() {
+fn deleted_trust_fails_only_its_own_stack_until_an_update() {
     let cloud = start_cloud();
     let cluster = start_cluster(&cloud);
     let demo = KeystoneUser::log_in(&cloud, "demo", cluster.members[0].address());
@@ -397,6 +405,7 @@ resources:
 ";
     let path = demo.created("s", template);
     let trust = cloud.inventory()["trusts"][0]["id"].take();
+    let other = demo.created("other", template);
     let trust = format!("/identity/v3/OS-TRUST/trusts/{}", trust.as_str().unwrap());
     demo.cloud_call(&cloud, Method::DELETE, &trust, Value::Null);
     cloud.expire_tokens();
@@ -412,4 +421,24 @@ resources:
     assert!(reason.contains("the trust was deleted"), "{reason}");
     demo.update(&path, template);
     assert_eq!(networks(&cloud, "member").len(), 1);
+
+    // A stack's trust is deleted with the stack, even by another user.
+    cloud.add_project_member("ann");
+    demo.colleague(&cloud, "ann").delete(&path);
+    eventually("only the other stack has a trust", TEST_TIMEOUT, || {
+        let trusts = cloud.inventory()["trusts"].take();
+        let is_single = trusts.to_string().matches("anneal_stack").count() == 1;
+        is_single.then_some(()).ok_or_else(|| trusts.to_string())
+    });
+    demo.call(
+        Method::POST,
+        &format!("{other}/resources/grow/signal"),
+        json!({}),
+    );
+    eventually("the other stack scales", TEST_TIMEOUT, || {
+        let has_scaled = networks(&cloud, "member").len() == 1;
+        has_scaled
+            .then_some(())
+            .ok_or_else(|| demo.state("other").1)
+    });
 }

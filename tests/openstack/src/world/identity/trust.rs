@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{Identity, error_response, not_found, render};
 use crate::{
     api::{ApiRequest, ApiResponse, ApiResult, json_response, ok_response},
-    table::items,
+    table::{items, merge},
     time::new_short_id,
 };
 
@@ -66,17 +66,13 @@ pub(super) fn handle(
                 let message = "At least one role should be specified, which the trustor has.";
                 return Err(Box::new(error_response(403, "Forbidden", message)));
             };
-            let created = identity.trusts.add(json!({
-                "id": new_short_id(),
-                "trustor_user_id": trustor,
-                "trustee_user_id": spec["trustee_user_id"],
-                "project_id": project,
-                "impersonation": spec["impersonation"],
-                "expires_at": spec["expires_at"],
-                "remaining_uses": null,
-                "deleted_at": null,
-                "roles": roles,
-            }));
+            // Keystone also stores attributes that it does not know.
+            let mut trust =
+                json!({ "expires_at": null, "remaining_uses": null, "deleted_at": null });
+            merge(&mut trust, spec);
+            trust["id"] = new_short_id().into();
+            trust["roles"] = roles.into();
+            let created = identity.trusts.add(trust);
             let trust = render(url, plural, &created);
             json_response(201, "trust", trust)
         }
