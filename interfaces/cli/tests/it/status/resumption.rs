@@ -47,8 +47,9 @@ fn request_about_one_resource_continues_a_blocked_change_but_no_stopped_deletion
     let user = PAGE.replace("{ type", "{ depends_on: data, type");
     let project = Project::local(&format!("{data}{handle}{user}"));
     project.run("up app.yaml", 0);
-    // `data` is deleted after the update of `page`, which waits for a command that fails.
-    let check = "  check: { type: Anneal::Command, properties: { create: test -e HOME/ok } }\n";
+    // `data` is deleted after the update of `page`, which waits for a create that fails.
+    let check = "  check: { type: Anneal::File, properties: { path: HOME/d/f, content: x } }\n";
+    fs::write(project.path("d"), "").expect("a file");
     let user = user
         .replace("data", "check")
         .replace("content: one", "content: two");
@@ -65,7 +66,8 @@ fn request_about_one_resource_continues_a_blocked_change_but_no_stopped_deletion
 
     project.run("stack resume app --wait", 3);
     assert!(project.path("data").exists());
-    fs::write(project.path("ok"), "").expect("a file");
+    fs::remove_file(project.path("d")).expect("a removed file");
+    fs::create_dir(project.path("d")).expect("a directory");
     project.run("resource retry app check --wait", 0);
     assert!(!project.path("data").exists());
 }
