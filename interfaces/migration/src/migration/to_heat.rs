@@ -15,6 +15,8 @@ use crate::software::{self, created_id};
 
 const INTERNAL_PORTS: &str = "internal_ports";
 const EXTERNAL_PORTS: &str = "external_ports";
+/// Starts the stack tags that only Anneal understands. They can exceed Heat's length limit.
+const RESERVED_TAG_PREFIX: &str = "anneal:";
 
 impl Migration<'_> {
     /// Checks whether a stack can be migrated from Anneal to Heat, and returns the plan. Has no
@@ -314,8 +316,23 @@ fn adoption_request(name: &str, export: &Value) -> Value {
         "files": export["files"],
         "disable_rollback": true,
     });
-    if export["tags"].get(0).is_some() {
-        request["tags"] = export["tags"].clone();
+    let tags = export["tags"].as_array().into_iter().flatten();
+    let mut tags: Vec<&str> = tags.filter_map(Value::as_str).collect();
+    tags.retain(|tag| !tag.starts_with(RESERVED_TAG_PREFIX));
+    if !tags.is_empty() {
+        // Heat returns tags as a list, but accepts only a comma-separated string.
+        request["tags"] = tags.join(",").into();
     }
     request
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn heat_receives_the_users_tags_as_a_string() {
+        let export = json!({ "tags": ["web", "anneal:template=web.yaml", "prod"] });
+        assert_eq!(adoption_request("web", &export)["tags"], "web,prod");
+    }
 }
