@@ -20,6 +20,7 @@ pub(crate) mod login;
 pub(crate) mod servers;
 pub(crate) mod service;
 pub(crate) mod session;
+pub(crate) mod token_cipher;
 pub(crate) mod transport;
 pub(crate) mod validation;
 pub(crate) mod waiting;

@@ -18,6 +18,7 @@ use crate::cloud::auth::{self, LoginError};
 use crate::cloud::config::settings::Settings;
 use crate::cloud::config::{CloudEntry, Environment};
 use crate::cloud::delegation::Delegation;
+use crate::cloud::token_cipher::TokenCipher;
 use crate::cloud::validation::{Validator, error_message};
 
 /// How long Keystone's responses are cached. A revoked token is accepted for at most this long.
@@ -36,6 +37,7 @@ type TtlCache<K, V> = Mutex<HashMap<K, (Instant, V)>>;
 pub struct Keystone {
     /// Credentials of the trustee, the user to whom callers delegate their roles.
     pub(crate) trustee: CloudEntry,
+    token_cipher: TokenCipher,
     validator: Validator,
     url: Url,
     trustee_id: OnceCell<String>,
@@ -165,7 +167,7 @@ impl Keystone {
     ///
     /// Returns an error if the entry does not exist, or lacks `auth_url` or a password.
     pub fn from_cloud(name: &str) -> Result<Self, String> {
-        let trustee = CloudEntry::load(Some(name), &Environment::current())?;
+        let mut trustee = CloudEntry::load(Some(name), &Environment::current())?;
         let settings = trustee.resolve(&Settings::default())?;
         let has = |key| settings.get(key).is_some();
         if auth::auth_type(&settings) != "password" || !has("password") || !has("auth_url") {
@@ -174,7 +176,10 @@ impl Keystone {
                  require password authentication"
             ));
         }
+        let token_cipher = TokenCipher::new(settings.get("password").unwrap_or_default());
+        trustee.token_cipher = Some(token_cipher.clone());
         Ok(Self {
+            token_cipher,
             url: auth::keystone_url(&settings)?,
             trustee,
             validator: Validator::new(settings, Arc::default()),
@@ -256,7 +261,7 @@ impl Keystone {
             Err(TrustError::Failed(reason)) => return Err(reason),
             Err(TrustError::Forbidden(_)) => {}
         }
-        let mut delegation = Delegation::of_token(token, holder.expires);
+        let mut delegation = Delegation::of_token(&self.token_cipher, token, holder.expires);
         if let Some((trust, trustor)) = self.working_trust(stored).await?
             && trustor.project == holder.project
         {
@@ -288,7 +293,7 @@ impl Keystone {
             Some((trust, _)) => Delegation::of_trust(trust),
             None => Delegation {
                 for_project: Some(project.to_owned()),
-                ..Delegation::of_token(token, self.holder(token).await?.expires)
+                ..Delegation::of_token(&self.token_cipher, token, self.holder(token).await?.expires)
             },
         }))
     }
@@ -305,8 +310,8 @@ impl Keystone {
                 .await?
                 .map(|(_, trustor)| trustor),
         );
-        if let Some(token) = Delegation::from_json(stored).current_token() {
-            others.extend(self.validate_token(token).await?);
+        if let Some(token) = Delegation::from_json(stored).current_token(&self.token_cipher) {
+            others.extend(self.validate_token(&token).await?);
         }
         Ok(others.iter().all(|other| holder.has_roles_of(other)))
     }

@@ -143,10 +143,7 @@ fn start_cluster(cloud: &FakeOpenStack) -> Cluster {
     let path = file.path().to_string_lossy().into_owned();
     // The member reads this `clouds.yaml` only at startup, so the file can be deleted once the
     // cluster is running.
-    let variables = vec![
-        ("OS_CLIENT_CONFIG_PATH".to_owned(), path),
-        ("ANNEAL_ENCRYPTION_KEY".to_owned(), "k".repeat(32)),
-    ];
+    let variables = vec![("OS_CLIENT_CONFIG_PATH".to_owned(), path)];
     let cluster = Cluster::start_with(variables, 1, &["--keystone", SERVICE]);
     drop(file);
     cluster

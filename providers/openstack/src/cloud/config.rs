@@ -19,6 +19,7 @@ use serde_json::Value;
 pub(crate) use self::environment::Environment;
 use self::settings::{REGION, Settings};
 use crate::cloud::delegation::Delegation;
+use crate::cloud::token_cipher::TokenCipher;
 use crate::cloud::{format_names, transport};
 
 /// The settings of an OpenStack cloud, from the engine's `clouds.yaml` and `OS_*` variables. Covers
@@ -31,6 +32,8 @@ pub(crate) struct CloudEntry {
     regions: Vec<(String, Settings)>,
     /// Settings from `OS_*` variables.
     variables: Settings,
+    /// Decrypts the tokens that stacks store. Set only for the trustee.
+    pub(crate) token_cipher: Option<TokenCipher>,
 }
 
 impl CloudEntry {
@@ -66,7 +69,7 @@ impl CloudEntry {
             name: Some(name.to_owned()),
             settings,
             regions: regions(entry).or(regions(profile)).unwrap_or_default(),
-            variables: Settings::default(),
+            ..Self::default()
         }
     }
 
@@ -243,9 +246,10 @@ fn resolve_delegated(
          other members",
     )?;
     let (delegation, region) = (Delegation::of_config(given), template.get(REGION));
-    if let Some(token) = delegation.current_token() {
+    let cipher = trustee.token_cipher.as_ref();
+    if let Some(token) = cipher.and_then(|cipher| delegation.current_token(cipher)) {
         let mut settings = trustee.as_service(region)?;
-        settings.user_token = Some(token.to_owned());
+        settings.user_token = Some(token);
         return Ok(settings);
     }
     // Without a trust, the stack would act with the service user's own roles.

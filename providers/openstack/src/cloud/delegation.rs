@@ -6,6 +6,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::cloud::token_cipher::TokenCipher;
+
 /// The key of a [`Delegation`] in a provider configuration.
 pub(crate) const KEY: &str = "delegated";
 
@@ -16,7 +18,7 @@ pub(crate) const KEY: &str = "delegated";
 pub(crate) struct Delegation {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) trust: Option<String>,
-    /// The user's own token, if Keystone does not let the user's login create a trust.
+    /// The user's own token, encrypted. Set if Keystone does not let the login create a trust.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) token: Option<String>,
     /// The expiry time of `token`, in seconds since the Unix epoch.
@@ -43,18 +45,23 @@ impl Delegation {
         }
     }
 
-    pub(crate) fn of_token(token: &str, expires: SystemTime) -> Self {
+    pub(crate) fn of_token(cipher: &TokenCipher, token: &str, expires: SystemTime) -> Self {
         Self {
-            token: Some(token.to_owned()),
+            token: Some(cipher.encrypt(token)),
             expires: Some(unix_seconds(expires)),
             ..Self::default()
         }
     }
 
-    /// Returns the token, unless it has expired.
-    pub(crate) fn current_token(&self) -> Option<&str> {
-        let is_current = self.expires > Some(unix_seconds(SystemTime::now()));
-        self.token.as_deref().filter(|_| is_current)
+    /// Returns whether there is a token that has not expired.
+    pub(crate) fn has_current_token(&self) -> bool {
+        self.token.is_some() && self.expires > Some(unix_seconds(SystemTime::now()))
+    }
+
+    /// Returns the token, unless it has expired or was encrypted with another key.
+    pub(crate) fn current_token(&self, cipher: &TokenCipher) -> Option<String> {
+        let stored = self.token.as_deref().filter(|_| self.has_current_token());
+        cipher.decrypt(stored?)
     }
 
     /// Returns `config` with these credentials in place of its own.

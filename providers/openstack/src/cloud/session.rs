@@ -90,7 +90,7 @@ pub(crate) struct Session {
 impl Session {
     pub(crate) async fn open(credentials: Credentials) -> Result<Self, Failure> {
         let delegation = Some(Delegation::of_config(&credentials.config));
-        let user_token = delegation.filter(|delegation| delegation.current_token().is_some());
+        let user_token = delegation.filter(Delegation::has_current_token);
         let (connection, catalog, settings) = credentials.log_in().await?;
         Ok(Self {
             user_token,
@@ -150,7 +150,7 @@ impl Session {
 
     /// Returns whether the session has been retired, so that new operations must open another.
     pub(crate) fn is_retired(&self) -> bool {
-        let has_expired = |delegation: &Delegation| delegation.current_token().is_none();
+        let has_expired = |delegation: &Delegation| !delegation.has_current_token();
         self.retired.load(Ordering::Relaxed) || self.user_token.as_ref().is_some_and(has_expired)
     }
 

@@ -235,7 +235,8 @@ fn trusts_and_application_credentials_change_stacks_without_gaining_roles() {
         "--namespace",
         &demo.project,
     ];
-    assert!(!cluster.anneal().ok(&export).out.contains(&robot.token));
+    assert!(!cluster.anneal().ok(&export).out.contains("delegated"));
+    assert!(is_on_disk(cluster.dir(), "second"));
     assert!(!is_on_disk(cluster.dir(), &robot.token));
 
     // The stack's trust takes over when the token is gone.
