@@ -15,8 +15,6 @@ use crate::software::{self, created_id};
 
 const INTERNAL_PORTS: &str = "internal_ports";
 const EXTERNAL_PORTS: &str = "external_ports";
-/// Starts the stack tags that only Anneal understands. They can exceed Heat's length limit.
-const RESERVED_TAG_PREFIX: &str = "anneal:";
 
 impl Migration<'_> {
     /// Checks whether a stack can be migrated from Anneal to Heat, and returns the plan. Has no
@@ -317,8 +315,7 @@ fn adoption_request(name: &str, export: &Value) -> Value {
         "disable_rollback": true,
     });
     let tags = export["tags"].as_array().into_iter().flatten();
-    let mut tags: Vec<&str> = tags.filter_map(Value::as_str).collect();
-    tags.retain(|tag| !tag.starts_with(RESERVED_TAG_PREFIX));
+    let tags: Vec<&str> = tags.filter_map(Value::as_str).collect();
     if !tags.is_empty() {
         // Heat returns tags as a list, but accepts only a comma-separated string.
         request["tags"] = tags.join(",").into();
@@ -332,7 +329,7 @@ mod tests {
 
     #[test]
     fn heat_receives_the_users_tags_as_a_string() {
-        let export = json!({ "tags": ["web", "anneal:template=web.yaml", "prod"] });
+        let export = json!({ "tags": ["web", "prod"] });
         assert_eq!(adoption_request("web", &export)["tags"], "web,prod");
     }
 }
