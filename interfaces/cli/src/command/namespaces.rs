@@ -6,6 +6,8 @@
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, Error, FromArgMatches};
 
+use crate::exit::{Failure, Outcome};
+
 /// The clap ID of the global `--namespace` flag, which takes a single value. `Namespaces` reuses
 /// this ID to override the global flag with a repeatable version.
 const NAME: &str = "namespace";
@@ -15,16 +17,16 @@ const NAME: &str = "namespace";
 pub(crate) struct Namespaces(pub(crate) Vec<String>);
 
 impl Namespaces {
-    /// Warns if `ANNEAL_NAMESPACE` suggests a restriction that the new role does not have.
-    pub(crate) fn warn_about_unused_variable(&self) {
+    /// Fails if `ANNEAL_NAMESPACE` suggests a restriction that the new role would not have.
+    pub(crate) fn reject_unused_variable(&self) -> Outcome {
         let selected = std::env::var("ANNEAL_NAMESPACE").unwrap_or_default();
         if self.0.is_empty() && !selected.is_empty() {
-            crate::output::note(&format!(
-                "warning: the role applies to all namespaces and to the cluster itself, because \
-                 ANNEAL_NAMESPACE does not restrict a role; to restrict it, pass --namespace \
-                 {selected}"
-            ));
+            return Err(Failure::Usage(format!(
+                "ANNEAL_NAMESPACE is set, but does not restrict a role; pass --namespace \
+                 {selected}, or unset the variable to grant the role for the whole cluster"
+            )));
         }
+        Ok(())
     }
 }
 

@@ -242,7 +242,7 @@ impl Member {
 
 impl Client {
     fn run(self, ctx: &CliContext) -> Outcome {
-        self.namespaces.warn_about_unused_variable();
+        self.namespaces.reject_unused_variable()?;
         let namespaces = self.namespaces.0;
         for namespace in &namespaces {
             check_namespace(namespace).map_err(|error| Failure::Usage(error.to_string()))?;

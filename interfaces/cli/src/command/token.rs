@@ -124,7 +124,7 @@ impl Token {
 
 impl Create {
     async fn run(self, ctx: &CliContext) -> Outcome {
-        self.namespaces.warn_about_unused_variable();
+        self.namespaces.reject_unused_variable()?;
         let grants = self.grants();
         let name = self.name.clone().unwrap_or_else(|| access::grants(&grants));
         let token = NewToken::generate();

@@ -200,20 +200,18 @@ fn certificates_contain_names_and_roles() {
         ),
     ] {
         let name = line.split(' ').next().expect("a name");
-        // `ANNEAL_NAMESPACE` selects the default namespace for stacks and must not affect the
-        // certificate's grants.
         let mut tls = command();
         tls.current_dir(dir)
             .env("ANNEAL_NAMESPACE", "mine")
-            .args(["tls", "client"]);
-        let result: CliOutput = tls
-            .args(line.split(' '))
-            .output()
-            .expect("the binary starts")
-            .into();
+            .args(["tls", "client"])
+            .args(line.split(' '));
+        if name == "everywhere" {
+            let refused: CliOutput = tls.output().expect("the binary starts").into();
+            assert!(refused.code != 0 && refused.stderr.contains("--namespace mine"));
+            tls.env_remove("ANNEAL_NAMESPACE");
+        }
+        let result: CliOutput = tls.output().expect("the binary starts").into();
         assert_eq!(result.code, 0, "{}", result.stderr);
-        let has_warned = result.stderr.contains("applies to all namespaces");
-        assert_eq!(has_warned, name == "everywhere", "{}", result.stderr);
         let client = show_certificate(dir, &format!("tls/{name}.crt"));
         assert_eq!(client["uris"], serde_json::json!(uris));
         assert_eq!(
