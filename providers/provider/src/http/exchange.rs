@@ -128,7 +128,7 @@ pub(super) async fn exchange(
         .map_err(|error| refused(&error_chain(&error)))?;
     Sandbox::current().mark_request(request.headers_mut());
     tokio::select! {
-        response = execute_request(client, request) => response,
+        response = execute_request(client, request, spec.expects_json(action)) => response,
         () = ctx.cancel.cancelled() => Err(Failure::unknown_outcome(FailureClass::Aborted, "cancelled")),
     }
 }
@@ -136,6 +136,7 @@ pub(super) async fn exchange(
 async fn execute_request(
     client: &Client,
     request: reqwest::Request,
+    expects_json: bool,
 ) -> Result<ApiResponse, Failure> {
     let operation = format!("{} {}", request.method(), request.url().path());
     let failed = |error: &reqwest::Error| {
@@ -162,11 +163,34 @@ async fn execute_request(
             return Err(Failure::unknown_outcome(FailureClass::Permanent, message));
         }
     }
+    let text = String::from_utf8_lossy(&bytes).into_owned();
+    // A proxy's page has status 200, whereas a server that says 201 has seen the request.
+    if expects_json && status == 200 && is_html(response.headers(), &text) {
+        let message = format!(
+            "{operation} returned an HTML page instead of JSON, such as a maintenance or login \
+             page; if the service itself answers in HTML, add the header `Accept: text/html`"
+        );
+        return Err(Failure::unknown_outcome(FailureClass::Transient, message).after(retry_after));
+    }
     Ok(ApiResponse {
         status,
-        text: String::from_utf8_lossy(&bytes).into_owned(),
+        text,
         retry_after,
     })
+}
+
+/// The content type alone proves nothing, because many frameworks label any text as HTML.
+fn is_html(headers: &HeaderMap, text: &str) -> bool {
+    let text = text.trim_start_matches('\u{feff}').trim_start();
+    let starts_with = |text: &[u8], prefix: &str| {
+        let start = text.get(..prefix.len());
+        start.is_some_and(|start| start.eq_ignore_ascii_case(prefix.as_bytes()))
+    };
+    let label = headers.get(CONTENT_TYPE);
+    let is_labelled = label.is_some_and(|label| starts_with(label.as_bytes(), "text/html"));
+    (is_labelled && text.starts_with('<'))
+        || starts_with(text.as_bytes(), "<html")
+        || starts_with(text.as_bytes(), "<!doctype html")
 }
 
 /// Parses the `Retry-After` header, which holds either seconds or an HTTP date.

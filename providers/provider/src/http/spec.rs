@@ -122,6 +122,18 @@ impl HttpSpec {
         actions.into_iter().flatten().any(RequestSpec::needs_id)
     }
 
+    /// Returns `true` if `action` addresses a JSON API, rather than a web page or a plain webhook.
+    pub(super) fn expects_json(&self, action: &RequestSpec) -> bool {
+        let accepts = |format: &str| {
+            let mut headers = self.headers.iter().chain(&action.headers);
+            headers
+                .any(|(name, value)| name.eq_ignore_ascii_case("accept") && value.contains(format))
+        };
+        let manages_object =
+            self.create.is_some() && (self.desired().is_some() || self.delete.is_some());
+        !accepts("html") && (manages_object || !self.attributes.is_empty() || accepts("json"))
+    }
+
     /// Checks that `id` and `find.items`, where used, are valid JSON pointers.
     pub(super) fn validate_id_pointers(&self) -> Result<(), Failure> {
         let id = ("id", &self.id, self.needs_id());

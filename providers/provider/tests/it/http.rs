@@ -615,6 +615,36 @@ async fn missing_id_never_targets_the_collection() {
 }
 
 #[tokio::test]
+async fn maintenance_page_is_not_a_success() {
+    let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
+    let (call, properties) = (host.call("1", 1), object_properties(&url));
+    let created = expect_done(create(&provider, &call, HTTP, &properties).await);
+    let answer = |text: &'static str| {
+        api.lock().unwrap().fail_before = Some(axum::response::Html(text).into_response());
+    };
+    let page = "<h1>Back soon</h1>";
+    answer(page);
+    let updated = update(&provider, &call, HTTP, &created, &properties).await;
+    answer(page);
+    for result in [updated, delete(&provider, &call, HTTP, &created).await] {
+        assert_eq!(result.unwrap_err().verdict, FailureEffect::Unknown);
+    }
+    let wants_html = json!({"body": {}, "headers": {"Accept": "text/html"}});
+    for (mut properties, text, is_success) in [
+        (json!({"create": {"body": {}}}), page, false),
+        (json!({"read": {}, "attributes": {"a": "/a"}}), page, false),
+        (json!({"create": {"body": {}}}), "OK", true),
+        (json!({"create": wants_html}), page, true),
+        (json!({"read": {}}), page, true),
+    ] {
+        properties["url"] = url.as_str().into();
+        answer(text);
+        let result = create(&provider, &call, HTTP, &values(properties.clone())).await;
+        assert_eq!(result.is_ok(), is_success, "{properties}");
+    }
+}
+
+#[tokio::test]
 async fn html_response_is_not_drift() {
     let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
     let call = host.call("1", 1);
