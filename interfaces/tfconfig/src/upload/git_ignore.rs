@@ -1,12 +1,13 @@
 //! Keeps the files that Git ignores, such as `.env`, out of an upload unless the configuration may
 //! need them. Members and saved plans would otherwise hold the user's own credentials.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use anneal_hcl_config::Config;
-use anneal_hcl_syntax::{Diagnostic, printable};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, printable};
 use anneal_proto::v1::VariableSource;
 
 use super::ignore::{Rules, names_below};
@@ -17,6 +18,11 @@ use super::walk::{IGNORE_FILE, Selection};
 const MAX_PATH_BYTES: usize = 1024;
 /// Maximum number of paths that the warning names.
 const MAX_LISTED: usize = 5;
+/// Maximum size of a file that is searched for file names, in bytes. A larger file is no script.
+const MAX_SCRIPT_BYTES: u64 = 256 << 10;
+/// The parts of a file name that suggest credentials, as in `prod.env` or `id_rsa`.
+const CREDENTIAL_WORDS: &str = "credential creds ecdsa ed25519 env jks key kubeconfig openrc p12 \
+    password pem pfx private rsa secret token";
 
 /// The `.gitignore` files of a repository, each read once.
 #[derive(Default)]
@@ -50,15 +56,15 @@ fn read_rules(directory: &Path) -> Rules {
 }
 
 /// Adds the ignored paths that the configuration may read, although the scan did not find them.
-/// `root` is the name of the root module. Returns a warning if a path is added on suspicion.
+/// `root` is the name of the root module. Returns warnings about the paths that were guessed.
 pub(super) fn add_needed(
     selection: &mut Selection,
     root: &Path,
     config: &Config,
     variables: &[VariableSource],
-) -> Result<Option<Diagnostic>, Diagnostic> {
+) -> Result<Diagnostics, Diagnostic> {
     if selection.git_ignored.is_empty() {
-        return Ok(None);
+        return Ok(Vec::new());
     }
     for node in config.modules() {
         selection.add_ignored(&normalized(&root.join(&*node.directory)), true)?;
@@ -70,15 +76,65 @@ pub(super) fn add_needed(
         add_strings(selection, root, &source.text, ".")?;
     }
     if !selection.has_unknown_path && !runs_programs(config) {
-        return Ok(None);
+        return Ok(Vec::new());
     }
     let mut unnamed = Vec::from_iter(selection.git_ignored.iter().cloned());
     unnamed.retain(|name| selection.has_unread(name));
+    let mut withheld = Vec::from_iter(unnamed.iter().filter(|name| is_personal(name)).cloned());
+    if !withheld.is_empty() {
+        let mentioned = mentioned_names(selection);
+        withheld.retain(|name| !mentioned.contains(file_name(name)));
+        unnamed.retain(|name| withheld.binary_search(name).is_err());
+    }
     for name in &unnamed {
         selection.add_path(name)?;
     }
     unnamed.retain(|name| selection.is_uploaded(name));
-    Ok((!unnamed.is_empty()).then(|| warning(&unnamed)))
+    let warnings = [warning("contains", &unnamed), warning("omits", &withheld)];
+    Ok(warnings.into_iter().flatten().collect())
+}
+
+fn file_name(name: &Path) -> &str {
+    name.file_name().and_then(OsStr::to_str).unwrap_or_default()
+}
+
+/// Returns whether an ignored path is hidden, or is named like credentials. Other ignored paths are
+/// usually build products, which a program may open without naming them.
+fn is_personal(name: &Path) -> bool {
+    let name = file_name(name).to_ascii_lowercase();
+    let is_credential = |part: &str| {
+        let mut words = CREDENTIAL_WORDS.split(' ');
+        words.any(|word| matches!(part.strip_prefix(word), Some("" | "s")))
+    };
+    let is_package = matches!(name.rsplit('.').next(), Some("gz" | "jar" | "tgz" | "zip"));
+    name.starts_with('.') || (!is_package && name.split(['.', '-', '_']).any(is_credential))
+}
+
+/// Splits a script or a path into possible file names, without the comment lines.
+pub(super) fn words(text: &str) -> impl Iterator<Item = String> {
+    let lines = text
+        .lines()
+        .filter(|line| !line.trim_start().starts_with('#'));
+    let is_separator = |c: char| !c.is_alphanumeric() && !"._-".contains(c);
+    lines
+        .flat_map(move |line| line.split(is_separator))
+        .map(str::to_owned)
+}
+
+/// Returns the names that the configuration mentions, directly or through uploaded scripts.
+fn mentioned_names(selection: &Selection) -> BTreeSet<String> {
+    let mut names = selection.mentioned.clone();
+    let mut unread = Vec::from_iter(selection.files.keys());
+    while let Some(at) = unread
+        .iter()
+        .position(|name| names.contains(file_name(name)))
+    {
+        let path = selection.top.join(unread.swap_remove(at));
+        if fs::metadata(&path).is_ok_and(|file| file.len() <= MAX_SCRIPT_BYTES) {
+            names.extend(words(&fs::read_to_string(path).unwrap_or_default()));
+        }
+    }
+    names
 }
 
 /// Adds the ignored paths that the strings in `text` spell out. Any argument may be a path to a
@@ -110,17 +166,16 @@ fn runs_programs(config: &Config) -> bool {
     })
 }
 
-fn warning(names: &[PathBuf]) -> Diagnostic {
+fn warning(verb: &str, names: &[PathBuf]) -> Option<Diagnostic> {
     let listed = names.iter().take(MAX_LISTED);
     let listed = Vec::from_iter(listed.map(|name| printable(&name.to_string_lossy())));
     let mut listed = listed.join(", ");
     if let others @ 1.. = names.len().saturating_sub(MAX_LISTED) {
         listed = format!("{listed} and {others} more");
     }
-    let summary = format!("the upload contains paths that Git ignores: {listed}");
-    Diagnostic::warning(summary).with_detail(
-        "The configuration runs a program or has a path that is not known yet, so the cluster and \
-         every saved plan receive these paths. List each in .terraformignore: `PATH` omits the \
-         path, and `!PATH` keeps the path without this warning.",
-    )
+    let summary = format!("the upload {verb} paths that Git ignores: {listed}");
+    let detail = "The configuration runs a program or has a path that is not known yet, and so may \
+        need these paths. List each in .terraformignore: `PATH` omits the path, and `!PATH` sends \
+        the path to the cluster and to every saved plan.";
+    (!names.is_empty()).then(|| Diagnostic::warning(summary).with_detail(detail))
 }

@@ -12,6 +12,7 @@ use anneal_hcl_host::files::{LocalHost, Phase};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Span};
 use anneal_proto::v1::inventory_entry::Kind;
 
+use super::git_ignore::words;
 use super::ignore::{Rules, names_below};
 use super::normalized;
 use super::sites::is_command_line;
@@ -73,6 +74,11 @@ impl RecordingHost {
         self.selection.borrow_mut().has_unknown_path = true;
     }
 
+    /// Records the file names in a command line, or in the source of an unknown path.
+    pub(super) fn mention(&self, text: &str) {
+        self.selection.borrow_mut().mentioned.extend(words(text));
+    }
+
     /// Adds the file or the directory tree that `value` names. For a command line, adds the paths
     /// that its words name.
     pub(super) fn add_argument(&self, argument: &Argument<'_>, value: &str) {
@@ -83,6 +89,7 @@ impl RecordingHost {
         if !is_command_line(argument.name) {
             return;
         }
+        self.mention(value);
         let words = value.split(|c: char| c.is_whitespace() || "\"'=;&|<()`".contains(c));
         for word in words.filter(|word| word.contains("../") || word.starts_with(REPORTED_TOP)) {
             // A pattern needs the directory in which the shell expands the pattern.

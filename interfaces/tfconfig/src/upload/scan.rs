@@ -149,7 +149,7 @@ impl<'a> ModuleScope<'_, 'a> {
                     self.evaluate(expr, &bindings)
                 };
                 if !value.is_wholly_known() {
-                    self.add_unknown_path();
+                    self.add_unknown_path(expr);
                 }
                 let argument = Argument {
                     name,
@@ -216,15 +216,19 @@ impl<'a> ModuleScope<'_, 'a> {
                 has_paths = may_read_files(&String::from_utf8_lossy(&template));
             }
             if has_paths && !values.iter().all(Value::is_wholly_known) {
-                self.add_unknown_path();
+                self.add_unknown_path(expr);
             }
         }
     }
 
     /// While validating, all variables are unknown, and no unknown path is read.
-    fn add_unknown_path(&self) {
+    fn add_unknown_path(&self, expr: &Expr) {
         if self.scanner.inputs.is_some() {
             self.scanner.host.add_unknown_path();
+            // Only strings name files: `var.secrets` does not.
+            for string in expr.span().text().split('"').skip(1).step_by(2) {
+                self.scanner.host.mention(string);
+            }
         }
     }
 

@@ -262,6 +262,31 @@ fn files_that_git_ignores_are_uploaded_only_if_they_may_be_read() {
 
     let main = format!(r#"{main} data "external" "a" {{ program = ["true"] }}"#);
     let upload = Upload::of(&main, "", &files);
-    assert_eq!(upload.names.len(), 5);
-    assert!(upload.warnings.ends_with(": envs/app/.env, envs/app/cache"));
+    assert_eq!(upload.names.len(), 4);
+    assert!(
+        upload
+            .warnings
+            .ends_with("omits paths that Git ignores: envs/app/.env")
+    );
+}
+
+#[test]
+fn ignored_credentials_are_uploaded_only_if_they_are_named() {
+    // Each file contains its own path, so `run.sh` mentions `a.key`.
+    let files = "envs/app/.env envs/app/a.key a.key/run.sh";
+    for (argument, uploaded) in [
+        (r#"command = "true""#, ""),
+        ("source = a_b.other.env", ""),
+        (r#"source = "${a_b.other.id}/.env""#, ".env"),
+        (r#"command = ". ./.env; true""#, ".env"),
+        (
+            r#"command = "sh run.sh ${filemd5("../../a.key/run.sh")}""#,
+            "a.key",
+        ),
+    ] {
+        let main = format!(r#"data "external" "a" {{ {argument} }}"#);
+        let names = Upload::of(&main, "", files).names;
+        let own = names.iter().filter_map(|name| name.split("app/").nth(1));
+        assert_eq!(String::from_iter(own), uploaded, "{argument}");
+    }
 }

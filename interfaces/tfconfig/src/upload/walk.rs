@@ -38,7 +38,7 @@ const TERRAFORM_PLAN_ENTRY: (&[u8], usize) = (b"tfplan", 30);
 
 /// The files found so far. All names are relative to `top`.
 pub(super) struct Selection {
-    top: PathBuf,
+    pub(super) top: PathBuf,
     /// The name of the top of the Git repository. Without a repository, nothing outside the modules'
     /// directories is uploaded.
     repository: Option<PathBuf>,
@@ -54,6 +54,8 @@ pub(super) struct Selection {
     pub(super) git_ignored: BTreeSet<PathBuf>,
     /// Whether the configuration reads a path that is not known before planning.
     pub(super) has_unknown_path: bool,
+    /// The words of the command lines, and the known parts of unknown paths.
+    pub(super) mentioned: BTreeSet<String>,
     /// The directories of the downloaded packages.
     packages: Vec<PathBuf>,
     file_bytes: u64,
@@ -86,6 +88,7 @@ impl Selection {
             git_rules: GitIgnore::default(),
             git_ignored: BTreeSet::new(),
             has_unknown_path: false,
+            mentioned: BTreeSet::new(),
             packages: Vec::new(),
             file_bytes: 0,
             inventory_bytes: 0,
