@@ -11,6 +11,7 @@ mod body;
 mod builtin;
 mod catalog;
 mod changes;
+mod copies;
 mod coverage;
 mod expansion;
 mod graph;
@@ -34,6 +35,7 @@ pub use changes::{
     Action, ActionReason, CheckKind, CheckResult, CheckStatus, DeposedObject, InstanceCheck,
     OutputChange, Plan, ResourceChange,
 };
+pub use copies::{SecretCopies, sensitive_strings};
 pub use coverage::{Coverage, DeferralReason};
 pub use interior::{Input, InputName, Interior, Omitted, OmittedState, SelectedAttribute};
 pub use late::{LateError, LateRequest, LateTarget};

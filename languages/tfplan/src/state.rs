@@ -16,6 +16,8 @@ pub use self::text::to_text;
 pub struct State {
     /// In the order in which they are printed.
     pub objects: Vec<Object>,
+    /// Objects that are not printed, but whose secrets a printed object may have copied.
+    pub others: Vec<Object>,
     /// A sensitive output is marked as a whole.
     pub outputs: BTreeMap<String, Value>,
 }

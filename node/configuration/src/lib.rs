@@ -9,6 +9,7 @@
 
 mod actions;
 mod applied;
+mod archives;
 mod blocks;
 mod data_sources;
 mod directory;

@@ -2,18 +2,24 @@
 //!
 //! As in Terraform, a plan reads every object with the latest `provider` block. After a change of
 //! region, the read finds nothing, and an apply would stop managing an object that still exists.
+//!
+//! A deleted object looks the same. A plan therefore fails only if two facts coincide: the provider
+//! finds none of its objects, and any of its settings or environment variables has changed.
 
-use std::collections::BTreeMap;
+mod environment;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::provider::LOCATION_POINTERS;
 use anneal_hcl_compile::late::LATE_KEY;
-use anneal_hcl_config::address::InstanceAddress;
-use anneal_hcl_plan::{Action, Plan, ResourceChange};
+use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
+use anneal_hcl_plan::{Action, Plan, ProviderInstance, ResourceChange};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::Value;
 use anneal_planner::configuration::StoredInstance;
 use serde_json::Value as Json;
 
+pub(crate) use self::environment::Environments;
 use crate::applied::{equals, members_equal};
 use crate::stored::{Stored, applied_provider};
 
@@ -25,8 +31,13 @@ const PROFILE_POINTERS: [&str; 2] = ["/config_context", "/profile"];
 /// # Errors
 ///
 /// Fails if such an object has `prevent_destroy`, or if the user asks for its deletion, which the
-/// apply would report without deleting anything.
-pub(crate) fn check(plan: &Plan, stored: &Stored<'_>) -> Result<Vec<String>, Diagnostic> {
+/// apply would report without deleting anything. Also fails if the provider finds no object at all.
+pub(crate) fn check(
+    plan: &Plan,
+    stored: &Stored<'_>,
+    environments: &Environments,
+) -> Result<Vec<String>, Diagnostic> {
+    let without_objects = providers_without_objects(plan);
     let mut missing = BTreeMap::<String, Vec<&InstanceAddress>>::new();
     for change in &plan.drift {
         let address = &change.address;
@@ -36,13 +47,29 @@ pub(crate) fn check(plan: &Plan, stored: &Stored<'_>) -> Result<Vec<String>, Dia
         let Some(instance) = stored.instance(plan.stored_address(change)) else {
             continue;
         };
-        let Some(cause) = provider_change(plan, change, instance, stored) else {
+        let provider = &*change.provider;
+        let finds_nothing = without_objects.contains(provider);
+        // The settings may come from a server that this stack has replaced, along with its objects.
+        let is_edited = finds_nothing
+            && !depends_on_object(plan, address)
+            && has_new_settings(plan, provider, instance, stored);
+        let has_new_environment =
+            finds_nothing && environments.has_changed(&provider.config.provider, stored);
+        let cause = provider_change(plan, change, instance, stored)
+            .or_else(|| is_edited.then(|| format!("the settings of {provider} changed")))
+            .or_else(|| {
+                has_new_environment
+                    .then(|| format!("the environment variables of {provider} changed"))
+            });
+        let Some(cause) = cause else {
             continue;
         };
         let planned = (plan.resources).binary_search_by(|other| other.address.cmp(address));
         let is_recreated = planned.is_ok_and(|at| !plan.resources[at].after.is_null());
         let reason = if plan.prevent_destroy.get(&address.abs_resource()) == Some(&Some(true)) {
             "has `prevent_destroy`"
+        } else if is_recreated && (is_edited || has_new_environment) {
+            "would be created again"
         } else if is_recreated || plan.is_refresh_only || instance.is_retained {
             missing.entry(cause).or_default().push(address);
             continue;
@@ -51,8 +78,9 @@ pub(crate) fn check(plan: &Plan, stored: &Stored<'_>) -> Result<Vec<String>, Dia
         };
         let summary = format!("{address} {reason}, and is not found since {cause}");
         return Err(Diagnostic::error(summary).with_detail(format!(
-            "The object may still exist in its earlier location. Restore the provider's settings, \
-             or stop managing the object with `anneal tofu state rm '{}'`.",
+            "The object may still exist in its earlier location. Restore the provider's settings \
+             and credentials, or stop managing the object with `anneal tofu state rm '{}'`. To \
+             forget all missing objects, run `anneal apply -refresh-only`.",
             plan.stored_address(change)
         )));
     }
@@ -68,6 +96,51 @@ pub(crate) fn check(plan: &Plan, stored: &Stored<'_>) -> Result<Vec<String>, Dia
         )
     });
     Ok(warnings.collect())
+}
+
+/// Returns the providers whose objects are all missing. An object that was not read counts as found.
+fn providers_without_objects(plan: &Plan) -> BTreeSet<&ProviderInstance> {
+    let missing = plan
+        .drift
+        .iter()
+        .filter(|change| change.action == Action::Delete);
+    let mut providers = BTreeSet::from_iter(missing.map(|change| &*change.provider));
+    if providers.is_empty() || plan.omitted.instances > 0 {
+        return BTreeSet::new();
+    }
+    for (address, object) in &plan.prior_state.resources {
+        if address.resource.mode == ResourceMode::Managed && !object.value.is_null() {
+            providers.remove(&*object.provider);
+        }
+    }
+    providers
+}
+
+fn depends_on_object(plan: &Plan, address: &InstanceAddress) -> bool {
+    let dependencies = plan
+        .dependencies
+        .get(&address.config_resource())
+        .into_iter();
+    let mut blocks = dependencies.flat_map(|blocks| blocks.iter());
+    blocks.any(|block| block.resource.mode == ResourceMode::Managed)
+}
+
+/// A setting that is evaluated for each call, such as an ephemeral value, is not stored.
+fn has_new_settings(
+    plan: &Plan,
+    provider: &ProviderInstance,
+    instance: &StoredInstance,
+    stored: &Stored<'_>,
+) -> bool {
+    match (
+        stored.provider_config(instance),
+        plan.provider_configs.get(provider),
+    ) {
+        (Some(Json::Object(old)), Some(new)) => {
+            !old.contains_key(LATE_KEY) && new.is_wholly_known() && !members_equal(new, &old, None)
+        }
+        _ => false,
+    }
 }
 
 /// Describes how the provider that read the object differs from the provider that last applied the

@@ -20,7 +20,7 @@ use anneal_hcl_config::Config;
 use anneal_hcl_config::address::{InstanceAddress, ProviderAddress};
 use anneal_hcl_host::files::{LocalHost, Phase};
 use anneal_hcl_host::providers::{PluginOptions, PluginPool, Plugins, read_lock_file};
-use anneal_hcl_plan::{AppliedConfigs, Context, Options, Plan, Providers, State};
+use anneal_hcl_plan::{AppliedConfigs, Context, Options, Plan, Providers, SecretCopies, State};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
 use anneal_plan::id_of;
 use anneal_planner::configuration::publication::Destination;
@@ -45,8 +45,8 @@ use crate::record::{self, Record};
 use crate::remote_state::{FileSecrets, SourceStacks};
 use crate::stored::{self, Stored};
 use crate::{
-    actions, document, load, lost_creates, namespace, pin, relocation, resources, shared_objects,
-    state_import, unfinished_imports,
+    actions, archives, document, load, lost_creates, namespace, pin, relocation, resources,
+    shared_objects, state_import, unfinished_imports,
 };
 
 const NO_REFRESH_NOTE: &str = "this plan relies on the last recorded drift check instead of reading \
@@ -192,11 +192,18 @@ impl Run<'_> {
             record.run.overwritten = publishing.check_backend(self.request, &plan)?;
         }
         diagnostics.extend(unfinished_imports::check_continued(&plan, stored)?);
-        let abandoned = relocation::check(&plan, stored)?;
+        let environments = relocation::Environments::of(&plan, self.request.sandbox, &plugins);
+        let abandoned = relocation::check(&plan, stored, &environments)?;
         diagnostics.extend(abandoned.iter().cloned().map(Diagnostic::warning));
         diagnostics.extend(shared_objects::spare(&mut plan, self.configuration.destroy));
         if self.directory.copies().is_some() {
             diagnostics.extend(pin::warn_about_programs(&loaded.config, &plan));
+        }
+        if let Some(upload) = &self.directory.view
+            && !(self.configuration.destroy || plan.is_refresh_only || self.import.is_some())
+        {
+            let exists = |path: &Path| self.files.metadata(&root.join(path)).is_ok();
+            diagnostics.extend(archives::check(&loaded.config, &mut plan, upload, exists)?);
         }
         let file_secrets = FileSecrets::new(&record.run.data_sources, &stored.stack.parameters);
         record.run.files = host.digests();
@@ -213,6 +220,8 @@ impl Run<'_> {
             .as_mut()
             .and_then(|changes| changes.compiled.as_mut());
         if let Some(compiled) = compiled {
+            let skips_reads = record.run.trusts_observations || self.configuration.skip_refresh;
+            environments.store(&mut compiled.parameters, stored, &plan, skips_reads);
             Destination::set(&mut compiled.parameters, publishing.after.as_ref());
         }
         record.run.sources = sources.digest(&record.seed());
@@ -254,6 +263,7 @@ impl Run<'_> {
                     .trusts_observations
                     .then(|| NO_REFRESH_NOTE.to_owned()),
             );
+            let copies = SecretCopies::of(&plan, context.providers);
             if !self.configuration.terraform_json {
                 file_secrets.mask(&mut plan);
             }
@@ -262,6 +272,9 @@ impl Run<'_> {
             extra_documents = document::extras(self.configuration, context, inputs, &plan, stored);
             if !self.configuration.terraform_json {
                 document::mask_stored_secrets(&mut plan, stored);
+                // The stored marks reveal further copies, such as an id with an encoded secret.
+                SecretCopies::of(&plan, context.providers).mask(&mut plan);
+                copies.mask(&mut plan);
             }
             let omits_instances = plan.omitted.instances > 0;
             document = document::write(

@@ -144,6 +144,13 @@ pub fn show(
             })?;
             state.objects.push(object);
         }
+        if address.is_some() {
+            let all = self::entries(file).map_err(Diagnostic::error)?;
+            state.others.extend(all.iter().filter_map(|entry| {
+                entry.instance.sensitive_attributes.get(0)?;
+                decode(entry, provider(entry, &requirements).ok()?, &plugins).ok()
+            }));
+        }
         write(&state, format)
     })
 }

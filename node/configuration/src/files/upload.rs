@@ -158,6 +158,25 @@ impl UploadView {
         Ok(names.into_iter().collect())
     }
 
+    /// Returns the paths that the client has but did not upload, and whether each is a directory.
+    pub(crate) fn withheld(&self) -> impl Iterator<Item = (&Path, bool)> {
+        self.entries
+            .iter()
+            .filter_map(|(name, kind)| match Kind::try_from(*kind).ok()? {
+                Kind::ExcludedFile | Kind::UnreadFile => Some((name.as_path(), false)),
+                Kind::ExcludedDirectory | Kind::UnreadDirectory => Some((name.as_path(), true)),
+                _ => None,
+            })
+    }
+
+    /// Returns the name of `path` in the inventory, and its path from the copy's root module.
+    pub(crate) fn names(&self, path: &str) -> Option<(PathBuf, String)> {
+        match self.locate(path).ok()? {
+            Location::Host => None,
+            Location::Upload { name, in_copy } => Some((name, in_copy?)),
+        }
+    }
+
     /// Looks for `path` in the copy, which also holds generated files, and then in the inventory.
     fn find(&self, disk: &dyn Host, path: &str) -> Result<Found, FileError> {
         let Location::Upload { name, in_copy } = self.locate(path)? else {

@@ -8,15 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::ParameterValues;
 use anneal_definition::source_stack::{STATE_FILE_SECRETS, hidden};
-use anneal_hcl_plan::Plan;
-use anneal_hcl_value::{Marks, Value};
-use anneal_mask::SecretSet;
+use anneal_hcl_plan::{Plan, SecretCopies, sensitive_strings};
+use anneal_hcl_value::Value;
 
 /// Ends the key under which the results of a plan hold the secrets of a read.
 const KEY_SUFFIX: &str = " secrets";
-/// Shortest string inside a collection that counts as a secret, in bytes. A shorter part, such as a
-/// user name, would mask unrelated arguments.
-const MIN_PART_BYTES: usize = 6;
 
 pub(crate) struct FileSecrets {
     /// The secrets that this plan has read.
@@ -45,13 +41,7 @@ impl FileSecrets {
 
     /// Encodes the strings in the sensitive `outputs`. Returns `None` if there are none.
     pub(super) fn encode<'a>(outputs: impl Iterator<Item = &'a Value>) -> Option<String> {
-        let sensitive = outputs.filter(|output| output.marks().sensitive);
-        let mut pending = Vec::from_iter(sensitive.map(|output| (output, 1)));
-        let mut secrets = Vec::new();
-        while let Some((value, min_bytes)) = pending.pop() {
-            secrets.extend(value.as_str().filter(|text| text.len() >= min_bytes));
-            pending.extend(value.children().map(|part| (part, MIN_PART_BYTES)));
-        }
+        let secrets = sensitive_strings(outputs);
         (!secrets.is_empty()).then(|| serde_json::json!(secrets).to_string())
     }
 
@@ -68,23 +58,6 @@ impl FileSecrets {
 
     /// Marks each string in `plan` that contains a secret. Call this only to display the plan.
     pub(crate) fn mask(&self, plan: &mut Plan) {
-        let secrets = SecretSet::from_iter(self.read.union(&self.stored));
-        if secrets.is_empty() {
-            return;
-        }
-        let changes = plan.resources.iter_mut().chain(&mut plan.drift);
-        let objects = changes.flat_map(|change| [&mut change.before, &mut change.after]);
-        let outputs = plan.outputs.values_mut();
-        let outputs = outputs.flat_map(|change| [&mut change.before, &mut change.after]);
-        for value in objects.chain(outputs) {
-            *value = marked(value, &secrets);
-        }
-    }
-}
-
-fn marked(value: &Value, secrets: &SecretSet) -> Value {
-    match value.as_str() {
-        Some(text) if secrets.occurs_in(text) => value.clone().with_marks(Marks::SENSITIVE),
-        _ => value.map_children(|_, child| marked(child, secrets)),
+        SecretCopies(self.read.union(&self.stored).collect()).mask(plan);
     }
 }

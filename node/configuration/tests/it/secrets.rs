@@ -135,3 +135,21 @@ fn ephemeral_variable_must_be_set_again_but_may_differ() {
     project.set_variable("token", "second");
     project.apply(&reviewed).unwrap();
 }
+
+#[test]
+fn computed_copy_of_a_secret_is_accepted_but_not_shown() {
+    let mut project = Project::new(SENSITIVE);
+    project.set_variable("password", SECRET);
+    project.converge();
+    let readers = r#"
+        resource "terraform_data" "b" {
+          for_each = { key = terraform_data.a.output }
+          input    = { url = "db://${each.value}@host", user = "alice" }
+        }
+        output "plain" { value = terraform_data.a.output }"#;
+    project.write("b.tf", readers);
+    let plan = project.preview().unwrap();
+    assert!(text(&plan).contains("alice"));
+    assert_no_secret(&shown(&plan));
+    project.apply(&plan).unwrap();
+}

@@ -231,7 +231,7 @@ fn object_that_is_missing_after_a_provider_change_is_not_abandoned_silently() {
     project.cloud.remove("a");
     assert!(!project.ok(&["plan", "--refresh"]).out.contains("abandons"));
     project.write("a.tf", &thing("a", "provider = rehearsal.other"));
-    let plan = project.ok(&["plan"]).out;
+    let plan = project.fails(&["plan"]);
     assert!(plan.contains("since the provider changed from"), "{plan}");
 
     project.edit("west", "east");
@@ -241,9 +241,31 @@ fn object_that_is_missing_after_a_provider_change_is_not_abandoned_silently() {
     let error = project.fails(&["apply", "--yes"]);
     assert!(error.contains("`prevent_destroy`, and is not"), "{error}");
     project.write("a.tf", &thing("a", ""));
-    let applied = project.apply().out;
-    assert!(applied.contains("not found since `region`"), "{applied}");
-    project.destroy();
+    let error = project.fails(&["apply", "--yes"]);
+    assert!(error.contains("not found since `region`"), "{error}");
+    project.ok(&["apply", "--yes", "-refresh-only"]);
+    project.apply();
+    assert_eq!(project.cloud.names(), ["a"]);
+}
+
+#[test]
+fn provider_that_finds_nothing_in_a_new_environment_recreates_nothing() {
+    let project = Project::new(&(thing("a", "") + &thing("b", ""))).with_provider();
+    let apply = |account: &str| {
+        let mut variables = project.variables();
+        variables.push(("REHEARSAL_PROFILE".into(), account.into()));
+        let anneal = project.anneal().with_variables(variables);
+        anneal.run(&["apply", "--yes"])
+    };
+    assert_eq!(apply("first").code, 0);
+    project.cloud.remove("a");
+    assert_eq!(apply("rotated").code, 0, "`b` identifies the account");
+    project.cloud.remove("a");
+    project.cloud.remove("b");
+    let error = apply("other").err;
+    assert!(error.contains("the environment variables of"), "{error}");
+    assert_eq!(project.cloud.names(), [""; 0]);
+    assert_eq!(apply("rotated").code, 0);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Masks the physical ids that contain a secret.
 
 use anneal_mask::MASK;
-use anneal_provider_core::Registry;
+use anneal_provider_core::{Registry, shown_id};
 use anneal_statemachine::{id::InstanceId, row::AttributeRow};
 use anneal_store::replica::{Replica, Rows};
 use anneal_submission::values::{has_hidden_parameters, is_secret_by_type};
@@ -64,7 +64,7 @@ pub(crate) fn is_secret_id(
     if id.is_empty() {
         return Ok(false);
     }
-    let id = serde_json::Value::from(id).to_string();
+    let id = serde_json::Value::from(shown_id(id)).to_string();
     let is_secret = |row: AttributeRow| row.sensitive && *row.bytes == *id.as_bytes();
     Ok(rows.attribute(instance, None)?.is_some_and(is_secret))
 }

@@ -1,0 +1,137 @@
+//! Keeps an `archive_file` from packing a directory that was uploaded only in part.
+//!
+//! The client checks each `source_dir` that it can evaluate. Only the member can evaluate a path
+//! that depends on a resource or a data source.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use anneal_hcl_config::Config;
+use anneal_hcl_config::address::{ConfigResource, ResourceMode};
+use anneal_hcl_plan::{DeferralReason, Plan};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use anneal_hcl_value::Value;
+
+use crate::files::UploadView;
+
+const WILDCARDS: [char; 7] = ['*', '?', '[', ']', '{', '}', '\\'];
+const ADVICE: &str = "To upload the path, add the rule `!PATH` to .terraformignore. To leave the \
+    path out of the archive, list it in `excludes`.";
+
+/// Fails if an archive would lack a file, and defers the archives that cannot be checked yet.
+/// `exists` looks for a path in the member's copy, which also holds generated files.
+pub(crate) fn check(
+    config: &Config,
+    plan: &mut Plan,
+    upload: &UploadView,
+    exists: impl Fn(&Path) -> bool,
+) -> Result<Diagnostics, Diagnostic> {
+    let (mut warnings, mut deferred) = (Diagnostics::new(), BTreeSet::new());
+    for (address, arguments) in &plan.configs {
+        let is_archive = &*address.resource.type_name == "archive_file";
+        let Some(source) = is_archive.then(|| arguments.get("source_dir")).flatten() else {
+            continue;
+        };
+        let block = address.config_resource();
+        if plan
+            .dependencies
+            .get(&block)
+            .is_none_or(|blocks| blocks.is_empty())
+        {
+            continue;
+        }
+        let excludes = arguments.get("excludes");
+        if !source.is_known() || !excludes.is_none_or(Value::is_wholly_known) {
+            // Nearly every upload omits variable or state files, which are no reason to plan twice.
+            let mut names = upload.withheld().map(|(name, _)| name);
+            if names.any(|name| !is_downloaded(name) && !name.to_string_lossy().contains(".tf"))
+                && !may_generate_files(config, plan, &block)
+            {
+                deferred.insert(block);
+            }
+            continue;
+        }
+        let Some((directory, in_copy)) = source.as_str().and_then(|path| upload.names(path)) else {
+            continue;
+        };
+        let missing = upload.withheld().find(|(name, is_directory)| {
+            name.strip_prefix(&directory).is_ok_and(|path| {
+                let patterns = excludes.into_iter().flat_map(Value::children);
+                let mut patterns = patterns.filter_map(Value::as_str);
+                !patterns.any(|pattern| may_exclude(pattern, path, *is_directory))
+                    && !exists(&Path::new(&in_copy).join(path))
+            })
+        });
+        if let Some((name, _)) = missing {
+            let summary = format!(
+                "`source_dir` of {address} lacks files on the cluster, because {} was not uploaded",
+                name.display()
+            );
+            if !is_downloaded(name) && !may_generate_files(config, plan, &block) {
+                return Err(Diagnostic::error(summary).with_detail(ADVICE));
+            }
+            warnings.push(Diagnostic::warning(summary).with_detail(ADVICE));
+        }
+    }
+    for block in deferred {
+        plan.defer(block, DeferralReason::UnknownValue);
+    }
+    Ok(warnings)
+}
+
+/// The user can change neither the files nor the `excludes` of a downloaded module.
+fn is_downloaded(name: &Path) -> bool {
+    name.iter().any(|part| part == ".terraform")
+}
+
+/// Returns whether the apply may write the missing files before it packs the archive `block`.
+fn may_generate_files(config: &Config, plan: &Plan, block: &ConfigResource) -> bool {
+    let (mut pending, mut seen) = (vec![block], BTreeSet::new());
+    while let Some(block) = pending.pop() {
+        if config.resource(block).is_some_and(|resource| {
+            !resource.depends_on.is_empty()
+                || !resource.provisioners.is_empty()
+                || (resource.address.mode == ResourceMode::Managed
+                    && resource.address.implied_provider() == "local")
+        }) {
+            return true;
+        }
+        let dependencies = plan.dependencies.get(block).into_iter();
+        let dependencies = dependencies.flat_map(|blocks| blocks.iter());
+        pending.extend(dependencies.filter(|block| seen.insert(*block)));
+    }
+    false
+}
+
+/// Returns `false` only if `pattern` cannot exclude `path`. The contents of a directory are unknown.
+fn may_exclude(pattern: &str, path: &Path, is_directory: bool) -> bool {
+    let start = pattern.split(WILDCARDS).next().unwrap_or_default();
+    let end = pattern.rsplit(WILDCARDS).next().unwrap_or_default();
+    let matches_contents = Path::new(start).starts_with(path)
+        || (pattern.contains('/') && path.to_string_lossy().starts_with(start));
+    let mut names = path.ancestors().map(Path::to_string_lossy);
+    (is_directory && matches_contents)
+        || names.any(|name| name.starts_with(start) && name.ends_with(end.trim_matches('/')))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_path_counts_only_if_no_pattern_can_exclude_it() {
+        for (pattern, path, is_directory, expected) in [
+            ("a.log", "a.log", false, true),
+            ("**/a.log", "a.log", false, true),
+            ("logs", "logs/a", false, true),
+            ("logs/**", "logs", true, true),
+            ("**/*.pyc", "cache", true, true),
+            ("**/*.pyc", "a.log", false, false),
+            ("*.md", "vendor", true, false),
+            ("tests/**", "vendor", true, false),
+        ] {
+            let found = may_exclude(pattern, Path::new(path), is_directory);
+            assert_eq!(found, expected, "{pattern} {path}");
+        }
+    }
+}

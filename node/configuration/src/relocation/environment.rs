@@ -1,0 +1,126 @@
+//! Notices changes to the environment variables that configure a provider.
+
+use std::collections::BTreeMap;
+
+use anneal_definition::ParameterValues;
+use anneal_definition::source_stack::hidden;
+use anneal_hcl_config::address::ProviderAddress;
+use anneal_hcl_plan::{Plan, Providers};
+use anneal_provider_core::Sandbox;
+use serde_json::{Map, Value as Json};
+
+use crate::pin::uses_disk;
+use crate::stored::Stored;
+
+/// The hidden parameter that holds [`Environments`]. **This format is persisted.**
+const PARAMETER: &str = "$environment_digests";
+
+/// A digest of each provider's variables, by the provider's address.
+pub(crate) struct Environments(Map<String, Json>);
+
+impl Environments {
+    pub(crate) fn of(plan: &Plan, sandbox: &Sandbox, providers: &dyn Providers) -> Self {
+        let inherited = std::env::vars_os().filter(|_| sandbox.inherits_environment());
+        let mut variables = BTreeMap::from_iter(inherited.filter_map(|(name, value)| {
+            Some((name.into_string().ok()?, value.into_string().ok()?))
+        }));
+        variables.extend(sandbox.secrets().clone());
+        let addresses = plan
+            .provider_configs
+            .keys()
+            .map(|instance| &instance.config.provider);
+        let remote = addresses.filter(|address| !address.is_builtin() && !uses_disk(address));
+        let digests = remote.filter_map(|address| {
+            let schema = providers.provider_schema(address).ok()?;
+            let mut hasher = blake3::Hasher::new_derive_key("anneal provider environment");
+            for (name, value) in &variables {
+                let settings = schema.block.attributes.keys().map(String::as_str);
+                if configures(name, &address.type_name, settings) {
+                    hasher.update(format!("{name}={value}\0").as_bytes());
+                }
+            }
+            Some((address.to_string(), hasher.finalize().to_string().into()))
+        });
+        Self(digests.collect())
+    }
+
+    /// Returns `false` for a stack that has no digest, because an earlier release applied it.
+    pub(super) fn has_changed(&self, provider: &ProviderAddress, stored: &Stored<'_>) -> bool {
+        let (key, applied) = (provider.to_string(), applied(stored));
+        let both = applied.get(&key).zip(self.0.get(&key));
+        both.is_some_and(|(old, new)| old != new)
+    }
+
+    /// Adds the digests to the new revision's parameters. Only a plan that has read all objects
+    /// shows that a new environment reaches them, and so may replace a digest.
+    pub(crate) fn store(
+        self,
+        values: &mut ParameterValues,
+        stored: &Stored<'_>,
+        plan: &Plan,
+        skips_reads: bool,
+    ) {
+        let has_read_all = !skips_reads && !plan.coverage.is_limited();
+        // A new token alone must not create a revision, which would make saved plans stale.
+        let is_revision = plan.has_changes() || stored.stack.revision == 0;
+        let mut digests = applied(stored);
+        for (provider, digest) in self.0 {
+            if is_revision && (has_read_all || !digests.contains_key(&provider)) {
+                digests.insert(provider, digest);
+            }
+        }
+        if !digests.is_empty() {
+            values.insert(PARAMETER.to_owned(), hidden(digests.into()));
+        }
+    }
+}
+
+fn applied(stored: &Stored<'_>) -> Map<String, Json> {
+    let parameter = stored.stack.parameters.get(PARAMETER);
+    let digests = parameter.and_then(|parameter| parameter.value.as_object());
+    digests.cloned().unwrap_or_default()
+}
+
+/// Returns whether `variable` is named after the provider, or after one of its `settings`. The whole
+/// environment cannot be compared, because it differs in every shell and CI job.
+fn configures<'a>(
+    variable: &str,
+    provider: &str,
+    mut settings: impl Iterator<Item = &'a str>,
+) -> bool {
+    let variable = variable.to_ascii_lowercase();
+    let Some((prefix, rest)) = variable.split_once('_') else {
+        return false;
+    };
+    // These variables belong to Anneal or to a CI job, and say nothing about other providers.
+    let is_foreign = matches!(prefix, "anneal" | "ci" | "github");
+    if provider.split('-').next() == Some(prefix) {
+        !is_foreign || settings.any(|setting| setting == rest)
+    } else {
+        !is_foreign && settings.any(|setting| setting == rest)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_the_variables_of_a_provider_count() {
+        for (variable, provider, expected) in [
+            ("AWS_PROFILE", "aws", true),
+            ("GOOGLE_CLOUD_PROJECT", "google-beta", true),
+            ("ARM_SUBSCRIPTION_ID", "azurerm", true),
+            ("GITHUB_TOKEN", "github", true),
+            ("GITHUB_RUN_ID", "github", false),
+            ("GITHUB_TOKEN", "aws", false),
+            ("CI_JOB_TOKEN", "aws", false),
+            ("PWD", "aws", false),
+        ] {
+            let settings = ["subscription_id", "token"].into_iter();
+            assert_eq!(
+                super::configures(variable, provider, settings),
+                expected,
+                "{variable}"
+            );
+        }
+    }
+}
