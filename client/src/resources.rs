@@ -81,6 +81,26 @@ impl Client {
         .await
     }
 
+    /// Returns the applied properties of a resource, or null if the resource has no object.
+    #[doc(hidden)]
+    pub async fn applied_properties(
+        &self,
+        stack: &StackName,
+        name: &str,
+    ) -> Result<serde_json::Value, Error> {
+        let request = v1::ResourceRef {
+            stack: Some(stack.reference(Read::default())),
+            name: name.to_owned(),
+            properties: true,
+            ..Default::default()
+        };
+        let resource = self.read(|channel| {
+            let request = request.clone();
+            async move { resources_stub(channel).show(request).await }
+        });
+        Ok(serde_json::from_str(&resource.await?.properties_json).unwrap_or_default())
+    }
+
     /// Restarts a resource's process with unchanged settings, and waits until the process is
     /// healthy.
     ///

@@ -14,6 +14,7 @@ mod select;
 mod settings;
 mod stack;
 mod storage;
+mod template;
 mod terragrunt;
 #[cfg(test)]
 mod tests;
@@ -33,6 +34,7 @@ pub(crate) use self::stack::RECORDS;
 pub(crate) use self::stack::Request;
 pub use self::stack::StackIdentity;
 pub use self::storage::{Storage, state_directory, state_directory_problem};
+pub use self::template::TemplateIdentity;
 use crate::install;
 
 /// The advice for a backend that names no state.
@@ -47,6 +49,9 @@ const SOURCE_TAG: &str = "tf-source=";
 
 /// The start of the tag that shows the state that Terraform would use.
 const BACKEND_TAG: &str = "tf-backend=";
+
+/// The start of the tag that recognizes a stack's repository by a commit, after a rename.
+const HISTORY_TAG: &str = "tf-history=";
 
 /// Number of hexadecimal digits in a digest. 128 bits rule out collisions, and fit in a tag.
 const DIGEST_CHARS: usize = 32;

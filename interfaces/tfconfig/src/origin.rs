@@ -7,6 +7,7 @@ mod claim;
 mod decision;
 mod objects;
 mod survey;
+mod template;
 
 use std::path::PathBuf;
 use std::{fmt, fs, io};
@@ -19,6 +20,7 @@ use serde::{Deserialize, Serialize};
 pub use self::claim::{EMPTY_BACKEND_TAG, ImportableState, is_import_tag};
 pub use self::decision::{Stage, StartMode};
 pub use self::survey::{Clearance, Survey};
+pub use self::template::ClusterRecord;
 use crate::backend::StateLocation;
 use crate::identity::{RECORDS, Refusal, StackIdentity, data_dir, state_directory};
 

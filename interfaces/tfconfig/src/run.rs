@@ -1,5 +1,6 @@
 //! Runs `init`, `validate` and `console` on a directory, and prepares the request for a plan.
 
+mod protection;
 pub mod providers;
 mod report;
 mod request;
@@ -23,6 +24,7 @@ use anneal_hcl_syntax::{
 };
 use tokio::runtime::Handle;
 
+pub use self::protection::{ProtectedBlocks, protected_blocks};
 pub use self::report::report_as_json;
 pub use self::request::{Prepared, RequestOptions, StorableVariables, add_ephemeral_variables};
 pub use self::root::{

@@ -123,7 +123,7 @@ export function stacksPage(signal) {
     const { settled, total } = stack.counts;
     const isDone = stack.status === "converged";
     // The identity of a configuration is a hash, which means nothing to a reader.
-    const tags = stack.tags.filter((tag) => !tag.startsWith("tf-identity="));
+    const tags = stack.tags.filter((tag) => !/^tf-(identity|history)=/.test(tag));
     return [
       el(
         "span",

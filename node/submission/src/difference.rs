@@ -16,6 +16,7 @@ use anneal_statemachine::{
 use crate::{
     error::SubmitError,
     reader::{CurrentStack, StackReader, each_desired},
+    template_link,
 };
 
 /// Maximum length of a tag in characters, as in Heat.
@@ -180,7 +181,7 @@ pub fn merge_options(given: Option<v1::StackOptions>, before: StackOptions) -> S
 }
 
 /// Validates and deduplicates the given tags by Heat's rules. If `given` is `None`, keeps the
-/// previous tags.
+/// previous tags. Always keeps the link to the template.
 ///
 /// # Errors
 /// Returns an error that lists every invalid tag.
@@ -188,20 +189,25 @@ pub fn merge_tags(
     given: Option<&v1::Tags>,
     before: Box<[Text]>,
 ) -> Result<Box<[Text]>, SubmitError> {
-    let Some(given) = given else {
+    let Some(given) = template_link::submitted_tags(given) else {
         return Ok(before);
     };
     let mut tags: Vec<Text> = Vec::new();
     let mut invalid = Vec::new();
-    for tag in given.tags.iter().map(|tag| tag.trim()) {
+    for tag in given.iter().map(|tag| tag.trim()) {
         let fits = (1..=MAX_TAG_CHARS).contains(&tag.chars().count());
-        if !fits || tag.contains(',') || tag.contains(char::is_control) {
+        if !fits
+            || template_link::is_reserved(tag)
+            || tag.contains(',')
+            || tag.contains(char::is_control)
+        {
             invalid.push(format!("`{tag}`"));
         } else if !tags.iter().any(|known| **known == *tag) {
             tags.push(tag.into());
         }
     }
     if invalid.is_empty() {
+        tags.extend((before.iter().filter(|tag| template_link::is_reserved(tag))).cloned());
         Ok(tags.into())
     } else {
         Err(SubmitError::Argument(format!(

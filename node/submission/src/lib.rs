@@ -22,6 +22,7 @@ mod replica;
 pub mod scaling;
 mod snapshot_data;
 pub mod stage;
+pub mod template_link;
 pub mod values;
 
 pub use blobs::{

@@ -4,7 +4,9 @@
 use anneal_plan::Base;
 use anneal_proto::v1;
 use anneal_statemachine::{
-    command::{Approval, Change, ChangeStack, Command, CommandKind, Difference, Stamp},
+    command::{
+        Approval, Change, ChangeStack, Command, CommandKind, Difference, StackOptions, Stamp,
+    },
     digest::Digest,
     id::{InstanceId, RequestId, Revision},
 };
@@ -12,6 +14,7 @@ use anneal_store::{codec, replica::Replica};
 use prost::Message as _;
 
 use crate::compiler::prepare::PreparedChange;
+use crate::template_link;
 
 /// Domain separator for the hash.
 const DOMAIN: &str = "anneal plan 1";
@@ -46,10 +49,17 @@ pub fn predecessor(replica: &Replica, header: &v1::SubmitHeader) -> Option<u64> 
 pub fn plan_id(namespace: &str, name: &str, prepared: &PreparedChange) -> String {
     // Exclude imports from the plan id, because they are specified when the change is submitted,
     // not when it is planned.
-    let difference = Difference {
+    let mut difference = Difference {
         imports: Vec::new(),
         ..prepared.difference.clone()
     };
+    // Exclude the link to the template, because another command or checkout may apply the plan.
+    let is_linked = |options: &mut StackOptions| template_link::location(&options.tags).is_some();
+    if let Some(options) = difference.options.take_if(is_linked) {
+        let unlinked = |options| template_link::with_location(options, None);
+        let before = (prepared.base.as_ref()).map(|current| unlinked(&current.options));
+        difference.options = Some(unlinked(&options)).filter(|new| before.as_ref() != Some(new));
+    }
     let (base, stack) = match &prepared.base {
         None => (Revision(0), 0),
         Some(current) => (current.revision, current.id.0),

@@ -446,6 +446,7 @@ impl SubmissionReceiver {
                         files.entry(name).or_insert(content);
                     }
                     header.tags = header.tags.or(export.tags());
+                    export.complete_options(header.options.get_or_insert_default());
                     let named = |import: &v1::Import| {
                         let mut given = header.imports.iter();
                         given.any(|given| given.resource == import.resource)

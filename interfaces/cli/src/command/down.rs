@@ -8,8 +8,9 @@ use clap::Args;
 use super::change::BaseRevision;
 use super::configuration::{Variables, check_deletion_by_name, existing_stack, find_stack, locate};
 use super::guess::confirm_only_stack;
+use super::plan::protection::ProtectedResources;
 use super::stack::snapshot::warn_of_kept_data;
-use super::target::{self, DEFAULT_TEMPLATE, Target, default_stack_name, only_stack_name};
+use super::target::{self, DEFAULT_TEMPLATE, Target, only_stack_name, template_stack};
 use crate::cli::{RequestTimeout, WaitLimitArgs};
 use crate::client_error::failure;
 use crate::confirm::Confirmation;
@@ -59,6 +60,8 @@ pub(crate) struct Down {
 impl Down {
     pub(crate) async fn run(mut self, ctx: &CliContext) -> Outcome {
         let is_named = (self.name.as_deref()).is_some_and(|name| Target::of_path(name).is_none());
+        let file = self.name.as_ref().filter(|name| target::is_template(name));
+        let file = file.map(PathBuf::from).or(self.file.clone());
         match &mut self.name {
             Some(file) if target::is_template(file) => target::resolve_name(ctx, file).await?,
             Some(name) => target::require_name(name)?,
@@ -80,6 +83,8 @@ impl Down {
                 ));
             }
             check_deletion_by_name(&session.client, &stack).await?;
+            let protected = ProtectedResources::find(ctx, &session.client, &stack, file).await?;
+            protected.check_unplanned(&session.client, &stack).await?;
             let wait_mode = self.wait.mode();
             let watch = watch_before_delete(&session.client, &stack, wait_mode).await?;
             let (client, request) = (&session.client, RequestId::fresh());
@@ -113,12 +118,12 @@ impl Down {
         let client = &session.client;
         match (&self.name, &self.file) {
             (Some(name), _) => Ok(name.clone()),
-            (None, Some(file)) => default_stack_name(Path::new(file)),
+            (None, Some(file)) => template_stack(ctx, client, file).await,
             // No stack was named. The fallback in the next arm picks the only existing stack, which
             // is safe for local state. On a remote cluster, that stack may belong to another user,
             // so prefer the name derived from `anneal.yaml`.
             (None, None) if ctx.has_endpoints() && Path::new(DEFAULT_TEMPLATE).exists() => {
-                default_stack_name(Path::new(DEFAULT_TEMPLATE))
+                template_stack(ctx, client, Path::new(DEFAULT_TEMPLATE)).await
             }
             (None, None) => {
                 let name = only_stack_name(ctx, client).await?;

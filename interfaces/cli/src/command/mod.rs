@@ -33,6 +33,7 @@ pub(crate) mod settings;
 pub(crate) mod stack;
 mod stack_name;
 mod target;
+mod template_link;
 pub(crate) mod tls;
 pub(crate) mod tofu;
 pub(crate) mod token;

@@ -97,7 +97,9 @@ impl Target {
                 let may_guess = session.belongs_to_directory();
                 configuration::existing_stack(ctx, &session.client, &identity, may_guess).await
             }
-            (Self::Template { file, stack: None }, _) => default_stack_name(file),
+            (Self::Template { file, stack: None }, _) => {
+                template_stack(ctx, &session.client, file).await
+            }
             (
                 Self::Template {
                     stack: Some(name), ..
@@ -121,6 +123,17 @@ impl Target {
             }
         }
     }
+}
+
+/// Returns the name of the stack that is named after `file`, unless another template has that stack.
+pub(super) async fn template_stack(
+    ctx: &CliContext,
+    client: &Client,
+    file: &Path,
+) -> Outcome<String> {
+    let name = default_stack_name(file)?;
+    super::template_link::check(client, &ctx.stack(&name), file).await?;
+    Ok(name)
 }
 
 /// Resolves a positional argument.
@@ -238,6 +251,8 @@ pub(crate) async fn resolve_name(ctx: &CliContext, argument: &mut String) -> Out
     ctx.with_session(Purpose::RequestOnly, async |client| {
         if let Some(identity) = &identity {
             name = configuration::existing_stack(ctx, client, identity, false).await?;
+        } else if let Target::Template { file, .. } = &target {
+            template_stack(ctx, client, file).await?;
         }
         match find_stack(client, &ctx.stack(&name)).await? {
             Some(stack) if stack.language.is_empty() == identity.is_some() => {

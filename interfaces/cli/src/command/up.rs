@@ -120,6 +120,7 @@ impl Up {
             let submitted = session.client.apply(&request.submission, &request.options);
             let reply = session.unless_interrupted(submitted).await?;
             let reply = reply.map_err(|error| with_sources(error, &request.sources()))?;
+            request.record_cluster(ctx);
             request.warn(&reply.warnings);
             let (stack, wait_mode) = (request.stack(), self.wait.mode());
             refresh_and_wait(ctx, &session, stack, reply, !self.no_refresh, wait_mode).await

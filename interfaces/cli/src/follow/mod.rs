@@ -20,6 +20,7 @@ use anneal_client::{
     Client, Cursor, Ended, Error, Follow, From, Goal, Pages, Read, StackName, Step, Watch,
     WatchItem, v1,
 };
+use anneal_tfconfig::origin::ClusterRecord;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout};
 
 use crate::cli::{OutputFormat, WaitMode};
@@ -235,6 +236,9 @@ pub(crate) async fn finish_with_goal(
     goal: Goal,
     wait_mode: WaitMode,
 ) -> Outcome {
+    if goal == Goal::Deleted {
+        ClusterRecord::of(&change.stack.namespace, &change.stack.name).forget(ctx.endpoints());
+    }
     if wait_mode == WaitMode::UntilCommitted {
         return report::report_committed(ctx, session, &change, goal).await;
     }

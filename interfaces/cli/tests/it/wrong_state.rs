@@ -17,7 +17,7 @@ fn project() -> TempDir {
 }
 
 #[test]
-fn cluster_refuses_a_template_that_the_local_state_manages() {
+fn cluster_and_local_state_refuse_each_others_templates() {
     let (project, host) = (project(), project());
     let member = Member::start(host.path(), &[]);
     let local = |arguments: &[&str]| anneal_in(project.path(), arguments);
@@ -32,11 +32,20 @@ fn cluster_refuses_a_template_that_the_local_state_manages() {
         "{}",
         refused.stderr
     );
+    assert_eq!(
+        remote(&["stack", "create", "shop", "-f", "shop.yaml"]).code,
+        1
+    );
     assert_ne!(remote(&["stack", "show", "shop"]).code, 0);
 
     assert_eq!(remote(&["plan", "shop.yaml", "--stack", "other"]).code, 0);
     assert_eq!(local(&["stack", "abandon", "shop", "--wait"]).code, 0);
-    assert_eq!(remote(&["plan", "shop.yaml"]).code, 0);
+    assert_eq!(remote(&["up", "shop.yaml"]).code, 0);
+
+    let refused = local(&["up", "shop.yaml"]).stderr;
+    assert!(refused.contains("set ANNEAL_ENDPOINTS="), "{refused}");
+    assert_eq!(remote(&["down", "shop"]).code, 0);
+    assert_eq!(local(&["plan", "shop.yaml"]).code, 0);
 }
 
 #[test]

@@ -4,18 +4,20 @@
 //! Only the stacks' tags are compared with the checkout, so a fresh clone reaches the same result.
 //! A directory that is only on another branch or host, or outside a sparse checkout, looks moved.
 
+use std::collections::HashSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use anneal_hcl_config::select_files;
 use anneal_proto::v1::Stack;
 
+use super::repository::commits;
 use super::select::{describe, identity_of, value};
 use super::stack::{MAX_TAG_CHARS, NAMED, Scope, readable};
 use super::terragrunt::UNIT_FILES;
 use super::{
-    BACKEND_TAG, Choice, DEFAULT_WORKSPACE, Related, SOURCE_TAG, Selection, StackIdentity,
-    repository_root, workspace_of,
+    BACKEND_TAG, Choice, DEFAULT_WORKSPACE, HISTORY_TAG, Related, SOURCE_TAG, Selection,
+    StackIdentity, digest, repository_root, workspace_of,
 };
 
 impl StackIdentity {
@@ -30,8 +32,43 @@ impl StackIdentity {
             }
     }
 
+    /// Returns a tag for each commit of the checkout, the oldest last. A tag covers the path and the
+    /// state, but not the repository's address. A new stack receives the last tag.
+    pub(super) fn history_tags(&self) -> impl DoubleEndedIterator<Item = String> {
+        let (home, state) = (self.module.home(), self.state_digest());
+        let top = repository_root(home).filter(|_| matches!(self.scope, Scope::Repository(_)));
+        let path = top.and_then(|top| home.strip_prefix(top).ok());
+        let path = path.unwrap_or(home).display().to_string();
+        let history = top.and_then(commits).unwrap_or_default().into_iter();
+        history.map(move |commit| format!("{HISTORY_TAG}{}", digest(&[&commit, &path, &state])))
+    }
+
+    /// Adds the `stacks` that this directory created while its repository had another address.
+    fn relate_renamed(&self, stacks: &[Stack], selection: &mut Selection) {
+        let history: HashSet<_> = self.history_tags().collect();
+        for stack in stacks {
+            if stack.tags.iter().any(|tag| history.contains(tag))
+                && identity_of(stack).is_some_and(|tag| !self.owns(&stack.name, tag))
+            {
+                selection.related.retain(|other| other.name != stack.name);
+                selection.related.push(Related {
+                    name: stack.name.clone(),
+                    origin: format!("{}, which has the same Git history", describe(stack)),
+                    is_selectable: false,
+                    is_other_environment: false,
+                    is_distinct: false,
+                    is_missing: false,
+                });
+            }
+        }
+    }
+
     /// Adds the `stacks` whose directory is gone to `selection.related`, the most similar first.
     pub fn relate_moved(&self, stacks: &[Stack], selection: &mut Selection) {
+        // A fork that names its own stack does not mean the stack of the original repository.
+        if selection.identity == self.tag() {
+            self.relate_renamed(stacks, selection);
+        }
         let mut moved = Vec::from_iter(
             stacks
                 .iter()

@@ -1,7 +1,8 @@
-//! Reads the address of a Git repository's remote, without running Git.
+//! Reads the address of a Git repository's remote, which needs no Git program, and its history.
 
 use std::io;
 use std::path::Path;
+use std::process::Command;
 
 use anneal_hcl_config::backend::{normalized, url_location};
 
@@ -68,6 +69,19 @@ impl Remote {
         }
         format!("{host}/{}", segments.join("/"))
     }
+}
+
+/// Lists the history of the work tree at `top`, the oldest commit last. Returns `None`
+/// if Git is not installed, or cannot read the history.
+pub(super) fn commits(top: &Path) -> Option<Vec<String>> {
+    let mut git = Command::new("git");
+    git.arg("--git-dir").arg(top.join(".git"));
+    let output = git
+        .args(["rev-list", "--topo-order", "HEAD", "--"])
+        .output()
+        .ok()?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    (output.status.success()).then(|| text.lines().map(str::to_owned).collect())
 }
 
 /// Returns the first URL of each remote in a Git configuration file.

@@ -5,7 +5,7 @@
 use anneal_proto::v1::{ListStacksRequest, Stack};
 
 use super::stack::{INCOMPLETE, NAMED, Scope, StackIdentity};
-use super::{BACKEND_TAG, IDENTITY_TAG, SOURCE_TAG};
+use super::{BACKEND_TAG, HISTORY_TAG, IDENTITY_TAG, SOURCE_TAG};
 
 /// The flags that select a stack.
 #[derive(Clone, Debug, Default)]
@@ -74,7 +74,7 @@ impl Choice {
 
 /// Returns whether Anneal maintains `tag`, so that `--tag` neither sets nor removes the tag.
 pub fn is_link_tag(tag: &str) -> bool {
-    let prefixes = [IDENTITY_TAG, SOURCE_TAG, BACKEND_TAG];
+    let prefixes = [IDENTITY_TAG, SOURCE_TAG, BACKEND_TAG, HISTORY_TAG];
     prefixes.iter().any(|prefix| tag.trim().starts_with(prefix))
 }
 
@@ -321,6 +321,7 @@ impl StackIdentity {
         if gains_identity {
             link_tags = vec![identity.clone(), self.source_tag()];
             link_tags.extend(self.backend_tag());
+            link_tags.extend(self.history_tags().next_back());
         }
         Selection {
             name: name.to_owned(),

@@ -470,3 +470,73 @@ fn libpq_variables_select_a_state_unless_the_connection_string_does() {
     assert_ne!(tag(partial, "prod"), tag(partial, "staging"));
     assert_eq!(tag(complete, "prod"), tag(complete, "staging"));
 }
+
+#[test]
+fn template_selects_only_the_stack_of_its_own_directory() {
+    let checkout = |remote: &str| {
+        let clone = Checkout::new(remote, "");
+        if remote.is_empty() {
+            clone.write(".git/config", "");
+        }
+        clone.write("prod/db.yaml", "");
+        clone.write("staging/db.yaml", "");
+        clone
+    };
+    let identity = |clone: &Checkout, directory: &str| {
+        TemplateIdentity::of(&clone.top.path().join(directory).join("db.yaml")).unwrap()
+    };
+    for first in ["h:a/infra", ""] {
+        // The first job's directory is gone when the second job runs.
+        let linked = identity(&checkout(first), "prod").location;
+        for second in ["https://ci:token@h/a/infra.git", ""] {
+            let clone = checkout(second);
+            identity(&clone, "prod").check("db", &linked).unwrap();
+            identity(&clone, "staging")
+                .check("db", &linked)
+                .unwrap_err();
+        }
+    }
+    let other = identity(&checkout("h:b/infra"), "prod");
+    assert_eq!(other.location, "git:h/b/infra//prod/db.yaml");
+    other
+        .check("db", "git:h/a/infra//prod/db.yaml")
+        .unwrap_err();
+}
+
+#[test]
+fn stack_of_a_renamed_repository_is_related_by_its_history() {
+    let checkout = |remote: &str, message: &str| {
+        let mut clone = Checkout::new(remote, "");
+        clone.directory.clear();
+        for arguments in [&["init"][..], &["commit", "--allow-empty", "-m", message]] {
+            let mut git = std::process::Command::new("git");
+            git.env_clear()
+                .envs(env::var_os("PATH").map(|path| ("PATH", path)));
+            git.envs(["GIT_AUTHOR_DATE", "GIT_COMMITTER_DATE"].map(|name| (name, "@1 +0000")));
+            git.args(["-c", "user.name=a", "-c", "user.email=a@b"]);
+            let output = git
+                .args(arguments)
+                .current_dir(&clone.top)
+                .output()
+                .unwrap();
+            assert!(output.status.success(), "{output:?}");
+        }
+        clone
+    };
+    let mut stacks = Vec::new();
+    checkout("h:a/infra", "first")
+        .apply(&mut stacks, &Choice::ByIdentity)
+        .unwrap();
+    for (message, workspace, expected) in [
+        ("first", "default", 1),
+        ("first", "b", 0),
+        ("other", "default", 0),
+    ] {
+        let mut clone = checkout("h:a/platform", message);
+        clone.workspace = workspace;
+        let identity = clone.identity().unwrap();
+        let mut selection = identity.select(&stacks, &Choice::ByIdentity).unwrap();
+        identity.relate_moved(&stacks, &mut selection);
+        assert_eq!(selection.related.len(), expected, "{message} {workspace}");
+    }
+}

@@ -11,13 +11,14 @@ use anneal_definition::{head_language, provider};
 use anneal_proto::v1;
 use anneal_provider_core::{Registry, shown_id};
 use anneal_statemachine::{
+    command::DriftPolicy,
     id::{Revision, StackId},
     view::Phase,
 };
 use anneal_store::replica::Replica;
 use anneal_submission::{
     PastDeclaration, StackReader as _, SubmitError, declaration_at, each_desired, read_fragment,
-    read_parameters, stored_head,
+    read_parameters, stored_head, template_link::user_tags,
 };
 use anneal_template::{hide_defaults, is_nested};
 use bytes::Bytes;
@@ -153,16 +154,23 @@ impl ExportWriter {
             redactor.document(&mut head.template)?;
         }
         let last = row.last_action;
-        let header = json!({
+        let mut header = json!({
             "name": &*row.name,
             "id": self.stack.to_string(),
             "action": last.map_or("create", |last| last.action.as_str()).to_uppercase(),
             "status": last.map_or("complete", |last| action_status_str(last.result)).to_uppercase(),
             "project_id": &*row.namespace,
             "stack_user_project_id": &*row.namespace,
-            "tags": row.options.tags.iter().map(|tag| &**tag).collect::<Vec<_>>(),
+            "tags": user_tags(&row.options.tags),
             "environment": self.environment(&head.environment, row.parameters)?,
         });
+        // Without these options, the adopting stack would repair drift that this stack leaves alone.
+        if row.options.drift == DriftPolicy::Report {
+            header["drift"] = "report".into();
+        }
+        if row.options.observe_interval_ms == 0 {
+            header["observe_interval_ms"] = 0.into();
+        }
         // Omit the closing brace, because more fields follow.
         let header = header.to_string();
         self.buffer.push_str(&header[..header.len() - 1]);

@@ -13,12 +13,14 @@ use anneal_statemachine::{
     StateMachine,
     command::{DriftPolicy, OnFailure, StackAction, StackOptions},
     digest::Digest,
-    id::{StackId, Text},
+    id::StackId,
     row::{DeletedStackRow, StackActionResult, StackRow, StopReason},
     view::Status,
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{Language, StackReader as _, SubmitError, read_parameters, stored_head};
+use anneal_submission::{
+    Language, StackReader as _, SubmitError, read_parameters, stored_head, template_link::user_tags,
+};
 
 use self::reason::status_reason;
 use super::{coded::stack_reason, outputs::OutputRenderer};
@@ -69,7 +71,7 @@ pub(crate) fn snapshot_stack(
         action: action.to_owned(),
         action_status: action_status.to_owned(),
         deleted_ms: 0,
-        tags: view.row.options.tags.iter().map(Text::to_string).collect(),
+        tags: user_tags(&view.row.options.tags),
         suspended: view.row.options.suspended,
         cloudformation: false,
         language: String::new(),
@@ -187,7 +189,7 @@ pub(crate) fn deleted_stack_to_proto(id: StackId, row: &DeletedStackRow) -> v1::
         created_ms: row.created_wall_ms,
         deleted_ms: row.deleted_wall_ms,
         abandoned: row.abandoned,
-        tags: row.tags.iter().map(Text::to_string).collect(),
+        tags: user_tags(&row.tags),
         ..deleted_stack_stub(&row.namespace, &row.name, id.0)
     }
 }

@@ -1,7 +1,7 @@
 //! Describes how a submission changes the options of an existing stack.
 
 use anneal_statemachine::command::{DriftPolicy, OnFailure, StackOptions};
-use anneal_submission::PreparedChange;
+use anneal_submission::{PreparedChange, template_link};
 
 /// Returns a text such as `protect: false → true` for each option that changes.
 pub(super) fn changed(prepared: &PreparedChange) -> Vec<String> {
@@ -9,7 +9,11 @@ pub(super) fn changed(prepared: &PreparedChange) -> Vec<String> {
         return Vec::new();
     };
     let pairs = values(&base.options).into_iter().zip(values(options));
+    let template = |options: &StackOptions| {
+        template_link::location(&options.tags).map(|location| ("template", location.to_owned()))
+    };
     pairs
+        .chain(template(&base.options).zip(template(options)))
         .filter(|(old, new)| old != new)
         .map(|((name, old), (_, new))| format!("{name}: {old} → {new}"))
         .collect()
@@ -42,6 +46,9 @@ fn values(options: &StackOptions) -> [(&'static str, String); 8] {
             "allow-destructive-repair",
             options.allow_destructive_repair.to_string(),
         ),
-        ("tags", format!("[{}]", options.tags.join(", "))),
+        (
+            "tags",
+            format!("[{}]", template_link::user_tags(&options.tags).join(", ")),
+        ),
     ]
 }

@@ -26,6 +26,10 @@ pub(crate) struct Export {
     #[serde(default)]
     tags: Option<Vec<String>>,
     #[serde(default)]
+    drift: Option<String>,
+    #[serde(default)]
+    observe_interval_ms: Option<u64>,
+    #[serde(default)]
     resources: Option<BTreeMap<String, Value>>,
 }
 
@@ -89,6 +93,15 @@ impl Export {
     pub(crate) fn tags(&self) -> Option<v1::Tags> {
         let tags = self.tags.clone().filter(|tags| !tags.is_empty())?;
         Some(v1::Tags { tags })
+    }
+
+    /// Fills in the drift options that the submission omits.
+    pub(crate) fn complete_options(&self, options: &mut v1::StackOptions) {
+        let reports = self.drift.as_ref().is_some_and(|policy| policy != "heal");
+        if reports && options.drift() == v1::DriftPolicy::Unspecified {
+            options.set_drift(v1::DriftPolicy::Report);
+        }
+        options.observe_interval_ms = options.observe_interval_ms.or(self.observe_interval_ms);
     }
 
     /// Collects the objects and resource data of the export, including nested stacks.

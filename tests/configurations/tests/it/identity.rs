@@ -218,3 +218,33 @@ fn arguments_in_the_environment_precede_the_command_line() {
         );
     }
 }
+
+#[test]
+fn deletion_by_name_honours_an_unapplied_prevent_destroy() {
+    let project = Project::new(r#"module "m" { source = "./m" }"#);
+    project.write("m/main.tf", MAIN);
+    project.apply();
+    let protected = MAIN.replace("input ", "lifecycle { prevent_destroy = true }\ninput ");
+    project.write("m/main.tf", &protected);
+    assert_fails(&project, "destroy app --yes", "`prevent_destroy`");
+    assert_fails(&project, "down app", "`prevent_destroy`");
+    project.write("m/main.tf", "broken {");
+    ok(&project, "destroy app --yes");
+}
+
+#[test]
+fn failed_stack_lists_the_outputs_that_have_a_value() {
+    let project = Project::new(
+        r#"
+        resource "terraform_data" "a" {
+          provisioner "local-exec" { command = "false" }
+        }
+        resource "terraform_data" "b" { input = terraform_data.a.id }
+        output "known" { value = 1 }
+        output "missing" { value = terraform_data.b.id }
+        "#,
+    );
+    project.anneal().run(&["apply", "--yes"]);
+    let listing = project.ok(&["output", "-json"]).out;
+    assert!(listing.contains("known") && !listing.contains("missing"));
+}

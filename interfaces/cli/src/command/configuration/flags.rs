@@ -246,9 +246,6 @@ impl PlanFlags {
     /// Fails if a flag was given that applies only to `.tf` files. Call this when planning a
     /// template.
     pub(crate) fn reject_for_template(&self) -> Outcome {
-        if self.move_identity {
-            return Err(needs_configuration("--move-identity"));
-        }
         match self.limit() {
             Some(flag) => Err(needs_configuration(flag)),
             None => self.variables.reject_for_template(),

@@ -6,7 +6,7 @@ use anneal_client::{Read, StackName, v1};
 use anneal_tfconfig::outputs;
 use clap::Args;
 
-use super::{PipelineFlags, Variables};
+use super::{PipelineFlags, Variables, find_stack};
 use crate::cli::{OutputFormat, RequestTimeout};
 use crate::client_error::failure;
 use crate::command::target::{self, Intent, Target};
@@ -107,15 +107,28 @@ pub(crate) async fn fetch_outputs(
     let names = name.map_or(&[][..], std::slice::from_ref);
     let mut read = Read::default();
     let found = session.client.outputs(stack, names, read).await;
-    let found = found.map_err(failure)?;
+    let mut found = found.map_err(failure)?;
     // Reading secret outputs requires a more privileged role. Repeat the request with
     // `show_secrets` only if a secret value will actually be printed.
     read.show_secrets = prints_secrets && found.iter().any(|output| output.hidden);
     if read.show_secrets {
-        (session.client.outputs(stack, names, read).await).map_err(failure)
-    } else {
-        Ok(found)
+        found = (session.client.outputs(stack, names, read).await).map_err(failure)?;
     }
+    // After a failed apply, Terraform lists the outputs that have a value. While the stack is still
+    // converging, a partial JSON listing would be mistaken for the result.
+    if name.is_none()
+        && prints_secrets
+        && found.iter().any(|output| !output.error.is_empty())
+        && (find_stack(&session.client, stack).await?)
+            .is_some_and(|stack| stack.status == "failed" && !stack.language.is_empty())
+    {
+        for v1::Output { name, error, .. } in
+            found.extract_if(.., |output| !output.error.is_empty())
+        {
+            output::note(&format!("warning: output {name} has no value: {error}"));
+        }
+    }
+    Ok(found)
 }
 
 /// Formats the output `name`, or else all outputs.

@@ -6,7 +6,7 @@ use std::path::Path;
 use anneal_client::{Error, Read, StackName};
 use clap::Args;
 
-use super::args::{ChangeArgs, Selection, open_deletion};
+use super::args::{ChangeArgs, Selection, nothing_to_move, open_deletion};
 use super::request::{ComputedPlan, PlanRequest, Submitted, stale_plan};
 use super::{cluster_id, directory, file};
 use crate::cli::{OutputFormat, RequestTimeout, WaitLimitArgs};
@@ -82,7 +82,9 @@ impl Apply {
         }
         self.check_stack_name(ctx, &target).await?;
         flags.reject_for_template()?;
-        let opened = self.change.open(ctx, target, Purpose::ChangeThenExecute);
+        let opened = self
+            .change
+            .open(ctx, target, flags, Purpose::ChangeThenExecute);
         let (session, request) = opened.await?;
         self.execution.plan_and_apply(ctx, session, request).await
     }
@@ -307,6 +309,9 @@ impl Destroy {
             return directory::apply(ctx, &path, &change, flags, &self.execution).await;
         }
         self.configuration.reject_for_template()?;
+        if self.configuration.move_identity {
+            return Err(nothing_to_move());
+        }
         if self.refresh.is_some() || self.parallelism.is_some() {
             let problem = "--refresh and --parallelism need a directory of .tf files";
             return Err(Failure::Usage(problem.into()));

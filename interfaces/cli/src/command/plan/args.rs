@@ -3,13 +3,14 @@
 use std::path::PathBuf;
 
 use anneal_client::{Submission, SubmitOptions};
+use anneal_tfconfig::identity::Choice;
 use clap::Args;
 
 use super::protection::ProtectedResources;
 use super::request::PlanRequest;
 use crate::cli::TemplateInputs;
 use crate::command::change::{Imports, KeptInputs, StackOptions};
-use crate::command::configuration::{self, StateFlags, Variables};
+use crate::command::configuration::{self, PlanFlags, StateFlags, Variables};
 use crate::command::target::{self, Intent, Target};
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
@@ -122,6 +123,10 @@ pub(super) async fn open_deletion(
         if let Target::Template { file, stack } = target {
             request.protected = Some(ProtectedResources::read(&file, &ctx.template_limits())?);
             request.named_after = stack.is_none().then_some(file);
+        } else {
+            let found =
+                ProtectedResources::find(ctx, &session.client, request.stack(), None).await?;
+            request.protected = (!found.is_empty()).then_some(found);
         }
         Ok(request)
     };
@@ -132,6 +137,12 @@ pub(super) async fn open_deletion(
             Err(failure)
         }
     }
+}
+
+pub(super) fn nothing_to_move() -> Failure {
+    let problem = "--move-identity needs a directory of .tf files, or a change of the template after \
+                   which the stack is named";
+    Failure::Usage(problem.into())
 }
 
 impl ChangeArgs {
@@ -160,6 +171,7 @@ impl ChangeArgs {
         self,
         ctx: &CliContext,
         target: Target,
+        flags: &PlanFlags,
         purpose: Purpose,
     ) -> Outcome<(Session, PlanRequest)> {
         self.state.reject_for_template()?;
@@ -176,9 +188,14 @@ impl ChangeArgs {
                         .into(),
                 ));
             }
+            true if flags.move_identity => return Err(nothing_to_move()),
             true => open_deletion(ctx, (target, &self.selection.inputs), purpose).await?,
             false => {
-                let request = self.into_request(ctx, target)?;
+                let mut request = self.into_request(ctx, target)?;
+                if flags.move_identity {
+                    let (_, choice) = request.link.as_mut().ok_or_else(nothing_to_move)?;
+                    *choice = Choice::Move(request.submission.stack.name.clone());
+                }
                 (request.open(ctx, purpose).await?, request)
             }
         };

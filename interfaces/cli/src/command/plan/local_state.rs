@@ -1,28 +1,61 @@
-//! Keeps a cluster from creating the objects of a template that the local state already manages.
+//! Keeps a cluster and the local state from both creating the objects of a template.
 
 use anneal_client::v1;
+use anneal_tfconfig::origin::ClusterRecord;
 
 use super::request::PlanRequest;
-use crate::command::configuration::find_stack;
+use crate::command::configuration::{find_stack, refused};
 use crate::context::{CliContext, Session};
 use crate::exit::{Failure, Outcome};
 
 impl PlanRequest {
+    /// Adopting an export creates no second objects, and is the way to move a stack.
+    fn may_duplicate(&self) -> bool {
+        matches!(self.submission.verb, v1::Verb::Up | v1::Verb::Create)
+            && !self.options.submit.is_export
+    }
+
+    fn cluster_record(&self) -> ClusterRecord {
+        ClusterRecord::of(&self.stack().namespace, &self.stack().name)
+    }
+
+    /// Remembers the cluster that has accepted the request.
+    pub(crate) fn record_cluster(&self, ctx: &CliContext) {
+        if matches!(self.submission.verb, v1::Verb::Up | v1::Verb::Create) {
+            self.cluster_record().write(ctx.endpoints());
+        }
+    }
+
+    /// Fails if the request would create a stack in the local state, although the working directory
+    /// has applied that stack on a cluster. `--adopt` says that the cluster is lost.
+    pub(super) async fn check_cluster_record(&self, ctx: &CliContext) -> Outcome {
+        if self.may_duplicate()
+            && !(ctx.has_endpoints() || self.options.submit.adopt)
+            && let Some(refusal) = self.cluster_record().refusal(&self.stack().name)
+            && !(CliContext::has_local_state() && self.is_in_local_state(ctx).await?)
+        {
+            return Err(refused(refusal));
+        }
+        Ok(())
+    }
+
+    async fn is_in_local_state(&self, ctx: &CliContext) -> Outcome<bool> {
+        let local = ctx.open_local_state().await?;
+        let found = find_stack(&local.client, self.stack()).await;
+        local.close().await;
+        Ok(found?.is_some())
+    }
+
     /// Fails if the request would create a stack on a cluster, although the local state has a stack
     /// of the same name.
     pub(super) async fn check_local_state(&self, ctx: &CliContext, cluster: &Session) -> Outcome {
         let stack = self.stack();
-        if self.submission.verb != v1::Verb::Up
+        if !self.may_duplicate()
             || !ctx.has_endpoints()
             || !CliContext::has_local_state()
             || find_stack(&cluster.client, stack).await?.is_some()
+            || !self.is_in_local_state(ctx).await?
         {
-            return Ok(());
-        }
-        let local = ctx.open_local_state().await?;
-        let found = find_stack(&local.client, stack).await;
-        local.close().await;
-        if found?.is_none() {
             return Ok(());
         }
         let name = &stack.name;

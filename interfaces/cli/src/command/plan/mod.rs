@@ -6,7 +6,7 @@ mod directory;
 mod duplicates;
 mod file;
 mod local_state;
-mod protection;
+pub(super) mod protection;
 pub(crate) mod request;
 pub(crate) mod review;
 pub(crate) mod show;
@@ -99,7 +99,9 @@ impl Plan {
         }
         let out = self.out.as_deref();
         out.map_or(Ok(()), file::check_destination)?;
-        let opened = self.change.open(ctx, target, Purpose::ReadObjects);
+        let opened = self
+            .change
+            .open(ctx, target, &self.configuration, Purpose::ReadObjects);
         let (session, request) = opened.await?;
         let has_changes = if self.request_review {
             request_review(ctx, &session, &request, self.expiry).await

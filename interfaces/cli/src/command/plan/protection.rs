@@ -1,16 +1,20 @@
-//! Refuses to destroy a stack if its local template file protects or retains a resource.
-//! This resembles Terraform's `prevent_destroy`.
+//! Refuses to destroy a stack if its local files protect or retain a resource.
 //!
 //! The check runs in the CLI, because the file may contain a setting that was never
 //! submitted to the cluster.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use anneal_client::v1;
+use anneal_client::{Client, Error, StackName, Submission, SubmitOptions};
 use anneal_template::Limits;
+use anneal_tfconfig::run::{self, ProtectedBlocks};
 
-use super::super::target::is_template;
+use super::request::{ComputedPlan, PlanRequest};
+use crate::client_error::failure;
+use crate::command::configuration::{Variables, find_stack, invocation};
+use crate::command::target::{DEFAULT_TEMPLATE, TEMPLATE_EXTENSIONS, is_template, template_stack};
+use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
 use crate::output::text;
 use crate::submission::read_document;
@@ -22,11 +26,16 @@ const MAX_DEPTH: usize = 10;
 enum Guard {
     Protect,
     Retain,
+    /// A directory without `force`, whose contents must not be deleted.
+    KeepContents,
 }
 
-/// The guard of each guarded resource in a local template and its nested templates, with its file.
 #[derive(Debug, Default)]
-pub(super) struct ProtectedResources(BTreeMap<String, (Guard, String)>);
+pub(crate) struct ProtectedResources {
+    /// The guard of each guarded resource in a template and its nested templates, with its file.
+    guards: BTreeMap<String, (Guard, String)>,
+    blocks: ProtectedBlocks,
+}
 
 impl ProtectedResources {
     /// Reads the guarded resources from the template at `path`. A template that cannot be parsed
@@ -34,6 +43,44 @@ impl ProtectedResources {
     pub(super) fn read(path: &Path, limits: &Limits) -> Outcome<Self> {
         let mut guarded = Self::default();
         guarded.add(path, "", limits).map(|()| guarded)
+    }
+
+    /// Reads `file`, or else the files of `stack` in the working directory. Ignores files with
+    /// errors, because a deletion by name is the way to delete their stack.
+    pub(crate) async fn find(
+        ctx: &CliContext,
+        client: &Client,
+        stack: &StackName,
+        file: Option<PathBuf>,
+    ) -> Outcome<Self> {
+        let (mut found, limits, here) = (Self::default(), ctx.template_limits(), Path::new("."));
+        if run::is_configuration(here)
+            && let Some(stack) = find_stack(client, stack).await?
+            && !stack.language.is_empty()
+        {
+            let invocation = invocation(ctx, here, &Variables::default(), limits);
+            let read = || run::protected_blocks(&invocation, !ctx.has_endpoints(), &stack);
+            found.blocks = tokio::task::block_in_place(read).unwrap_or_default();
+            return Ok(found);
+        }
+        let named = TEMPLATE_EXTENSIONS.map(|end| PathBuf::from(format!("{}.{end}", stack.name)));
+        for file in file
+            .into_iter()
+            .chain(named)
+            .chain([DEFAULT_TEMPLATE.into()])
+        {
+            if file.is_file()
+                && (template_stack(ctx, client, &file).await).is_ok_and(|name| name == stack.name)
+            {
+                let _ = found.add(&file, "", &limits);
+                break;
+            }
+        }
+        Ok(found)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.guards.is_empty() && self.blocks.is_empty()
     }
 
     fn add(&mut self, path: &Path, prefix: &str, limits: &Limits) -> Outcome {
@@ -59,29 +106,50 @@ impl ProtectedResources {
                 self.add(&nested, &format!("{name}/"), limits)?;
             }
             let policy = resource["deletion_policy"].as_str().unwrap_or_default();
+            let force = &resource["properties"]["force"];
             if resource["protect"] == true {
-                self.0.insert(name, (Guard::Protect, file.clone()));
+                self.guards.insert(name, (Guard::Protect, file.clone()));
             } else if policy.eq_ignore_ascii_case("retain") {
-                self.0.insert(name, (Guard::Retain, file.clone()));
+                self.guards.insert(name, (Guard::Retain, file.clone()));
+            } else if resource["type"] == "Anneal::Directory" && (force.is_null() || force == false)
+            {
+                self.guards
+                    .insert(name, (Guard::KeepContents, file.clone()));
             }
         }
         Ok(())
     }
 
-    /// Fails if destroying the stack would delete a guarded resource. `planned` lists the resources
-    /// in the plan. Protection also covers the nested resources.
-    pub(super) fn check(&self, planned: &[v1::PreviewResource]) -> Outcome {
-        for resource in planned {
+    /// Like [`Self::check`], for a command that shows no plan. If the cluster cannot plan the
+    /// deletion, the deletion itself reports the reason.
+    pub(crate) async fn check_unplanned(&self, client: &Client, stack: &StackName) -> Outcome {
+        let request = PlanRequest::new(Submission::delete(stack.clone()), SubmitOptions::default());
+        if !self.is_empty()
+            && let Ok(plan) = request.fetch(client).await
+        {
+            self.check(client, &plan).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails if `plan` deletes a guarded resource. Protection also covers the nested resources.
+    pub(super) async fn check(&self, client: &Client, plan: &ComputedPlan) -> Outcome {
+        for resource in &plan.resources {
             let ends = resource.name.match_indices('/').map(|(end, _)| end);
             for name in ends
                 .chain([resource.name.len()])
                 .map(|end| &resource.name[..end])
             {
-                let (setting, file) = match self.0.get(name) {
-                    Some((Guard::Protect, file)) => ("protect: true", file),
+                let (setting, file) = match self.guards.get(name) {
+                    _ if self.blocks.contains(name) => ("prevent_destroy", "the .tf files"),
+                    Some((Guard::Protect, file)) => ("protect: true", file.as_str()),
                     // A plan does not call an object stateful if the stack already retains it.
                     Some((Guard::Retain, file)) if resource.stateful && name == resource.name => {
-                        ("deletion_policy: retain", file)
+                        ("deletion_policy: retain", file.as_str())
+                    }
+                    Some((Guard::KeepContents, file)) => {
+                        check_not_forced(client, &plan.stack, name, file).await?;
+                        continue;
                     }
                     _ => continue,
                 };
@@ -97,4 +165,23 @@ impl ProtectedResources {
         }
         Ok(())
     }
+}
+
+/// Fails if the directory `name` was last applied with `force`, which `file` no longer sets.
+async fn check_not_forced(client: &Client, stack: &StackName, name: &str, file: &str) -> Outcome {
+    match client.applied_properties(stack, name).await {
+        Ok(applied) if applied["force"] == true => {}
+        Err(error @ Error::Unavailable(_)) => return Err(failure(error)),
+        // A partly deleted stack may lack the resource, or the values that its properties need.
+        _ => return Ok(()),
+    }
+    let name = text::one_line(name);
+    Err(Failure::with_hint(
+        format!(
+            "resource {name} has `force: true` in the stack, but not in {file}; nothing was changed"
+        ),
+        format!(
+            "to keep the directory's contents, apply {file} first; to delete them, set `force: true`"
+        ),
+    ))
 }

@@ -3,12 +3,14 @@
 use std::path::PathBuf;
 
 use anneal_client::{Client, Error, Goal, PlanOptions, StackName, Submission, SubmitOptions, v1};
+use anneal_tfconfig::identity::Choice;
 
 use super::protection::ProtectedResources;
 use crate::cli::{OutputFormat, TemplateInputs, WaitMode};
 use crate::client_error::{failure, with_sources};
 use crate::command::change::{StackOptions, check_cleared_parameters};
 use crate::command::target::{self, Target};
+use crate::command::template_link;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
@@ -25,6 +27,8 @@ pub(crate) struct PlanRequest {
     pub(crate) options: PlanOptions,
     /// The template from whose path the stack name was derived, if any.
     pub(crate) named_after: Option<PathBuf>,
+    /// The template whose path gives the stack's name, even if the user has named the stack too.
+    pub(super) link: Option<(PathBuf, Choice)>,
     /// The resources that the local template file marks with `protect: true`. Set only if the
     /// request destroys the stack.
     pub(super) protected: Option<ProtectedResources>,
@@ -56,6 +60,7 @@ impl PlanRequest {
             submission,
             options: options.into(),
             named_after: None,
+            link: None,
             protected: None,
             columns: EventColumns::default(),
         }
@@ -70,6 +75,10 @@ impl PlanRequest {
         mut options: SubmitOptions,
         stack_options: StackOptions,
     ) -> Outcome<Self> {
+        let file = match &target {
+            Target::Template { file, .. } => Some(file.clone()),
+            _ => None,
+        };
         let (bundle, name, named_after) = match target {
             Target::Template {
                 file,
@@ -94,20 +103,51 @@ impl PlanRequest {
         let mut submission = bundle.submission(verb, ctx.stack(&name));
         options.tags = stack_options.tags();
         submission.options = stack_options.into();
-        Ok(Self {
-            named_after,
-            ..Self::new(submission, options)
-        })
+        let mut request = Self::new(submission, options);
+        request.named_after = named_after;
+        Ok(request.with_template(file))
+    }
+
+    /// Links the stack to `file`, if that template selects the stack without `--stack`.
+    pub(crate) fn with_template(mut self, file: Option<PathBuf>) -> Self {
+        let name = self.stack().name.clone();
+        let file =
+            file.filter(|file| target::default_stack_name(file).is_ok_and(|own| own == name));
+        let choice =
+            (self.named_after.as_ref()).map_or(Choice::Named(name), |_| Choice::ByIdentity);
+        self.link = file.map(|file| (file, choice));
+        self
     }
 
     /// Opens a session. Creates local state only for a request that can create a stack.
-    pub(crate) async fn open(&self, ctx: &CliContext, purpose: Purpose) -> Outcome<Session> {
+    pub(crate) async fn open(&mut self, ctx: &CliContext, purpose: Purpose) -> Outcome<Session> {
         let session = match self.submission.verb {
-            v1::Verb::Up => ctx.open_or_create(purpose).await?,
+            v1::Verb::Up | v1::Verb::Create => {
+                self.check_cluster_record(ctx).await?;
+                ctx.open_or_create(purpose).await?
+            }
             _ => ctx.open(purpose).await?,
         };
         self.check_local_state(ctx, &session).await?;
+        if let Err(failure) = self.add_link(&session).await {
+            session.close().await;
+            return Err(failure);
+        }
         Ok(session)
+    }
+
+    async fn add_link(&mut self, session: &Session) -> Outcome {
+        let Some((file, choice)) = &self.link else {
+            return Ok(());
+        };
+        let link = template_link::tags(session, self.stack(), file, choice).await?;
+        if !link.is_empty() {
+            let tags = &mut self.options.submit.tags;
+            // Beside a link, an empty tag stands for the empty list.
+            let empty = tags.as_ref().is_some_and(Vec::is_empty).then(String::new);
+            (tags.get_or_insert_default()).extend(link.into_iter().chain(empty));
+        }
+        Ok(())
     }
 
     pub(crate) fn stack(&self) -> &StackName {
@@ -153,7 +193,7 @@ impl PlanRequest {
         let plan = plan.await?;
         let plan = plan.map_err(|error| with_sources(error, &self.sources()))?;
         if let Some(protected) = &self.protected {
-            protected.check(&plan.resources)?;
+            protected.check(&session.client, &plan).await?;
         }
         Ok(plan)
     }
@@ -241,6 +281,7 @@ impl PlanRequest {
             }
             Err(error) => return Err(failure(error)),
         };
+        self.record_cluster(ctx);
         let goal = if self.destroys_stack() {
             Goal::Deleted
         } else {

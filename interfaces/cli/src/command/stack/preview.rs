@@ -55,7 +55,7 @@ pub(super) async fn preview_submission(
     base: &BaseRevision,
 ) -> Outcome {
     submission.base_revision = base.base_revision;
-    let request = PlanRequest::new(submission, SubmitOptions::default());
+    let mut request = PlanRequest::new(submission, SubmitOptions::default());
     let session = request.open(ctx, Purpose::RequestOnly).await?;
     let outcome = preview(ctx, &session, &request).await;
     session.close().await;

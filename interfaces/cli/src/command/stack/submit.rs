@@ -277,15 +277,13 @@ impl SubmitCommand {
         submission.options = self.options.into();
         submission.base_revision = self.base;
         submission.plan_id = self.plan;
-        let session = match self.verb {
-            v1::Verb::Create => {
-                let purpose = Purpose::for_wait_mode(self.wait.mode());
-                ctx.open_or_create(purpose).await?
-            }
-            _ => ctx.open_to_change(&self.wait).await?,
-        };
+        let file = PathBuf::from(&submission.document.name);
+        let is_template = self.verb != v1::Verb::Patch && !self.extra.is_export;
+        let mut request =
+            PlanRequest::new(submission, self.extra).with_template(is_template.then_some(file));
+        let purpose = Purpose::for_wait_mode(self.wait.mode());
+        let session = request.open(ctx, purpose).await?;
         let outcome = async {
-            let mut request = PlanRequest::new(submission, self.extra);
             let confirmation = Confirmation { yes: false };
             request
                 .confirm_duplicates(ctx, &session, confirmation)
@@ -295,6 +293,7 @@ impl SubmitCommand {
                 .apply(&request.submission, &request.options)
                 .await
                 .map_err(|error| with_sources(error, &sources))?;
+            request.record_cluster(ctx);
             warn(&reply.warnings, &sources);
             let change = CommittedChange::submitted(&stack, &reply);
             finish_change(ctx, &session, change, self.wait.mode()).await

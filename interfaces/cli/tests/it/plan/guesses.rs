@@ -46,6 +46,8 @@ fn template_of_another_project_asks_on_a_terminal_and_warns_in_a_script() {
     let (_directory, member) = member();
     let (first, second) = (Project::on(&member, SHOP), Project::on(&member, BLOG));
     first.run("up shop.yaml", 0);
+    // Each project is on its own machine, where the other template cannot be found.
+    std::fs::remove_file(first.path("shop.yaml")).unwrap();
     let (code, screen) = second.terminal("up shop.yaml").answer("no\n");
     assert_eq!(code, 1, "{screen}");
     assert_contains(&screen, &["may belong to another project", "2 to destroy"]);
@@ -53,8 +55,11 @@ fn template_of_another_project_asks_on_a_terminal_and_warns_in_a_script() {
     assert_eq!(second.terminal("up shop.yaml").answer("yes\n").0, 0);
     assert!(second.has("posts"));
 
+    std::fs::remove_file(second.path("shop.yaml")).unwrap();
+    first.write_template("shop.yaml", SHOP);
     let result = first.run("up shop.yaml", 0);
     assert_contains(&result.stderr, &["may belong to another project"]);
+    second.write_template("shop.yaml", BLOG);
     // No prompt appears if the operator names the stack explicitly.
     assert_eq!(second.terminal("up shop -f shop.yaml").finish().0, 0);
 }

@@ -1,6 +1,6 @@
 //! Tests that `destroy` honours protection, and that its advice works.
 
-use super::project::{Project, SHOP, assert_contains};
+use super::project::{Project, SHOP, assert_contains, member};
 
 #[test]
 fn destroy_honours_protection_that_is_not_applied_yet() {
@@ -13,6 +13,8 @@ fn destroy_honours_protection_that_is_not_applied_yet() {
         "destroy shop.yaml --yes",
         "destroy --stack shop -f shop.yaml --yes",
         "plan shop.yaml --destroy",
+        "destroy shop --yes",
+        "down shop.yaml",
     ] {
         let expected = [
             "resource data has `protect: true` in shop.yaml",
@@ -66,4 +68,48 @@ fn advice_for_a_protected_stack_lifts_the_protection() {
     ];
     assert_contains(&applied.stdout, &options);
     project.run("destroy shop.yaml --yes", 0);
+}
+
+#[test]
+fn destroy_honours_a_removed_force() {
+    let project = Project::deployed(&SHOP.replace("{ path: {", "{ force: true, path: {"));
+    project.write_template("shop.yaml", SHOP);
+    let result = project.run("destroy shop.yaml --yes", 1);
+    assert_contains(&result.stderr, &["`force: true` in the stack"]);
+}
+
+#[test]
+fn template_does_not_select_the_stack_of_another_directory() {
+    const EMPTY: &str = "\nresources: { a: { type: OS::Heat::None } }";
+    let (_directory, member) = member();
+    let project = Project::on(&member, EMPTY);
+    std::fs::create_dir(project.path("staging")).unwrap();
+    project.write_template("staging/shop.yaml", EMPTY);
+    let tags = || project.json("stack show shop -o json")["tags"].to_string();
+
+    // A stack without a link gains the link with its next real change, and keeps its tags.
+    project.write_template("old.yaml", EMPTY);
+    project.run("up shop -f old.yaml --tag blue", 0);
+    project.run("plan shop.yaml --detailed-exitcode", 0);
+    project.run("up shop.yaml --drift report", 0);
+    assert_eq!(tags(), r#"["blue"]"#);
+    project.run("apply --stack shop --tag green --yes", 0);
+    for command in ["apply", "destroy", "up", "down", "down -f"] {
+        let result = project.run(&format!("{command} staging/shop.yaml --yes"), 1);
+        assert_contains(&result.stderr, &["stack shop belongs to the template"]);
+    }
+    let named = "apply staging/shop.yaml --stack shop --yes";
+    project.run(named, 0);
+    project.run("plan shop.yaml", 0);
+    project.run(&format!("{named} --move-identity --tag="), 0);
+    assert!(!tags().contains(['g', ':']), "{}", tags());
+    project.run("plan shop.yaml", 1);
+
+    // An export carries the drift policy, but not the link.
+    let export = project.run("stack export shop --show-secrets", 0).stdout;
+    assert!(!export.contains("staging"), "{export}");
+    project.write("export", export);
+    project.run("destroy staging/shop.yaml --yes", 0);
+    project.run("stack adopt shop -f export --wait", 0);
+    assert_eq!(project.json("stack export shop")["drift"], "report");
 }
