@@ -41,6 +41,8 @@ class Revision:
     own: set[str] = field(default_factory=set)  # The ids of the objects that these permits created.
     created: set[str] = field(default_factory=set)  # Also has the ids from earlier actions that finished late.
     deleted: list[str] = field(default_factory=list)  # Owners.
+    lost: set[str] = field(default_factory=set)  # Like `deleted`, but keeps the owners that a rollback recreates.
+    follows_success: bool = False  # If so, no deletion is left over from an earlier revision.
 
     def find(self, verb: Verb, target: CloudObject) -> Permit | None:
         if verb is Verb.DELETE and target.id in self.own:
@@ -51,7 +53,14 @@ class Revision:
                 return permit
         return None
 
+    def has_removed_data(self) -> bool:
+        """Returns whether a removed resource's object is gone, so that a new object may be the only copy."""
+        renewed = {permit.owner for permit in self.terms.permits if permit.verb is Verb.CREATE}
+        return self.follows_success and not renewed.issuperset(self.lost)
+
     def undoes(self, verb: Verb, target: CloudObject) -> bool:
+        if verb is Verb.DELETE and self.has_removed_data():
+            return False
         is_undo = target.id in self.created if verb is Verb.DELETE else target.owner in self.deleted
         return self.terms.may_roll_back and (verb is Verb.UPDATE or is_undo)
 
@@ -65,9 +74,11 @@ class Ledger:
         self._vanished: dict[str, str] = {}  # The owner of each object that is really missing.
         self._confirmed: set[str] = set()  # Owners whose missing object Anneal has tried to read.
         self._unanswered: set[str] = set()  # The ids from creates that Anneal saw fail.
+        self._is_converged = False
 
     def submit(self, terms: Submitted) -> None:
-        self._revisions.append(Revision(terms, list(terms.permits)))
+        self._revisions.append(Revision(terms, list(terms.permits), follows_success=self._is_converged))
+        self._is_converged = False
 
     def supersede(self) -> None:
         del self._revisions[:-1]
@@ -86,6 +97,7 @@ class Ledger:
     def converge(self) -> None:
         """Ends all permits, because no action is left."""
         self._revisions = [Revision(replace(self._revisions[-1].terms, may_roll_back=False), [])]
+        self._is_converged = True
         for records in (self._drifted, self._vanished, self._confirmed, self._unanswered):
             records.clear()
 
@@ -135,6 +147,7 @@ class Ledger:
                 revision.created.add(call.target.id)
             if call.effect and call.verb is Verb.DELETE:
                 revision.deleted.append(call.target.owner)
+                revision.lost.add(call.target.owner)
 
     def _is_rollback(self, call: Call) -> bool:
         for revision in self._revisions:

@@ -98,8 +98,13 @@ class SubmissionsWithoutPlan(JournalTest):
 class Rollbacks(JournalTest):
     def test_rollback_undoes_the_failed_revision_once(self) -> None:
         failed = Submitted((*ADD_WEB, *REMOVE_DB), may_roll_back=True), Call(CREATE, WEB), Call(DELETE, DB)
-        rollback = Call(DELETE, WEB), Call(CREATE, SECOND_DB), Call(UPDATE, SECOND_DB)
+        rollback = Call(CREATE, SECOND_DB), Call(UPDATE, SECOND_DB)
         self.breaks(Rule.NO_PERMIT, *failed, *rollback, Call(CREATE, replace(DB, id="5")))
+
+    def test_rollback_keeps_new_objects_once_a_removed_object_is_gone(self) -> None:
+        failed = Submitted((*ADD_WEB, *REMOVE_DB), may_roll_back=True), Call(CREATE, WEB)
+        self.passes(*failed, Call(DELETE, WEB))
+        self.breaks(Rule.NO_PERMIT, *failed, Call(DELETE, DB), Call(CREATE, SECOND_DB), Call(DELETE, WEB))
 
     def test_rollback_keeps_objects_of_earlier_revisions(self) -> None:
         earlier = Submitted(ADD_WEB), Call(CREATE, WEB)

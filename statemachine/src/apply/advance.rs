@@ -251,7 +251,9 @@ impl ApplyContext<'_> {
     /// Makes a later rollback without a plan hold the destruction of every existing stateful object.
     pub(crate) fn keep_objects_from_rollback(&mut self, id: StackId) {
         let last_instance = InstanceId(self.state.cluster.last_instance);
-        self.edit_stack(id).permits.last_earlier_instance = last_instance;
+        if self.state.stack(id).row.permits.last_earlier_instance < last_instance {
+            self.edit_stack(id).permits.last_earlier_instance = last_instance;
+        }
     }
 
     fn remove_stack(&mut self, id: StackId) {

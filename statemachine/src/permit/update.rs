@@ -56,8 +56,10 @@ pub(crate) enum GrantUpdate<'a> {
     Restored(ResourceId),
     /// Whether the object of a current instance may be older than the instance.
     Imported(InstanceId, bool),
-    /// The permitted replacement or deletion of the instance starts.
-    Destroying(InstanceId),
+    /// The permitted replacement of the instance starts.
+    Replacing(InstanceId),
+    /// The permitted deletion of the instance is assigned.
+    Deleting(InstanceId),
     /// The create that was assigned at this log index has failed, and may have had an effect.
     CreateFailed(ResourceId, u64),
     /// The create or update that was assigned at this log index has succeeded.

@@ -259,7 +259,7 @@ impl ApplyContext<'_> {
     ) {
         let Depose(current) = *permit.action();
         let id = self.state.instance(current).row.resource;
-        self.update_grants(GrantUpdate::Destroying(current));
+        self.update_grants(GrantUpdate::Replacing(current));
         if self.state.instance(current).row.consent.is_missing {
             // The provider has found the object again.
             self.track_drift(current, false);

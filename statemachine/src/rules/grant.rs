@@ -30,6 +30,8 @@ use crate::state::State;
 const OPEN_FLOW_MARKER: &str = "anneal:open";
 /// The author of the revisions in which the Python package expands a `map` step.
 const FLOW_MAP_AUTHOR: &str = "anneal:map";
+/// The `last_earlier_instance` with which a rollback spares even objects that do not exist yet.
+const EVERY_INSTANCE: InstanceId = InstanceId(u64::MAX);
 
 impl ApplyContext<'_> {
     pub(crate) fn update_grants(&mut self, update: GrantUpdate<'_>) {
@@ -94,7 +96,11 @@ fn apply(context: &mut ApplyContext<'_>, update: GrantUpdate<'_>) {
         }
         Restored(id) => limit_rollback_grant(context, id),
         Imported(id, is_imported) => set_imported(context, id, is_imported),
-        Destroying(id) => grant_successor(context, id),
+        Replacing(id) => grant_successor(context, id),
+        Deleting(id) => {
+            grant_successor(context, id);
+            keep_copies_from_rollback(context, id);
+        }
         CreateFailed(id, assigned_at) => use_create_permit(context, id, assigned_at),
         Applied(id, assigned_at) => {
             let owner = context.state.instance(id).row.resource;
@@ -363,6 +369,34 @@ fn grant_successor(context: &mut ApplyContext<'_>, id: InstanceId) {
     let owner = context.state.instance(id).row.resource;
     if context.state.wanted_unless_cascaded(id) && includes_successor(context.state, id) {
         grant(context, owner, ActionSet::CREATE | ActionSet::UPDATE);
+    }
+}
+
+/// Keeps a rollback from destroying the new objects that may hold the only copy of the data of `id`,
+/// whose deletion begins. Waiting for the result would miss a call that outlasts the change.
+///
+/// Two cases are exempt, because their callers expect a complete rollback: a worker's step, and a
+/// replacement without a plan, which Heat rolls back by replacing the object again.
+fn keep_copies_from_rollback(context: &mut ApplyContext<'_>, id: InstanceId) {
+    let state = &*context.state;
+    let row = &state.instance(id).row;
+    let resource = state.resource(row.resource);
+    let stack_id = resource.row.stack;
+    let stack = &state.stack(stack_id).row;
+    let last_earlier = stack.permits.last_earlier_instance;
+    let loses_data = !(stack.is_configuration() || stack.permits.is_undoing)
+        && last_earlier != EVERY_INSTANCE
+        && (id <= last_earlier || row.consent.is_imported)
+        && includes_successor(state, id)
+        && !state.is_worker_call(id);
+    if !loses_data {
+        return;
+    }
+    if resource.definition().is_none() {
+        // A removal is not ordered against the creates, so a later object may be its successor too.
+        context.edit_stack(stack_id).permits.last_earlier_instance = EVERY_INSTANCE;
+    } else if stack.consent.planned_at > stack.permits.expired_at {
+        context.keep_objects_from_rollback(stack_id);
     }
 }
 

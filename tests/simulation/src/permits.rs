@@ -249,6 +249,10 @@ impl InstanceCheck<'_> {
         if is_still_deleting || !(is_replaced || (old.role == Role::Current && is_deleted)) {
             return Ok(());
         }
+        let is_removed = !after.is_desired(new.resource) && !after.is_configuration(new.resource);
+        if is_deleted && is_removed && holds_data && self.is_in_use {
+            self.ledger.begin_removal(self.id);
+        }
         let is_shielded = |model: &ReferenceModel, id| {
             model.is_protected_itself(id)
                 || (model.is_protected(id)

@@ -127,7 +127,7 @@ impl ApplyContext<'_> {
         chunk_position: Option<(u32, u32)>,
     ) {
         let Delete(id) = *permit.action();
-        self.update_grants(GrantUpdate::Destroying(id));
+        self.update_grants(GrantUpdate::Deleting(id));
         let row = &self.state.instance(id).row;
         let definition = row.definition;
         let first_delete = !row.delete_begun;

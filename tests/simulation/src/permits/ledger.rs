@@ -60,6 +60,8 @@ pub(super) struct Ledger {
     spared: BTreeSet<InstanceId>,
     /// Instances that a rollback may destroy.
     undoable: BTreeSet<InstanceId>,
+    /// Set once the user's last change has begun to delete the data of a removed resource.
+    has_removed_data: bool,
     is_undoing: bool,
     is_abandoned: bool,
 }
@@ -136,6 +138,11 @@ impl Ledger {
             either(&|model| model.allows_destructive_repair(resource))
                 .then_some("an opt-in destroys a stateful object")
         }
+    }
+
+    /// Records that the deletion of a removed resource's stateful object begins.
+    pub(super) fn begin_removal(&mut self, id: InstanceId) {
+        self.has_removed_data |= !self.is_undoing && self.spared.contains(&id);
     }
 
     pub(super) fn is_forgotten_on_request(&self, id: InstanceId) -> bool {
@@ -233,7 +240,7 @@ impl Ledger {
         add_dependents(&mut self.disturbed, self.stack, entry.after);
         for model in [entry.before, entry.after]
             .into_iter()
-            .filter(|_| self.is_undoing)
+            .filter(|_| self.is_undoing && !self.has_removed_data)
         {
             let is_affected = |id: &InstanceId| {
                 self.repaired
@@ -299,7 +306,7 @@ impl Ledger {
             changed.extend((previous != definition).then_some(name));
         }
         if !is_rollback && !difference.automatic {
-            self.is_undoing = false;
+            (self.is_undoing, self.has_removed_data) = (false, false);
             self.spared.extend(entry.before.instances.keys());
         }
         match &difference.consent {
