@@ -184,6 +184,7 @@ impl ApplyContext<'_> {
         let message = Message::InstanceDeleted { remark };
         self.emit_instance(id, EventKind::InstanceDeleted, message);
         self.record_predecessor(id);
+        self.outdate_overwritten(id);
         let row = &self.state.instance(id).row;
         let (owner, physical_id) = (row.resource, row.physical_id.clone());
         let is_last = row.is_current() && self.state.resource(owner).definition().is_none();

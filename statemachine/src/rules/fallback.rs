@@ -168,6 +168,34 @@ impl ApplyContext<'_> {
         self.enqueue(id);
     }
 
+    /// Makes the old objects that have the id of a failed create's `leftover` need an update before
+    /// they are reused, because that create may have overwritten them.
+    pub(crate) fn outdate_overwritten(&mut self, leftover: InstanceId) {
+        let state = &*self.state;
+        let row = &state.instance(leftover).row;
+        if !(row.tainted && state.has(Feature::Permits)) {
+            return;
+        }
+        // The physical id of a plugin's object is unique to its instance, unlike its reference.
+        let reference = |id: InstanceId| {
+            let mut outputs = state.instance(id).row.outputs.iter();
+            outputs.find_map(|output| output.name.is_none().then_some(output.digest))
+        };
+        // The plan of a configuration has shown a new create, which an update must not stand in for.
+        let needs_create = state.stack(state.stack_of(leftover)).row.is_configuration();
+        let shared = reference(leftover);
+        let deposed = state.resource(row.resource).deposed();
+        let matching = deposed.filter(|old| shared.is_some() && reference(*old) == shared);
+        for old in matching.filter(|old| *old != leftover).collect::<Vec<_>>() {
+            self.edit(old, |row| {
+                row.fingerprint = None;
+                if needs_create && row.is_present() {
+                    row.observed = ObservedState::Present { healthy: false };
+                }
+            });
+        }
+    }
+
     /// Schedules a check that a replacement object still exists after the old object was deleted.
     /// If both had the same name, deleting the old object may have removed the new object.
     pub(crate) fn probe_successor(&mut self, id: ResourceId, deleted: Option<&Text>) {

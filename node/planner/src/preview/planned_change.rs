@@ -105,8 +105,8 @@ impl ResourceInstances {
         let has_object = (self.current.iter()).any(|(_, row, _)| {
             (may_exist(row) || unfinished_action(row).is_some()) && !row.tainted
         });
-        let is_reverted =
-            (self.deposed.iter()).any(|(_, it, _)| it.definition == definition.digest);
+        let is_reverted = (self.deposed.iter())
+            .any(|(_, row, _)| row.definition == definition.digest && row.fingerprint.is_some());
         if !has_object && !is_reverted && !self.deposed.is_empty() {
             self.current = self.deposed.pop();
         }

@@ -1,18 +1,43 @@
-//! Keeps a `create_before_destroy` replacement from deleting its own new object.
+//! Keeps a create-first replacement from deleting the object that its resource still uses.
 //!
-//! Some creates overwrite the object that has their name, and return its id. The deposed instance
-//! and its successor then refer to a single object. Equal ids alone prove nothing, because some
-//! providers give many objects the same id, so the old object is read and compared.
+//! Some creates overwrite the object that has their name, and return its id, even if they then
+//! fail. Several instances then refer to a single object, and only the last may delete it. Equal
+//! ids alone prove nothing, because some providers give many objects the same id, so the objects
+//! are read and compared.
 
+use anneal_definition::provider::{LOCATION_POINTERS, ProviderConfig};
 use anneal_provider_core::{
-    Applied, CallContext, Failure, FailureEffect, Observed, ReadRequest, is_hosted, own_id,
+    Applied, CallContext, Failure, FailureEffect, Observed, Prior, PropertyPath, ReadRequest,
+    Values, is_hosted, own_id,
 };
-use anneal_statemachine::{StateMachine, id::InstanceId, row::Action};
-use anneal_store::replica::Replica;
+use anneal_statemachine::id::{InstanceId, Text};
+use anneal_statemachine::{StateMachine, digest::Digest, row::Action, view::InstanceView};
+use anneal_store::replica::{Replica, Rows};
 use serde_json::Value as Json;
 
 use super::call::{ProviderResponse, query};
+use super::prior_state::PriorState;
 use super::request::ProviderRequest;
+
+/// The provider settings that select a server or an account, besides [`LOCATION_POINTERS`].
+const SERVER_POINTERS: [&str; 4] = ["/config_context", "/endpoints", "/port", "/profile"];
+
+/// An instance whose object may also be that of another instance.
+struct Candidate {
+    id: InstanceId,
+    definition: Digest,
+    physical_id: Text,
+    /// A `.tf` stack reaches all of a resource's objects through the latest `provider` block.
+    is_configuration: bool,
+}
+
+/// The stored and the current state of an instance's object.
+struct Reading {
+    stored: PriorState,
+    attributes: Values,
+    /// The provider's key for telling objects with equal ids apart. May be empty.
+    key: String,
+}
 
 /// Returns the response that ends a deletion, or `None` if the provider call should proceed.
 pub(super) async fn check(
@@ -24,11 +49,11 @@ pub(super) async fn check(
     if assignment.action != Action::Delete || !is_hosted(&assignment.type_name) {
         return None;
     }
-    let successor = replica.read(|state| successor_with_same_id(state, assignment.instance))?;
-    let outcome = match is_same_object(replica, ctx, request, successor).await {
+    let (own, others) = replica.read(|state| with_same_id(state, assignment.instance))?;
+    let outcome = match is_shared(replica, ctx, request, &own, &others).await {
         Ok(false) => return None,
         Ok(true) => {
-            ctx.remark("the object is kept, because its replacement is the same object");
+            ctx.remark("the object is kept, because the old and the new object are the same");
             Ok(Applied::Deleted)
         }
         Err(failure) => Err(Failure {
@@ -39,42 +64,120 @@ pub(super) async fn check(
     Some(ProviderResponse::Applied(outcome))
 }
 
-/// Returns the instance that has replaced `id`, if the provider gave both instances the same id.
-///
-/// Templates are excluded. A template replaces objects when their provider moves to another region,
-/// where an equal object is a different object.
-fn successor_with_same_id(state: &StateMachine, id: InstanceId) -> Option<InstanceId> {
-    let old = state.instance(id)?.row;
-    let resource = state.resource(old.resource)?;
-    let new = resource.current.filter(|current| current.id != id)?;
+/// Returns the instance `id`, and the resource's other instances that have the same type and
+/// provider-assigned id. Omits those whose deletion has begun, so that two concurrent deletions
+/// cannot leave the object to each other.
+fn with_same_id(state: &StateMachine, id: InstanceId) -> Option<(Candidate, Vec<Candidate>)> {
+    let own = state.instance(id)?;
+    let shared_id = own_id(own.row.physical_id.as_deref()?).filter(|id| !id.is_empty())?;
     let stack = state.stack(state.assignment(id)?.stack)?;
-    let old_id = own_id(old.physical_id.as_deref()?).filter(|old_id| !old_id.is_empty())?;
-    let is_match = stack.row.is_configuration()
-        && !new.row.delete_begun
-        && own_id(new.row.physical_id.as_deref()?) == Some(old_id);
-    is_match.then_some(new.id)
+    let type_name = |digest| state.definition(digest).map(|(name, _)| name);
+    let is_match = |other: &InstanceView<'_>| {
+        other.id != id
+            && !(other.row.delete_begun || other.row.consent.is_missing)
+            && other.row.physical_id.as_deref().and_then(own_id) == Some(shared_id)
+            && type_name(other.row.definition) == type_name(own.row.definition)
+    };
+    let candidate = |instance: &InstanceView<'_>| {
+        Some(Candidate {
+            id: instance.id,
+            definition: instance.row.definition,
+            physical_id: instance.row.physical_id.clone()?,
+            is_configuration: stack.row.is_configuration(),
+        })
+    };
+    let current = state.resource(own.row.resource)?.current;
+    let others = current.into_iter().chain(state.deposed(own.row.resource));
+    let others = others
+        .filter(is_match)
+        .filter_map(|other| candidate(&other));
+    Some((candidate(&own)?, others.collect()))
 }
 
-async fn is_same_object(
+async fn is_shared(
     replica: &Replica,
     ctx: &CallContext,
     request: &ProviderRequest,
-    successor: InstanceId,
+    own: &Candidate,
+    others: &[Candidate],
 ) -> Result<bool, Failure> {
+    for other in others {
+        if (own.is_configuration || endpoint(replica, own)? == endpoint(replica, other)?)
+            && let Some(own) = read(replica, ctx, request, own).await?
+            && let Some(other) = read(replica, ctx, request, other).await?
+            && own.is_same_object(&other)
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Returns the literal and the computed settings that select the server of a template's object.
+fn endpoint(replica: &Replica, instance: &Candidate) -> std::io::Result<Vec<Option<Json>>> {
+    let definition = replica.rows().newest().definition(instance.definition)?;
+    let config = definition.and_then(|definition| ProviderConfig::of(&definition.body).ok()?);
+    let pointers = LOCATION_POINTERS.into_iter().chain(SERVER_POINTERS);
+    let literal = pointers.map(|pointer| config.as_ref()?.public.pointer(pointer).cloned());
+    let name = Text::from(Rows::LOCATION_ATTRIBUTE);
+    let computed = replica
+        .rows()
+        .newest()
+        .attribute(instance.id, Some(&name))?;
+    let computed = computed.and_then(|row| serde_json::from_slice(&row.bytes).ok());
+    Ok(literal.chain([computed]).collect())
+}
+
+/// Reads the instance's object. Returns `None` if the object is not in the region, project or
+/// account that `ctx` selects.
+async fn read(
+    replica: &Replica,
+    ctx: &CallContext,
+    request: &ProviderRequest,
+    instance: &Candidate,
+) -> Result<Option<Reading>, Failure> {
     let provider = &request.provider;
+    let stored = PriorState::load(&replica.rows().newest(), instance.id)?;
     let read = ReadRequest {
         type_name: &request.snapshot.assignment.type_name,
-        prior: request.prior(),
+        prior: Prior {
+            properties: stored.properties.as_ref(),
+            attributes: Some(&stored.attributes),
+            physical_id: Some(&instance.physical_id),
+            private: &stored.private,
+        },
         aim: None,
     };
     let Observed::Present(found) = query(ctx, provider.look(ctx, read)).await? else {
-        return Ok(false);
+        return Ok(None);
     };
-    let new = replica.rows().newest().private(successor)?;
-    let new = new.and_then(|private| provider.handed_on(&private));
-    let Some((old, new)) = provider.handed_on(&found.made.private).zip(new) else {
-        return Ok(false);
-    };
-    let key = |state: &Json| provider.identity(state.to_string().as_bytes());
-    Ok(old["attributes"] == new["attributes"] || (!key(&old).is_empty() && key(&old) == key(&new)))
+    let location = PropertyPath::property("provider").name("config");
+    let is_elsewhere = (found.differences.iter()).any(|difference| difference.path == location);
+    let state = provider.handed_on(&found.made.private);
+    Ok(state.filter(|_| !is_elsewhere).map(|state| Reading {
+        stored,
+        attributes: found.made.attributes,
+        key: provider.identity(state.to_string().as_bytes()),
+    }))
+}
+
+impl Reading {
+    fn is_same_object(&self, other: &Self) -> bool {
+        self.attributes == other.attributes
+            || (!self.key.is_empty() && self.key == other.key)
+            || self.is_overwritten_by(other)
+            || other.is_overwritten_by(self)
+    }
+
+    /// Returns whether an argument of this object has changed to its value in `other`. Arguments
+    /// that the provider never reads back can differ although both objects are the same.
+    fn is_overwritten_by(&self, other: &Self) -> bool {
+        let mut arguments = self.stored.properties.iter().flatten();
+        arguments.any(|(name, declared)| {
+            let found = self.attributes.get(name);
+            !declared.is_null()
+                && found != self.stored.attributes.get(name)
+                && found == other.stored.attributes.get(name)
+        })
+    }
 }

@@ -364,3 +364,30 @@ fn invalid_references_are_rejected_before_anything_is_created() {
         assert_eq!(project.cloud.names(), [""; 0]);
     }
 }
+
+#[test]
+fn create_first_keeps_an_overwritten_object() {
+    let project = project(
+        r#"
+heat_template_version: 2021-04-16
+providers:
+  rehearsal: { source: @SOURCE@, config: { endpoint: "@ENDPOINT@" } }
+resources:
+  file:
+    type: rehearsal_thing
+    replacement_policy: create_first
+    properties: { name: file-a, place: west }
+"#,
+    );
+    up(&project);
+    edit(&project, "west", "east");
+    assert_eq!(up(&project), ["create file-a"]);
+    let failing = "south, fault: fail_after@create";
+    edit(&project, "east", failing);
+    project.fails(&UP);
+    assert_eq!(project.cloud.take_changes(), ["create file-a"]);
+    // The old instance no longer describes the object, so a revert cannot simply reuse it.
+    edit(&project, failing, "east");
+    project.ok(&["apply", "app.yaml", "--yes"]);
+    assert_eq!(project.cloud.take_changes(), ["create file-a"]);
+}
