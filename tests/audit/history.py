@@ -115,9 +115,12 @@ class History:
         group = next((resource for resource in user.accepted if (resource.count or 0) > 1), None)
         if group is None:
             return
-        stuck, *others = (found for found in user.cloud.objects() if found.owner.startswith(f"{group.key}/"))
         place = "west" if group.settings.place == "east" else "east"
         edited = replace(group, settings=replace(group.settings, place=place))
+        if self._rng.random() < 0.5 and self._apply(with_resource(user.accepted, replace(group, count=3))):
+            edited = replace(group, count=3, first=group.first + 1)  # No member takes the name of member 0.
+        members = (found for found in user.cloud.objects() if found.owner.startswith(f"{group.key}/"))
+        stuck, *others = sorted(members, key=lambda found: found.owner)
         if change := user.plan(with_resource(user.accepted, edited)):
             self._submit(change, Fault(Symptom.REFUSED, Verb.DELETE, stuck.owner))
             user.record(Replaced(tuple(others)))

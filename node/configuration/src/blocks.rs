@@ -8,7 +8,7 @@ use anneal_hcl_plan::{Action, Plan};
 use anneal_planner::configuration::{BlockGraph, PlannedInstance};
 
 use crate::stored::{Stored, managed_address};
-use crate::takeover::independent_replacements;
+use crate::takeover::name_holders;
 
 /// Builds the graph of configuration blocks that orders deletions. The graph is empty if nothing is
 /// deleted. The old and the new address of a moved block share a node.
@@ -55,6 +55,6 @@ pub(crate) fn graph(plan: &Plan, stored: &Stored<'_>, instances: &[PlannedInstan
     BlockGraph {
         by_name,
         dependencies,
-        independent: independent_replacements(plan),
+        name_holders: name_holders(plan),
     }
 }

@@ -1,39 +1,54 @@
-//! Finds the replacements that cannot take the name of another object that the plan deletes.
+//! Finds the deleted objects whose names a new object may take.
 //!
 //! Providers do not say which arguments identify an object. But two objects that exist together
-//! differ in those arguments. A replacement can therefore take another object's name only by
-//! changing some value to the value that the other object has.
+//! differ in those arguments. Compared with any old object, the *base*, a new object therefore has
+//! either the name of the base, or a name that involves one of the values that differ.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use anneal_hcl_config::address::InstanceAddress;
 use anneal_hcl_plan::{Action, Plan};
 use anneal_hcl_value::{Data, Path, Value};
 
-/// Returns the names of the replaced resources whose creates need not wait for the deletion of any
-/// other object.
-pub(crate) fn independent_replacements(plan: &Plan) -> BTreeSet<String> {
-    let mut deleted = BTreeMap::<&str, DeletedObjects<'_>>::new();
+/// The most objects that are listed for one create, which keeps the search linear in the plan's size.
+const MAX_HOLDERS: usize = 16;
+
+/// Maps resources that get a new object to the other resources whose deleted objects may have the
+/// same name. Omits a resource if any deleted object of its type may.
+pub(crate) fn name_holders(plan: &Plan) -> BTreeMap<String, Vec<String>> {
+    let mut by_type = BTreeMap::<&str, (Vec<_>, DeletedObjects<'_>)>::new();
     for change in &plan.resources {
         if change.action == Action::Delete || change.action.is_replace() {
-            let of_type = deleted.entry(&change.address.resource.type_name);
-            of_type.or_default().objects.push(&change.before);
+            let of_type = by_type.entry(&change.address.resource.type_name);
+            let (changes, deleted) = of_type.or_default();
+            changes.push(change);
+            deleted.objects.push(&change.before);
         }
     }
     // The plan lacks the values of deposed objects, so such an object may have any name.
     for object in &plan.deposed {
-        deleted.remove(&*object.address.resource.type_name);
+        by_type.remove(&*object.address.resource.type_name);
     }
     let changes = plan.resources.iter();
-    let replaced = changes.filter(|change| change.action.is_replace());
-    let independent = replaced.filter(|change| {
+    let created =
+        changes.filter(|change| change.action == Action::Create || change.action.is_replace());
+    let entries = created.filter_map(|change| {
+        let (changes, deleted) = by_type.get_mut(&*change.address.resource.type_name)?;
         let config = plan.configs.get(&change.address).unwrap_or(&change.after);
-        let (old, new) = (Some(&change.before), Some(&change.after));
-        deleted
-            .get_mut(&*change.address.resource.type_name)
-            .is_some_and(|deleted| !deleted.may_take(&Path::default(), old, new, Some(config)))
+        let old = change.action.is_replace().then_some(&change.before);
+        // Objects of different provider configurations can have the same name.
+        let is_base = |at: usize| changes[at].provider == change.provider;
+        let holders = deleted.holders(old, &change.after, config, is_base)?;
+        let holders = holders.into_iter().map(|at| &changes[at].address);
+        let others = holders.filter(|address| **address != change.address);
+        let names = others.map(InstanceAddress::to_resource_name).collect();
+        Some((change.address.to_resource_name(), names))
     });
-    (independent.map(|change| change.address.to_resource_name())).collect()
+    entries.collect()
 }
+
+/// Positions in [`DeletedObjects::objects`]. `None` stands for all objects.
+type Holders = Option<BTreeSet<usize>>;
 
 /// The objects of one type that the plan deletes or replaces.
 #[derive(Default)]
@@ -45,52 +60,93 @@ struct DeletedObjects<'a> {
 
 struct DistinctValues {
     count: usize,
-    /// The [`stem`] of each value.
-    stems: BTreeSet<String>,
+    /// The positions of the objects, by the [`stem`] of their value.
+    by_stem: BTreeMap<String, BTreeSet<usize>>,
 }
 
 impl DeletedObjects<'_> {
-    /// Returns whether a change from `old` to `new` may give a part under `path` the value that
-    /// another deleted object has there. `config` holds the resource's arguments at `path`.
-    fn may_take(
+    /// Returns the objects that may have the name of `new`, apart from its predecessor `old`.
+    fn holders(
+        &mut self,
+        old: Option<&Value>,
+        new: &Value,
+        config: &Value,
+        is_base: impl Fn(usize) -> bool,
+    ) -> Holders {
+        let (root, new, config) = (Path::default(), Some(new), Some(config));
+        let changes = self.changes(&root, old, new, config);
+        let from_old = old.and_then(|_| union(&changes));
+        // In a `count` shift, another resource's object is a closer base than the predecessor.
+        let shared = changes.iter().flatten().filter(|found| !found.is_empty());
+        let rarest = shared.min_by_key(|found| found.len()).into_iter().flatten();
+        let from_others = rarest.filter(|at| is_base(**at)).filter_map(|at| {
+            let base = self.objects[*at];
+            let changes = self.changes(&root, Some(base), new, config);
+            // A create may be a rename that also spells the name differently, so only an exact copy
+            // is trusted. Unlike a replacement, a create loses nothing by waiting.
+            let mut holders = union(&changes).filter(|_| old.is_some() || changes.is_empty())?;
+            holders.insert(*at);
+            Some(holders)
+        });
+        let candidates = from_old.into_iter().chain(from_others);
+        candidates.min_by_key(BTreeSet::len)
+    }
+
+    /// Returns, for each part under `path` that differs between `old` and `new`, the objects that
+    /// may have the new value there. `config` holds the resource's arguments at `path`.
+    fn changes(
         &mut self,
         path: &Path,
         old: Option<&Value>,
         new: Option<&Value>,
         config: Option<&Value>,
-    ) -> bool {
+    ) -> Vec<Holders> {
         let is_open = match new.map(Value::data) {
             // A value that the provider chooses, such as an id, is not one that is in use.
-            Some(Data::Unknown(_)) if key(config).is_empty() => return false,
+            Some(Data::Unknown(_)) if key(config).is_empty() => return Vec::new(),
             Some(Data::Unknown(_)) => true,
             // The elements of a set have no paths, and may be partly unknown.
             Some(Data::Set(_)) => key(old) != key(new),
             _ => false,
         };
         if is_open {
-            return self.values_at(path).count > 1;
+            return vec![(self.values_at(path).count <= 1).then(BTreeSet::new)];
         }
         let parts = old.into_iter().chain(new).flat_map(Value::steps);
         let steps: BTreeSet<_> = parts.map(|(step, _)| step).collect();
-        if steps.is_empty() {
-            return key(old) != key(new) && self.values_at(path).stems.contains(&stem(new));
+        if steps.is_empty() && key(old) != key(new) {
+            return vec![match self.values_at(path).by_stem.get(&stem(new)) {
+                Some(found) if found.len() > MAX_HOLDERS => None,
+                found => Some(found.cloned().unwrap_or_default()),
+            }];
         }
-        steps.into_iter().any(|step| {
+        let changes = steps.into_iter().flat_map(|step| {
             let [old, new, part] = [old, new, config].map(|value| value?.child(&step));
             let config = config.filter(|config| config.is_unknown()).or(part);
-            self.may_take(&path.join(step), old, new, config)
-        })
+            self.changes(&path.join(step), old, new, config)
+        });
+        changes.collect()
     }
 
     fn values_at(&mut self, path: &Path) -> &DistinctValues {
         let values = self.objects.iter().map(|object| object.at(path));
-        self.values
-            .entry(path.clone())
-            .or_insert_with(|| DistinctValues {
-                count: BTreeSet::from_iter(values.clone().map(key)).len(),
-                stems: values.map(stem).collect(),
-            })
+        self.values.entry(path.clone()).or_insert_with(|| {
+            let mut by_stem = BTreeMap::<_, BTreeSet<_>>::new();
+            for (at, value) in values.clone().enumerate() {
+                by_stem.entry(stem(value)).or_default().insert(at);
+            }
+            let count = BTreeSet::from_iter(values.map(key)).len();
+            DistinctValues { count, by_stem }
+        })
     }
+}
+
+fn union(changes: &[Holders]) -> Holders {
+    let mut all = BTreeSet::new();
+    for holders in changes {
+        all.extend(holders.as_ref()?);
+    }
+    (all.len() <= MAX_HOLDERS).then_some(all)
 }
 
 /// Returns what the spellings of one name have in common, such as a relative and an absolute path,
@@ -121,13 +177,32 @@ fn key(value: Option<&Value>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use anneal_hcl_value::{Path, Value};
+    use anneal_hcl_value::Value;
 
     use super::DeletedObjects;
 
     fn object(name: Value, image: Value) -> Value {
         let metadata = Value::tuple([Value::object([("name", name)])]);
         Value::object([("metadata", metadata), ("image", image)])
+    }
+
+    #[test]
+    fn shifted_object_waits_only_for_its_namesake() {
+        let thing = |name: &str, image: &str| object(Value::string(name), Value::string(image));
+        let old = [thing("a", "1"), thing("b", "2"), thing("c", "2")];
+        let mut deleted = DeletedObjects {
+            objects: old.iter().collect(),
+            ..DeletedObjects::default()
+        };
+        for (own, new, is_base, expected) in [
+            (old.first(), thing("b", "2"), true, Some(vec![1])),
+            (old.first(), thing("b", "2"), false, Some(vec![1, 2])),
+            (None, thing("c", "2"), true, Some(vec![2])),
+            (None, thing("d", "2"), true, None),
+        ] {
+            let holders = deleted.holders(own, &new, &new, |_| is_base);
+            assert_eq!(holders.map(Vec::from_iter), expected, "{new:?}");
+        }
     }
 
     #[test]
@@ -139,7 +214,8 @@ mod tests {
             ..DeletedObjects::default()
         };
         let mut may_take = |new: &Value, config: &Value| {
-            deleted.may_take(&Path::default(), Some(&own), Some(new), Some(config))
+            let holders = deleted.holders(Some(&own), new, config, |_| true);
+            holders.is_none_or(|holders| holders.contains(&1))
         };
         for (new, expected) in [
             (object(text("a"), text("2")), false),

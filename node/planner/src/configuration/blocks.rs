@@ -23,6 +23,9 @@ pub(super) fn collect(
 ) -> Vec<Block> {
     let mut collector = Collector::new(&plan.blocks, stack);
     let (mut deleted, mut replaced) = (HashSet::new(), HashSet::new());
+    let by_name: HashMap<&String, InstanceId> = (plan.instances.iter())
+        .filter_map(|planned| Some((&planned.name, InstanceId(planned.instance?))))
+        .collect();
     for planned in &plan.instances {
         let Some(block) = plan.blocks.by_name.get(&planned.name) else {
             continue;
@@ -47,12 +50,15 @@ pub(super) fn collect(
         }
         block.type_name = planned.type_name.as_str().into();
         block.creates += usize::from(planned.action != InstanceAction::Update);
-        let list = if plan.blocks.independent.contains(&planned.name) {
-            &mut block.independent
-        } else {
-            &mut block.applied
-        };
-        list.push(planned.name.as_str().into());
+        let name = planned.name.as_str().into();
+        let holders = (plan.blocks.name_holders.get(&planned.name)).and_then(|holders| {
+            let ids = holders.iter().map(|holder| by_name.get(holder).copied());
+            ids.collect::<Option<Vec<_>>>()
+        });
+        match holders.filter(|_| planned.action != InstanceAction::Update) {
+            Some(holders) => block.recreated.push((name, holders)),
+            None => block.applied.push(name),
+        }
     }
     for page in stack.instances.chunks(PAGE) {
         replica.read(|state| {

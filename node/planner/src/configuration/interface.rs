@@ -285,8 +285,9 @@ pub struct BlockGraph {
     pub by_name: BTreeMap<String, usize>,
     /// For each block, the indices of the blocks on which it depended before this plan.
     pub dependencies: Vec<BTreeSet<usize>>,
-    /// The replaced resources whose new objects cannot have the name of another deleted object.
-    pub independent: BTreeSet<String>,
+    /// Maps a resource to the other resources whose deleted objects may have the name of its new
+    /// object. Without an entry, any deleted object of the type may have that name.
+    pub name_holders: BTreeMap<String, Vec<String>>,
 }
 
 /// The planned action on a resource's object.

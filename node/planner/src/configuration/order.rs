@@ -10,9 +10,9 @@
 //!   dependencies, and after all actions on its former dependents.
 //! - Without `create_first`, an object is deleted before any other object of its type is created.
 //!   Providers do not say which arguments identify an object, so the two may share a name. The
-//!   create would then fail, or the deletion would remove the new object. A replacement is exempt
-//!   if its values rule this out. Its old object is already gone, so waiting for a deletion that
-//!   fails would leave the resource without an object.
+//!   create would then fail, or the deletion would remove the new object. If the values narrow
+//!   down which objects may have its name, a create waits only for those. Waiting for an unrelated
+//!   deletion that fails would leave a replaced resource without an object.
 //!
 //! If no rule applies to a deletion, the deletion gets no step and runs at the default time. A
 //! replaced object is then deleted once the dependencies of its replacement are ready, and a
@@ -25,6 +25,10 @@ use anneal_statemachine::{
     id::{InstanceId, Text},
 };
 
+/// The most dependencies between steps that giving single deletions their own steps may produce. The
+/// number grows quadratically if shifted blocks depend on each other, and the stack's row stores it.
+const MAX_SPLIT_DEPENDENCIES: usize = 50_000;
+
 /// The planned actions on all instances of a single block of a Terraform configuration.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Block {
@@ -32,11 +36,11 @@ pub(super) struct Block {
     pub(super) dependencies: BTreeSet<usize>,
     /// The type of the objects that the plan creates or deletes.
     pub(super) type_name: Text,
-    /// The resources that are created, updated or replaced, except for those in `independent`.
+    /// The resources that are created, updated or replaced, except for those in `recreated`.
     pub(super) applied: Vec<Text>,
-    /// The replaced resources whose new objects cannot have the name of another deleted object.
-    pub(super) independent: Vec<Text>,
-    /// The number of resources in `applied` and `independent` that get a new object.
+    /// The resources whose new objects can have the name of only the listed instances' objects.
+    pub(super) recreated: Vec<(Text, Vec<InstanceId>)>,
+    /// The number of resources in `applied` and `recreated` that get a new object.
     pub(super) creates: usize,
     /// The instances that are deleted before their replacements are created.
     pub(super) replaced: Vec<InstanceId>,
@@ -54,12 +58,16 @@ pub(super) struct Block {
 
 impl Block {
     pub(super) fn has_apply(&self) -> bool {
-        !self.applied.is_empty() || !self.independent.is_empty()
+        !self.applied.is_empty() || !self.recreated.is_empty()
     }
 
-    /// Returns whether a new object of the block may have the name of another deleted object.
+    /// Returns whether a new object of the block may have the name of any deleted object.
+    fn may_take_any_name(&self) -> bool {
+        self.creates > self.recreated.len()
+    }
+
     fn may_take_name(&self) -> bool {
-        self.creates > self.independent.len()
+        self.may_take_any_name() || self.recreated.iter().any(|(_, held)| !held.is_empty())
     }
 
     fn deletes_last(&self) -> bool {
@@ -75,13 +83,13 @@ impl Block {
     }
 }
 
-/// The kind of a step. A block has at most one step of each kind, and the plan lists steps in the
-/// order of these variants.
+/// The kind of a step. Until [`split`], a block has at most one step of each kind. The plan lists
+/// steps in the order of these variants.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
     DeleteFirst,
     Apply,
-    /// Like `Apply`, without waiting for the deletions of the same type.
+    /// Like `Apply`, but waits only for certain deletions of the same type.
     Recreate,
     Remove,
     DeleteLast,
@@ -90,6 +98,12 @@ enum Phase {
 /// Identifies a step by its phase and the index of its block. The blocks are sorted so that
 /// dependents come before their dependencies.
 type StepKey = (Phase, usize);
+
+/// Identifies one of the parts into which [`split`] divides a step.
+type PartKey = (StepKey, usize);
+
+/// Maps each step to its actions, and to the steps that must finish first.
+type Steps<Key> = BTreeMap<Key, (StepActions, BTreeSet<Key>)>;
 
 /// Summarizes the planned changes to everything that a block depends on, directly or indirectly.
 /// Those changes may have to wait until the block's old objects are deleted.
@@ -143,13 +157,15 @@ pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
     }
     let mut downstream = vec![Downstream::default(); blocks.len()];
     let mut steps = BTreeMap::new();
+    let recreated = blocks.iter().flat_map(|block| &block.recreated);
+    let holders: BTreeMap<_, _> = recreated.cloned().collect();
     for (rank, mut block) in blocks.into_iter().enumerate() {
         let dependencies = std::mem::take(&mut block.dependencies);
         let mut waits = std::mem::take(&mut downstream[rank]);
         waits.is_in_use |= block.is_in_use;
         let deletions = colliding
             .get(&block.type_name)
-            .filter(|_| block.may_take_name());
+            .filter(|_| block.may_take_any_name());
         for (phase, actions, mut after) in
             block_steps(block, collides[rank], &upstream[rank], &waits)
         {
@@ -173,7 +189,72 @@ pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
             }
         }
     }
-    number(steps)
+    let awaited = holders.values().flatten().copied().collect();
+    let mut parts = split(&steps, &holders, &awaited);
+    let waits = steps.iter().flat_map(|(key, (_, after))| {
+        let parts = &parts;
+        (after.iter()).map(move |earlier| parts[key].len() * parts[earlier].len())
+    });
+    let own_waits = parts.values().flatten().map(|(_, after)| after.len());
+    if waits.chain(own_waits).sum::<usize>() > MAX_SPLIT_DEPENDENCIES {
+        parts = split(&steps, &holders, &BTreeSet::new());
+    }
+    number(link(&steps, &parts))
+}
+
+/// The parts of each step, each with the deletions that free its names.
+type Parts = BTreeMap<StepKey, Vec<(StepActions, BTreeSet<PartKey>)>>;
+
+/// Gives each early deletion in `separate` its own part, and groups the resources of an `Apply` step
+/// by the parts that delete their `holders`.
+fn split(
+    steps: &Steps<StepKey>,
+    holders: &BTreeMap<Text, Vec<InstanceId>>,
+    separate: &BTreeSet<InstanceId>,
+) -> Parts {
+    let (mut all, mut deleted_by) = (Parts::new(), BTreeMap::new());
+    // The keys sort all `DeleteFirst` steps ahead of the steps that wait for them.
+    for (key, (actions, _)) in steps {
+        let parts = all.entry(*key).or_default();
+        match actions {
+            StepActions::DeleteFirst(ids) => {
+                let mut groups = BTreeMap::<_, Vec<_>>::new();
+                for id in ids {
+                    groups.entry(separate.get(id)).or_default().push(*id);
+                }
+                for ids in groups.into_values() {
+                    deleted_by.extend(ids.iter().map(|id| (*id, (*key, parts.len()))));
+                    parts.push((StepActions::DeleteFirst(ids), BTreeSet::new()));
+                }
+            }
+            StepActions::Apply(names) => {
+                let mut groups = BTreeMap::<BTreeSet<PartKey>, Vec<_>>::new();
+                for name in names {
+                    let ids = holders.get(name).into_iter().flatten();
+                    let after = ids.filter_map(|id| deleted_by.get(id).copied()).collect();
+                    groups.entry(after).or_default().push(name.clone());
+                }
+                for (after, names) in groups {
+                    parts.push((StepActions::Apply(names), after));
+                }
+            }
+            StepActions::DeleteLast(_) => parts.push((actions.clone(), BTreeSet::new())),
+        }
+    }
+    all
+}
+
+/// Makes each part of a step wait for all parts of that step's prerequisites.
+fn link(steps: &Steps<StepKey>, parts: &Parts) -> Steps<PartKey> {
+    let keys = |step: StepKey| (0..parts[&step].len()).map(move |at| (step, at));
+    let mut linked = Steps::new();
+    for (step, (_, after)) in steps {
+        let inherited: BTreeSet<PartKey> = after.iter().copied().flat_map(keys).collect();
+        for (key, (actions, own)) in keys(*step).zip(&parts[step]) {
+            linked.insert(key, (actions.clone(), &inherited | own));
+        }
+    }
+    linked
 }
 
 /// Splits a block's actions into steps. Returns `(phase, actions, prerequisites)` for each nonempty
@@ -210,8 +291,9 @@ fn block_steps(
         let actions = StepActions::Apply(block.applied);
         steps.push((Phase::Apply, actions, awaited.clone()));
     }
-    if !block.independent.is_empty() {
-        let actions = StepActions::Apply(block.independent);
+    if !block.recreated.is_empty() {
+        let names = block.recreated.into_iter().map(|(name, _)| name);
+        let actions = StepActions::Apply(names.collect());
         steps.push((Phase::Recreate, actions, awaited.clone()));
     }
     if !block.removed.is_empty() {
@@ -248,10 +330,10 @@ fn summarize_upstream(blocks: &[Block], collides: &[bool]) -> Vec<Upstream> {
                 own.applies.extend(&beyond.applies);
             } else if any_deletes_last {
                 let steps = [
-                    (Phase::Apply, &direct.applied),
-                    (Phase::Recreate, &direct.independent),
+                    (Phase::Apply, direct.applied.len()),
+                    (Phase::Recreate, direct.recreated.len()),
                 ];
-                let steps = steps.into_iter().filter(|(_, names)| !names.is_empty());
+                let steps = steps.into_iter().filter(|(_, count)| *count > 0);
                 (own.applies).extend(steps.map(|(phase, _)| (phase, *dependency)));
             }
         }
@@ -290,16 +372,16 @@ fn dependents_first(mut blocks: Vec<Block>) -> Vec<Block> {
 
 /// Converts the steps to a list in which they refer to each other by index. Drops any step that
 /// neither waits for another step nor is waited for.
-fn number(steps: BTreeMap<StepKey, (StepActions, BTreeSet<StepKey>)>) -> Vec<PlannedStep> {
+fn number(steps: Steps<PartKey>) -> Vec<PlannedStep> {
     let awaited = steps.values().flat_map(|(_, after)| after);
-    let awaited: BTreeSet<StepKey> = awaited.copied().collect();
+    let awaited: BTreeSet<PartKey> = awaited.copied().collect();
     let mut steps = Vec::from_iter(steps);
     steps.retain(|(key, (_, after))| !after.is_empty() || awaited.contains(key));
     // Sort by phase, then put dependents before their dependencies. `min` gives `DeleteLast` the
     // same sort key as `Remove`, because the state machine expects both kinds of steps in one
     // sequence.
-    steps.sort_by_key(|((phase, rank), _)| ((*phase).min(Phase::Remove), *rank));
-    let positions: BTreeMap<StepKey, u32> = steps.iter().map(|(key, _)| *key).zip(0..).collect();
+    steps.sort_by_key(|(((phase, rank), _), _)| ((*phase).min(Phase::Remove), *rank));
+    let positions: BTreeMap<PartKey, u32> = steps.iter().map(|(key, _)| *key).zip(0..).collect();
     let steps = steps.into_iter().map(|(_, (actions, after))| PlannedStep {
         actions,
         after: after.iter().map(|key| positions[key]).collect(),

@@ -106,12 +106,38 @@ fn count_shift_deletes_the_old_objects_before_it_creates_new_ones() {
     let project = applied(&[user, list.to_owned()]);
     project.edit("\"a\", ", "");
     project.apply();
-    let mut changes = project.cloud.take_changes();
-    changes[..3].sort();
-    changes[3..5].sort();
-    assert_eq!(changes[..3], ["delete a", "delete b", "delete c"]);
-    assert_eq!(changes[3..], ["create b", "create c", "update user"]);
+    let changes = project.cloud.take_changes();
+    let at = |change: &str| changes.iter().position(|made| made == change).unwrap();
+    assert!(at("delete b") < at("create b"), "{changes:?}");
+    assert!(at("delete c") < at("create c"), "{changes:?}");
+    assert_eq!(changes[5..], ["update user"]);
     project.assert_no_changes();
+}
+
+#[test]
+fn refused_deletion_in_a_count_shift_blocks_only_the_create_that_needs_its_name() {
+    let project = applied(&[]);
+    let stuck = fault(&project, "delete").replace(
+        "fault = ",
+        "fault = local.names[count.index] != \"d\" ? null : ",
+    );
+    let list = format!(
+        r#"
+        locals {{ names = ["a", "b", "c", "d"] }}
+        resource "rehearsal_thing" "item" {{
+          count = length(local.names)
+          name  = local.names[count.index]
+          place = local.names[count.index]
+          {stuck}
+        }}"#
+    );
+    apply_initial(&project, &[list]);
+    project.edit("\"a\", ", "");
+    project.fails(&["apply", "--yes"]);
+    let mut changes = project.cloud.take_changes();
+    changes.sort();
+    let expected = ["create b", "create c", "delete a", "delete b", "delete c"];
+    assert_eq!(changes, expected);
 }
 
 #[test]
@@ -142,6 +168,13 @@ fn refused_deletions_do_not_keep_unrelated_replacements_from_finishing() {
 fn create_before_destroy_keeps_an_object_that_its_create_has_overwritten() {
     let project = applied(&[thing("file-a", &format!("place = \"x\"\n{CREATE_FIRST}"))]);
     project.edit("\"x\"", "\"y\"");
+    assert_applies(&project, &[], &["create file-a"]);
+    // The leftover of a failed create is the old object too.
+    let failing = fault(&project, "create").replace("fail_before", "fail_after");
+    project.edit("\"y\"", &format!("\"z\"\n{failing}"));
+    project.fails(&["apply", "--yes"]);
+    assert_eq!(project.cloud.take_changes(), ["create file-a"]);
+    clear_fault(&project);
     assert_applies(&project, &[], &["create file-a"]);
     project.destroy();
     assert_eq!(project.cloud.take_changes(), ["delete file-a"]);
