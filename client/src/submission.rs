@@ -99,6 +99,8 @@ pub struct PlanOptions {
     /// The revision that a rollback restores. `None` selects the last settled revision, which is
     /// the last revision at which all resources matched the template.
     pub to_revision: Option<u64>,
+    /// Where the template is. `None` keeps the location that the stack has recorded.
+    pub template_link: Option<v1::TemplateLink>,
 }
 
 impl From<SubmitOptions> for PlanOptions {
@@ -215,6 +217,7 @@ impl Submission {
             to_revision: plan.to_revision,
             nested_update: None,
             restores: false,
+            template_link: plan.template_link.clone(),
         }
     }
 

@@ -6,16 +6,6 @@
 /// state must fit in a single log entry.
 pub const MAX_IMPORT_STATE_BYTES: usize = 36 << 20;
 
-/// The start of the reserved tag that links a stack to the template after which the stack is named.
-/// Only a listing whose `tags` filter is exactly this text returns the tag.
-pub const TEMPLATE_TAG: &str = "anneal:template=";
-
-/// Accompanies a [`TEMPLATE_TAG`] in a submission that replaces the stack's link. Never stored.
-pub const MOVE_TEMPLATE_TAG: &str = "anneal:move-template";
-
-/// The feature level at which every member understands [`TEMPLATE_TAG`].
-pub const TEMPLATE_TAG_LEVEL: u32 = 3;
-
 /// Maximum length of a name in characters, as in Heat.
 const NAME_LIMIT: usize = 255;
 

@@ -189,12 +189,12 @@ pub fn merge_tags(
     given: Option<&v1::Tags>,
     before: Box<[Text]>,
 ) -> Result<Box<[Text]>, SubmitError> {
-    let Some(given) = template_link::submitted_tags(given) else {
+    let Some(given) = given else {
         return Ok(before);
     };
     let mut tags: Vec<Text> = Vec::new();
     let mut invalid = Vec::new();
-    for tag in given.iter().map(|tag| tag.trim()) {
+    for tag in given.tags.iter().map(|tag| tag.trim()) {
         let fits = (1..=MAX_TAG_CHARS).contains(&tag.chars().count());
         if !fits
             || template_link::is_reserved(tag)

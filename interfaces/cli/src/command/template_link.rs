@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use anneal_client::{Client, StackName, v1};
-use anneal_request::{MOVE_TEMPLATE_TAG, TEMPLATE_TAG, TEMPLATE_TAG_LEVEL};
 use anneal_tfconfig::identity::{Choice, TemplateIdentity};
 
 use super::configuration::refused;
@@ -19,33 +18,28 @@ pub(super) async fn check(client: &Client, stack: &StackName, file: &Path) -> Ou
     }
 }
 
-/// Returns the tags with which a submission links `stack` to `file`. Unless `choice` names the
-/// stack, fails as [`check`] does.
-pub(super) async fn tags(
+/// Returns the link from `stack` to `file`, or `None` if the stack keeps its link. Unless `choice`
+/// names the stack, fails as [`check`] does.
+pub(super) async fn to_submit(
     session: &Session,
     stack: &StackName,
     file: &Path,
     choice: &Choice,
-) -> Outcome<Vec<String>> {
-    // The state in `./.anneal` is moved and copied together with its templates.
+) -> Outcome<Option<v1::TemplateLink>> {
+    let (mut identity, is_move) = (identify(file)?, matches!(choice, Choice::Move(_)));
     if session.belongs_to_directory() {
-        return Ok(Vec::new());
+        identity.make_relative();
     }
-    let (client, identity) = (&session.client, identify(file)?);
-    let mut tags = vec![format!("{TEMPLATE_TAG}{}", identity.location)];
-    if matches!(choice, Choice::Move(_)) {
-        tags.push(MOVE_TEMPLATE_TAG.into());
-    } else if let Some(linked) = linked(client, stack).await? {
-        return match identity.check(&stack.name, &linked) {
-            Err(refusal) if choice.name().is_none() => Err(refused(refusal)),
-            // A link to an absolute path follows its template.
-            Ok(()) if linked.starts_with('/') && linked != identity.location => Ok(tags),
-            _ => Ok(Vec::new()),
-        };
+    if !is_move && let Some(linked) = linked(&session.client, stack).await? {
+        match identity.check(&stack.name, &linked) {
+            Err(refusal) if choice.name().is_none() => return Err(refused(refusal)),
+            // A link to a path follows its template.
+            Ok(()) if !linked.starts_with("git:") && linked != identity.location => {}
+            _ => return Ok(None),
+        }
     }
-    let status = client.cluster_status(true).await.map_err(failure)?;
-    tags.retain(|_| status.feature_level >= TEMPLATE_TAG_LEVEL);
-    Ok(tags)
+    let location = identity.location;
+    Ok(Some(v1::TemplateLink { location, is_move }))
 }
 
 fn identify(file: &Path) -> Outcome<TemplateIdentity> {
@@ -57,10 +51,9 @@ async fn linked(client: &Client, stack: &StackName) -> Outcome<Option<String>> {
     let query = v1::ListStacksRequest {
         namespace: stack.namespace.clone(),
         names: vec![stack.name.clone()],
-        tags: vec![TEMPLATE_TAG.into()],
         ..Default::default()
     };
     let found = client.find_stacks(query).all().await.map_err(failure)?;
-    let mut tags = found.iter().flat_map(|stack| &stack.tags);
-    Ok(tags.find_map(|tag| tag.strip_prefix(TEMPLATE_TAG).map(str::to_owned)))
+    let mut locations = found.into_iter().map(|stack| stack.template_location);
+    Ok(locations.find(|location| !location.is_empty()))
 }

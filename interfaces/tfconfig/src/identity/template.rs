@@ -15,10 +15,11 @@ const SEPARATOR: &str = "//";
 /// Where a template file is.
 #[derive(Debug)]
 pub struct TemplateIdentity {
-    /// `git:ADDRESS//PATH` or an absolute path. Stacks store this text, which has no credentials.
+    /// `git:ADDRESS//PATH` or a path. Stacks store this text, which has no credentials.
     pub location: String,
     /// The canonical directory. The file itself may be a link that several environments share.
     directory: PathBuf,
+    file: PathBuf,
 }
 
 impl TemplateIdentity {
@@ -38,7 +39,17 @@ impl TemplateIdentity {
         Ok(Self {
             location: location.replace(char::is_control, "_"),
             directory,
+            file,
         })
+    }
+
+    /// Locates the template from the working directory, because the state in `./.anneal` is moved
+    /// and copied together with its templates.
+    pub fn make_relative(&mut self) {
+        let here = Path::new(".").canonicalize().unwrap_or_default();
+        let path = self.file.strip_prefix(here).unwrap_or(&self.file);
+        let location = Path::new(".").join(path).display().to_string();
+        self.location = location.replace(char::is_control, "_");
     }
 
     /// Checks that this template may select the stack `name`, whose template is at `linked`.
@@ -65,6 +76,9 @@ impl TemplateIdentity {
     }
 
     fn conflicts_with(&self, linked: &str) -> bool {
+        if linked.starts_with("./") {
+            return Path::new(linked).is_file() && self.is_in_other_directory(Path::new(linked));
+        }
         // Paths ignore the doubled slash, so the clone of a local repository equals its origin.
         let [ours, theirs] = [self.location.as_str(), linked]
             .map(|location| Path::new(location.trim_start_matches("git:")).parent());
@@ -87,7 +101,11 @@ impl TemplateIdentity {
             let mut files = self.directory.ancestors().map(|base| base.join(&end));
             files.find(|file| file.is_file())
         });
-        let directory = found.and_then(|file| file.parent()?.canonicalize().ok());
+        found.is_some_and(|file| self.is_in_other_directory(&file))
+    }
+
+    fn is_in_other_directory(&self, file: &Path) -> bool {
+        let directory = file.parent().and_then(|parent| parent.canonicalize().ok());
         directory.is_some_and(|directory| directory != self.directory)
     }
 }

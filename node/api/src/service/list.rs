@@ -3,7 +3,7 @@
 
 use anneal_proto::v1;
 use anneal_statemachine::{StateMachine, access::Role, id::StackId, view::StackView};
-use anneal_submission::{namespace, stored_head, template_link::TEMPLATE_TAG};
+use anneal_submission::{namespace, stored_head};
 use tonic::{Code, Status};
 
 use super::{
@@ -57,13 +57,8 @@ impl Api {
         // Lock the state separately for each stack, because computing a status reason may scan many
         // resources.
         let snapshot = ids.iter().filter_map(|id| {
-            self.replica.read(|state| {
-                let mut snapshot = snapshot_stack(state, *id, now_ms)?;
-                if message.tags == [TEMPLATE_TAG] {
-                    snapshot.stack.tags = state.tags(*id).iter().map(ToString::to_string).collect();
-                }
-                Some(snapshot)
-            })
+            self.replica
+                .read(|state| snapshot_stack(state, *id, now_ms))
         });
         Ok(v1::ListStacksReply {
             stacks: snapshot

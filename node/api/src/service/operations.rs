@@ -10,7 +10,6 @@ use anneal_statemachine::{
     level::Feature,
     view::Phase,
 };
-use anneal_submission::template_link::TEMPLATE_TAG;
 use anneal_submission::{
     Operation, StackReader as _, SubmitError, kept_snapshot_data, namespace, request_id,
     require_operation,
@@ -261,7 +260,7 @@ pub(super) fn matches_filters(message: &v1::ListStacksRequest, name: &str, tags:
 fn has_tags(message: &v1::ListStacksRequest, tags: &[Text]) -> bool {
     let has = |wanted: &String| tags.iter().any(|tag| **tag == **wanted);
     let any_or_none = |wanted: &[String]| wanted.is_empty() || wanted.iter().any(has);
-    (message.tags == [TEMPLATE_TAG] || message.tags.iter().all(has))
+    message.tags.iter().all(has)
         && any_or_none(&message.tags_any)
         && (message.not_tags.is_empty() || !message.not_tags.iter().all(has))
         && !message.not_tags_any.iter().any(has)

@@ -19,7 +19,8 @@ use anneal_statemachine::{
 };
 use anneal_store::replica::Replica;
 use anneal_submission::{
-    Language, StackReader as _, SubmitError, read_parameters, stored_head, template_link::user_tags,
+    Language, StackReader as _, SubmitError, read_parameters, stored_head,
+    template_link::{location, user_tags},
 };
 
 use self::reason::status_reason;
@@ -87,6 +88,9 @@ pub(crate) fn snapshot_stack(
         unreadable: view.row.verification.unreadable,
         publication: None,
         abandoned: false,
+        template_location: location(&view.row.options.tags)
+            .unwrap_or_default()
+            .to_owned(),
     };
     Some(StackSnapshot {
         stack,

@@ -271,8 +271,12 @@ impl Compiler {
         if header.adopt {
             adopt_leftovers(stored, base.as_ref(), &mut difference);
         }
-        let options = base.as_ref().map(|current| &current.options);
-        crate::template_link::record(header.tags.as_ref(), options, &mut difference)?;
+        crate::template_link::record(
+            header,
+            stored.feature_level(),
+            base.as_ref(),
+            &mut difference,
+        )?;
         Ok(PreparedChange {
             base,
             constraint_checks: self.constraint_checks(

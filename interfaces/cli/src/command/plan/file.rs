@@ -216,6 +216,7 @@ impl SavedPlan {
                 clear_parameters: options.submit.clear_parameters.clone(),
                 refresh: options.refresh,
                 replace: options.replace.clone(),
+                template_link: options.template_link.clone(),
                 ..Default::default()
             },
             adopted: if options.submit.adopt {
@@ -253,6 +254,7 @@ impl SavedPlan {
         });
         options.refresh = header.refresh;
         options.replace = header.replace;
+        options.template_link = header.template_link;
         Some(PlanRequest::new(submission, options))
     }
 

@@ -120,16 +120,17 @@ impl ProtectedResources {
         Ok(())
     }
 
-    /// Like [`Self::check`], for a command that shows no plan. If the cluster cannot plan the
-    /// deletion, the deletion itself reports the reason.
+    /// Like [`Self::check`], for a command that shows no plan.
     pub(crate) async fn check_unplanned(&self, client: &Client, stack: &StackName) -> Outcome {
-        let request = PlanRequest::new(Submission::delete(stack.clone()), SubmitOptions::default());
-        if !self.is_empty()
-            && let Ok(plan) = request.fetch(client).await
-        {
-            self.check(client, &plan).await?;
+        if self.is_empty() {
+            return Ok(());
         }
-        Ok(())
+        let request = PlanRequest::new(Submission::delete(stack.clone()), SubmitOptions::default());
+        match request.fetch(client).await {
+            Ok(plan) => self.check(client, &plan).await,
+            Err(Error::NotFound(_)) => Ok(()),
+            Err(error) => Err(failure(error)),
+        }
     }
 
     /// Fails if `plan` deletes a guarded resource. Protection also covers the nested resources.

@@ -129,25 +129,16 @@ impl PlanRequest {
             _ => ctx.open(purpose).await?,
         };
         self.check_local_state(ctx, &session).await?;
-        if let Err(failure) = self.add_link(&session).await {
-            session.close().await;
-            return Err(failure);
+        if let Some((file, choice)) = &self.link {
+            match template_link::to_submit(&session, self.stack(), file, choice).await {
+                Ok(link) => self.options.template_link = link,
+                Err(failure) => {
+                    session.close().await;
+                    return Err(failure);
+                }
+            }
         }
         Ok(session)
-    }
-
-    async fn add_link(&mut self, session: &Session) -> Outcome {
-        let Some((file, choice)) = &self.link else {
-            return Ok(());
-        };
-        let link = template_link::tags(session, self.stack(), file, choice).await?;
-        if !link.is_empty() {
-            let tags = &mut self.options.submit.tags;
-            // Beside a link, an empty tag stands for the empty list.
-            let empty = tags.as_ref().is_some_and(Vec::is_empty).then(String::new);
-            (tags.get_or_insert_default()).extend(link.into_iter().chain(empty));
-        }
-        Ok(())
     }
 
     pub(crate) fn stack(&self) -> &StackName {

@@ -113,3 +113,14 @@ fn template_does_not_select_the_stack_of_another_directory() {
     project.run("stack adopt shop -f export --wait", 0);
     assert_eq!(project.json("stack export shop")["drift"], "report");
 }
+
+#[test]
+fn local_state_tells_templates_apart_and_follows_a_moved_template() {
+    let project = Project::deployed(SHOP);
+    std::fs::create_dir(project.path("staging")).unwrap();
+    project.write_template("staging/shop.yaml", SHOP);
+    let result = project.run("destroy staging/shop.yaml --yes", 1);
+    assert_contains(&result.stderr, &["belongs to the template ./shop.yaml"]);
+    std::fs::remove_file(project.path("shop.yaml")).unwrap();
+    project.run("plan staging/shop.yaml", 0);
+}

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
 use anneal_submission::CurrentStack;
-use anneal_submission::template_link::submitted_tags;
 use anneal_template::ProblemCode;
 use prost::Message as _;
 use tonic::Status;
@@ -128,10 +127,7 @@ pub(super) fn settings(header: &v1::SubmitHeader) -> Vec<String> {
             "allow destructive repair",
             options.allow_destructive_repair.map(|it| it.to_string()),
         ),
-        (
-            "tags",
-            submitted_tags(header.tags.as_ref()).map(|tags| tags.join(", ")),
-        ),
+        ("tags", header.tags.as_ref().map(|it| it.tags.join(", "))),
         (
             "adopt leftover objects",
             header.adopt.then(|| true.to_string()),
