@@ -9,7 +9,8 @@ use anneal_statemachine::{
     StateMachine,
     command::{CommandKind, DeletionPolicy},
     id::{RequestId, StackId, Text},
-    view::InstanceView,
+    outcome::WaitReason,
+    view::{InstanceView, Work},
 };
 use anneal_submission::SubmitError;
 use tonic::{Response, Status};
@@ -46,7 +47,9 @@ impl Api {
             };
             let was_stopped = if restart == Restart::Unblocks {
                 // The time 0 leaves out scheduled work: retries, and the timeouts of signals.
-                stack.running > 0 || state.ready_in(stack.id, 0).next().is_some()
+                stack.running > 0
+                    || state.ready_in(stack.id, 0).next().is_some()
+                    || (restarts && is_backing_off(state, stack.id))
             } else {
                 !stack.row.deleting
             };
@@ -115,6 +118,18 @@ impl Api {
         self.open_gate(outcome.stack);
         Ok(change_reply(outcome))
     }
+}
+
+/// Returns whether an action waits for a retry within its attempt limit. A command waits for such
+/// retries, so that command must have been stopped.
+fn is_backing_off(state: &StateMachine, stack: StackId) -> bool {
+    state.ready_in(stack, u64::MAX).any(|work| {
+        let reason = match work {
+            Work::Apply(id) => state.explain(id),
+            Work::Probe(id) | Work::Delete(id) => state.explain_instance(id),
+        };
+        matches!(reason, Some(WaitReason::BackingOff { .. }))
+    })
 }
 
 /// Returns the first resource with a stateful object whose deletion needs no further approval.

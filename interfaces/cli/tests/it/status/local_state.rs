@@ -173,3 +173,27 @@ fn commands_name_the_unfinished_work_of_other_stacks() {
     ];
     assert_says(&project.run("down app", 0), &note, &[]);
 }
+
+#[test]
+fn retry_does_not_resume_a_deletion_that_was_stopped_between_attempts() {
+    let project = Project::local(
+        "  data: { type: Anneal::Directory, stateful: true, properties: { path: HOME/data } }
+  user:
+    type: Anneal::Command
+    depends_on: data
+    properties:
+      create: touch HOME/user
+      read: test -e HOME/user
+      delete: test -e HOME/ok && rm HOME/user
+",
+    );
+    project.run("up app.yaml", 0);
+    let mut destroy = project.spawn("destroy app.yaml --yes", "destroy.log");
+    wait_for_text("retrying", || destroy.log());
+    destroy.signal(Signal::INT);
+    exit_code(&mut destroy);
+    fs::write(project.path("ok"), "").expect("a file");
+    let refusal = project.run("resource retry app data --wait", 1);
+    assert_says(&refusal, &["would resume a stopped change"], &[]);
+    assert!(project.path("data").exists());
+}
