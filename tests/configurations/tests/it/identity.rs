@@ -248,3 +248,23 @@ fn failed_stack_lists_the_outputs_that_have_a_value() {
     let listing = project.ok(&["output", "-json"]).out;
     assert!(listing.contains("known") && !listing.contains("missing"));
 }
+
+#[test]
+fn failed_destroy_lists_the_outputs_that_have_a_value() {
+    let project = Project::new(
+        r#"
+        resource "rehearsal_thing" "a" {
+          name  = "a"
+          fault = "fail_before@delete"
+        }
+        resource "terraform_data" "b" { input = rehearsal_thing.a.id }
+        output "known" { value = rehearsal_thing.a.id }
+        output "missing" { value = terraform_data.b.id }
+        "#,
+    )
+    .with_provider();
+    project.apply();
+    project.anneal().run(&["destroy", "--yes"]);
+    let listing = project.ok(&["output", "-json"]).out;
+    assert!(listing.contains("known") && !listing.contains("missing"));
+}

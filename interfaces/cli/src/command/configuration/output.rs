@@ -119,8 +119,11 @@ pub(crate) async fn fetch_outputs(
     if name.is_none()
         && prints_secrets
         && found.iter().any(|output| !output.error.is_empty())
-        && (find_stack(&session.client, stack).await?)
-            .is_some_and(|stack| stack.status == "failed" && !stack.language.is_empty())
+        && (find_stack(&session.client, stack).await?).is_some_and(|stack| {
+            let has_failed = stack.status == "failed"
+                || (stack.status == "deleting" && stack.action_status == "failed");
+            has_failed && !stack.language.is_empty()
+        })
     {
         for v1::Output { name, error, .. } in
             found.extract_if(.., |output| !output.error.is_empty())
