@@ -1,6 +1,6 @@
 //! Keeps a template from selecting the stack of another template that has the same file name.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anneal_client::{Client, StackName, v1};
 use anneal_tfconfig::identity::{Choice, TemplateIdentity};
@@ -40,6 +40,20 @@ pub(super) async fn to_submit(
     }
     let location = identity.location;
     Ok(Some(v1::TemplateLink { location, is_move }))
+}
+
+/// Returns the file at the linked path, if it exists here. The file may be in another repository,
+/// so the caller must [`check`] it.
+pub(super) async fn find_file(client: &Client, stack: &StackName) -> Outcome<Option<PathBuf>> {
+    let Some(location) = linked(client, stack).await? else {
+        return Ok(None);
+    };
+    let Some((_, path)) = location.rsplit_once("//") else {
+        return Ok(Some(PathBuf::from(&location)).filter(|file| file.is_file()));
+    };
+    let here = Path::new(".").canonicalize().unwrap_or_default();
+    let mut files = here.ancestors().map(|base| base.join(path));
+    Ok(files.find(|file| file.is_file()))
 }
 
 fn identify(file: &Path) -> Outcome<TemplateIdentity> {

@@ -69,7 +69,8 @@ impl TemplateIdentity {
             ),
             hint: format!(
                 "to use a separate stack, pass --stack with another name to `anneal apply` or \
-                 `anneal destroy`\n  to use stack {name} anyway, pass --stack {name}\n  if the \
+                 `anneal destroy`\n  to use stack {name} anyway, pass --stack {name} to those \
+                 commands, or its name to others\n  if the \
                  template has moved here, run: anneal apply FILE --stack {name} --move-identity"
             ),
         })
@@ -77,7 +78,8 @@ impl TemplateIdentity {
 
     fn conflicts_with(&self, linked: &str) -> bool {
         if linked.starts_with("./") {
-            return Path::new(linked).is_file() && self.is_in_other_directory(Path::new(linked));
+            // A missing directory may exist on another branch.
+            return directory_of(Path::new(linked)).as_ref() != Some(&self.directory);
         }
         // Paths ignore the doubled slash, so the clone of a local repository equals its origin.
         let [ours, theirs] = [self.location.as_str(), linked]
@@ -101,11 +103,11 @@ impl TemplateIdentity {
             let mut files = self.directory.ancestors().map(|base| base.join(&end));
             files.find(|file| file.is_file())
         });
-        found.is_some_and(|file| self.is_in_other_directory(&file))
-    }
-
-    fn is_in_other_directory(&self, file: &Path) -> bool {
-        let directory = file.parent().and_then(|parent| parent.canonicalize().ok());
+        let directory = found.as_deref().and_then(directory_of);
         directory.is_some_and(|directory| directory != self.directory)
     }
+}
+
+fn directory_of(file: &Path) -> Option<PathBuf> {
+    file.parent()?.canonicalize().ok()
 }

@@ -14,6 +14,7 @@ use super::request::{ComputedPlan, PlanRequest};
 use crate::client_error::failure;
 use crate::command::configuration::{Variables, find_stack, invocation};
 use crate::command::target::{DEFAULT_TEMPLATE, TEMPLATE_EXTENSIONS, is_template, template_stack};
+use crate::command::template_link;
 use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
 use crate::output::text;
@@ -63,11 +64,13 @@ impl ProtectedResources {
             found.blocks = tokio::task::block_in_place(read).unwrap_or_default();
             return Ok(found);
         }
+        let linked = template_link::find_file(client, stack).await?;
         let named = TEMPLATE_EXTENSIONS.map(|end| PathBuf::from(format!("{}.{end}", stack.name)));
         for file in file
             .into_iter()
             .chain(named)
-            .chain([DEFAULT_TEMPLATE.into()])
+            .chain([PathBuf::from(DEFAULT_TEMPLATE)])
+            .chain(linked)
         {
             if file.is_file()
                 && (template_stack(ctx, client, &file).await).is_ok_and(|name| name == stack.name)

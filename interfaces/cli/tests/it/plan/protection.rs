@@ -115,12 +115,27 @@ fn template_does_not_select_the_stack_of_another_directory() {
 }
 
 #[test]
-fn local_state_tells_templates_apart_and_follows_a_moved_template() {
+fn local_state_tells_templates_apart_even_if_one_is_missing() {
     let project = Project::deployed(SHOP);
     std::fs::create_dir(project.path("staging")).unwrap();
     project.write_template("staging/shop.yaml", SHOP);
     let result = project.run("destroy staging/shop.yaml --yes", 1);
     assert_contains(&result.stderr, &["belongs to the template ./shop.yaml"]);
     std::fs::remove_file(project.path("shop.yaml")).unwrap();
-    project.run("plan staging/shop.yaml", 0);
+    project.run("plan staging/shop.yaml", 1);
+    project.run("plan staging/shop.yaml --stack shop --move-identity", 0);
+}
+
+#[test]
+fn deletion_by_name_honours_protection_in_the_linked_template() {
+    const PLAIN: &str = "\nresources: { a: { type: OS::Heat::None } }";
+    let project = Project::new(PLAIN);
+    std::fs::create_dir(project.path("prod")).unwrap();
+    project.write_template("prod/db.yaml", PLAIN);
+    project.run("up prod/db.yaml", 0);
+    let protected = PLAIN.replace("{ type", "{ protect: true, type");
+    project.write_template("prod/db.yaml", &protected);
+    for arguments in ["destroy db --yes", "down db"] {
+        assert_contains(&project.run(arguments, 1).stderr, &["has `protect: true`"]);
+    }
 }
