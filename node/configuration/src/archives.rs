@@ -43,11 +43,21 @@ pub(crate) fn check(
         let excludes = arguments.get("excludes");
         if !source.is_known() || !excludes.is_none_or(Value::is_wholly_known) {
             // Nearly every upload omits variable or state files, which are no reason to plan twice.
-            let mut names = upload.withheld().map(|(name, _)| name);
-            if names.any(|name| !is_downloaded(name) && !name.to_string_lossy().contains(".tf"))
-                && !may_generate_files(config, plan, &block)
-            {
+            let names = upload.withheld().map(|(name, _)| name);
+            let names = names
+                .filter(|name| !is_downloaded(name) && !name.to_string_lossy().contains(".tf"));
+            // An archive rarely packs the root module itself, and a saved plan cannot apply a
+            // deferred block.
+            let (nested, outer): (Vec<&Path>, Vec<&Path>) =
+                names.partition(|name| upload.is_nested(name));
+            if !nested.is_empty() && !may_generate_files(config, plan, &block) {
                 deferred.insert(block);
+            } else if let Some(name) = nested.iter().chain(&outer).next() {
+                let summary = format!(
+                    "{address} cannot pack {}, which was not uploaded",
+                    name.display()
+                );
+                warnings.push(Diagnostic::warning(summary).with_detail(ADVICE));
             }
             continue;
         }

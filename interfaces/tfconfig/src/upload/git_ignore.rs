@@ -23,6 +23,9 @@ const MAX_SCRIPT_BYTES: u64 = 256 << 10;
 /// The parts of a file name that suggest credentials, as in `prod.env` or `id_rsa`.
 const CREDENTIAL_WORDS: &str = "credential creds ecdsa ed25519 env jks key kubeconfig openrc p12 \
     password pem pfx private rsa secret token";
+/// Hidden paths that hold no credentials, and that a packed directory may contain.
+const HIDDEN_PRODUCTS: &str = ".aws-sam .build .dist .ds_store .next .nuxt .open-next .output \
+    .python_packages .svelte-kit .webpack .well-known";
 
 /// The `.gitignore` files of a repository, each read once.
 #[derive(Default)]
@@ -107,7 +110,9 @@ fn is_personal(name: &Path) -> bool {
         words.any(|word| matches!(part.strip_prefix(word), Some("" | "s")))
     };
     let is_package = matches!(name.rsplit('.').next(), Some("gz" | "jar" | "tgz" | "zip"));
-    name.starts_with('.') || (!is_package && name.split(['.', '-', '_']).any(is_credential))
+    let is_product = HIDDEN_PRODUCTS.split(' ').any(|product| product == name);
+    (name.starts_with('.') && !is_product)
+        || (!is_package && name.split(['.', '-', '_']).any(is_credential))
 }
 
 /// Splits a script or a path into possible file names, without the comment lines.
@@ -178,4 +183,14 @@ fn warning(verb: &str, names: &[PathBuf]) -> Option<Diagnostic> {
         need these paths. List each in .terraformignore: `PATH` omits the path, and `!PATH` sends \
         the path to the cluster and to every saved plan.";
     (!names.is_empty()).then(|| Diagnostic::warning(summary).with_detail(detail))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn hidden_build_directory_is_not_personal() {
+        let names = ["web/.next", ".DS_Store", "dist", ".aws", "web/.env"];
+        let personal = names.map(|name| super::is_personal(name.as_ref()));
+        assert_eq!(personal, [false, false, false, true, true]);
+    }
 }

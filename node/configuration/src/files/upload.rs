@@ -169,6 +169,12 @@ impl UploadView {
             })
     }
 
+    /// Returns whether `name` is in another directory than the root module and its ancestors.
+    pub(crate) fn is_nested(&self, name: &Path) -> bool {
+        name.parent()
+            .is_some_and(|parent| !self.root.starts_with(parent))
+    }
+
     /// Returns the name of `path` in the inventory, and its path from the copy's root module.
     pub(crate) fn names(&self, path: &str) -> Option<(PathBuf, String)> {
         match self.locate(path).ok()? {
