@@ -82,6 +82,8 @@ pub struct Plan {
     pub interiors: BTreeMap<ModulePath, Interior>,
     /// The interiors that the plan skipped. No other field lists their instances.
     pub omitted: Arc<Omitted>,
+    /// The unmarked copies of secrets in the skipped objects that expressions have read.
+    pub omitted_copies: Vec<String>,
 }
 
 /// An object that an earlier apply has replaced, but not yet deleted.

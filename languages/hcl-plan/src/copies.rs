@@ -28,7 +28,7 @@ impl SecretCopies {
         let stored = plan.prior_state.resources.iter();
         let stored =
             stored.map(|(address, object)| (address, &object.provider, [&object.value; 2]));
-        let mut copies = Self::default();
+        let mut copies = Self(plan.omitted_copies.iter().map(String::as_str).collect());
         for (address, provider, versions) in changes.chain(stored) {
             if !versions.into_iter().any(Value::contains_marks) {
                 continue;
