@@ -66,7 +66,8 @@ pub(crate) fn check(
         };
         let planned = (plan.resources).binary_search_by(|other| other.address.cmp(address));
         let is_recreated = planned.is_ok_and(|at| !plan.resources[at].after.is_null());
-        let reason = if plan.prevent_destroy.get(&address.abs_resource()) == Some(&Some(true)) {
+        let is_protected = plan.prevent_destroy.get(&address.abs_resource()) == Some(&Some(true));
+        let reason = if is_protected {
             "has `prevent_destroy`"
         } else if is_recreated && (is_edited || has_new_environment) {
             "would be created again"
@@ -77,10 +78,14 @@ pub(crate) fn check(
             "cannot be destroyed"
         };
         let summary = format!("{address} {reason}, and is not found since {cause}");
+        let advice = if is_protected {
+            ""
+        } else {
+            " To forget all missing objects, run `anneal apply -refresh-only`."
+        };
         return Err(Diagnostic::error(summary).with_detail(format!(
             "The object may still exist in its earlier location. Restore the provider's settings \
-             and credentials, or stop managing the object with `anneal tofu state rm '{}'`. To \
-             forget all missing objects, run `anneal apply -refresh-only`.",
+             and credentials, or stop managing the object with `anneal tofu state rm '{}'`.{advice}",
             plan.stored_address(change)
         )));
     }
@@ -98,17 +103,21 @@ pub(crate) fn check(
     Ok(warnings.collect())
 }
 
-/// Returns the providers whose objects are all missing. An object that was not read counts as found.
+/// Returns the providers whose objects are all missing, ignoring untargeted and skipped objects.
+/// If an incremental plan fails for that reason, the full plan that follows sees every object.
 fn providers_without_objects(plan: &Plan) -> BTreeSet<&ProviderInstance> {
     let missing = plan
         .drift
         .iter()
         .filter(|change| change.action == Action::Delete);
     let mut providers = BTreeSet::from_iter(missing.map(|change| &*change.provider));
-    if providers.is_empty() || plan.omitted.instances > 0 {
+    if providers.is_empty() {
         return BTreeSet::new();
     }
     for (address, object) in &plan.prior_state.resources {
+        if plan.coverage.is_limited() && !plan.covers_instance(address) {
+            continue;
+        }
         if address.resource.mode == ResourceMode::Managed && !object.value.is_null() {
             providers.remove(&*object.provider);
         }

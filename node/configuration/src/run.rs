@@ -137,6 +137,12 @@ impl Run<'_> {
             self.start(&loaded.config, &host, (stored, &skipped), &record)?;
         diagnostics.extend_from_slice(plugins.warnings());
         diagnostics.extend(stored.unknown_deletions().chain(stored.resolved_objects()));
+        let environments =
+            relocation::Environments::of(programs.keys(), self.request.sandbox, &plugins);
+        // The last drift check may have read another account.
+        if earlier.is_none() && environments.has_any_changed(stored) {
+            record.run.trusts_observations = false;
+        }
         let no_results = Results::new();
         let progress = self.progress().map_or(&no_results, |it| &it.data_sources);
         let apply_root = &self.directory.apply_root;
@@ -192,7 +198,6 @@ impl Run<'_> {
             record.run.overwritten = publishing.check_backend(self.request, &plan)?;
         }
         diagnostics.extend(unfinished_imports::check_continued(&plan, stored)?);
-        let environments = relocation::Environments::of(&plan, self.request.sandbox, &plugins);
         let abandoned = relocation::check(&plan, stored, &environments)?;
         diagnostics.extend(abandoned.iter().cloned().map(Diagnostic::warning));
         diagnostics.extend(shared_objects::spare(&mut plan, self.configuration.destroy));

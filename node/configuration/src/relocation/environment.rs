@@ -19,16 +19,16 @@ const PARAMETER: &str = "$environment_digests";
 pub(crate) struct Environments(Map<String, Json>);
 
 impl Environments {
-    pub(crate) fn of(plan: &Plan, sandbox: &Sandbox, providers: &dyn Providers) -> Self {
+    pub(crate) fn of<'a>(
+        addresses: impl Iterator<Item = &'a ProviderAddress>,
+        sandbox: &Sandbox,
+        providers: &dyn Providers,
+    ) -> Self {
         let inherited = std::env::vars_os().filter(|_| sandbox.inherits_environment());
         let mut variables = BTreeMap::from_iter(inherited.filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         }));
         variables.extend(sandbox.secrets().clone());
-        let addresses = plan
-            .provider_configs
-            .keys()
-            .map(|instance| &instance.config.provider);
         let remote = addresses.filter(|address| !address.is_builtin() && !uses_disk(address));
         let digests = remote.filter_map(|address| {
             let schema = providers.provider_schema(address).ok()?;
@@ -49,6 +49,11 @@ impl Environments {
         let (key, applied) = (provider.to_string(), applied(stored));
         let both = applied.get(&key).zip(self.0.get(&key));
         both.is_some_and(|(old, new)| old != new)
+    }
+
+    pub(crate) fn has_any_changed(&self, stored: &Stored<'_>) -> bool {
+        let mut applied = applied(stored).into_iter();
+        applied.any(|(provider, old)| self.0.get(&provider).is_some_and(|new| *new != old))
     }
 
     /// Adds the digests to the new revision's parameters. Only a plan that has read all objects

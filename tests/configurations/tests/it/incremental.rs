@@ -589,3 +589,25 @@ fn plan_that_omits_every_instance_is_not_reported_as_empty() {
     project.assert_no_changes();
     assert_eq!(last_omitted(&project), 1);
 }
+
+#[test]
+fn skipped_module_does_not_hide_a_change_of_region() {
+    let main = r#"
+provider "rehearsal" {
+  alias    = "moved"
+  endpoint = "@ENDPOINT@"
+  region   = "west"
+}
+resource "rehearsal_thing" "a" {
+  provider = rehearsal.moved
+  name     = "a"
+}
+module "only" { source = "./part" }"#;
+    let project = verified_with(main, r#"resource "terraform_data" "item" { count = 4 }"#);
+    project.cloud.remove("a");
+    project.ok(&["stack", "check", ROOT]);
+    project.write("main.tf", &main.replace("west", "east"));
+    let error = project.fails(&["plan"]);
+    assert!(error.contains("would be created again"), "{error}");
+    assert!(!error.contains("this is a bug"), "{error}");
+}

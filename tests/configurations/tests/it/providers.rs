@@ -4,7 +4,7 @@
 use std::process::Stdio;
 
 use anneal_test_configurations::Project;
-use anneal_test_support::{TEST_TIMEOUT, eventually, wait_for_path};
+use anneal_test_support::{Launch, MemberProcess, TEST_TIMEOUT, eventually, wait_for_path};
 use serde_json::json;
 
 use crate::lifecycle::thing;
@@ -440,4 +440,33 @@ fn destroy_needs_only_the_data_sources_of_providers() {
     project.edit(new, old);
     project.destroy();
     assert_eq!(project.cloud.names(), [""; 0]);
+}
+
+#[test]
+fn untargeted_object_does_not_identify_the_account() {
+    let project = Project::new(&(thing("a", "") + &thing("b", ""))).with_provider();
+    project.apply();
+    project.cloud.remove("a");
+    project.cloud.remove("b");
+    let mut variables = project.variables();
+    variables.push(("REHEARSAL_PROFILE".into(), "other".into()));
+    let anneal = project.anneal().with_variables(variables);
+    let error = anneal.run(&["plan", "-target=rehearsal_thing.a"]).err;
+    assert!(error.contains("the environment variables of"), "{error}");
+}
+
+#[test]
+fn plan_does_not_trust_the_drift_check_of_another_account() {
+    let mut project = Project::new(&thing("a", "")).with_provider().served();
+    project.apply();
+    project.ok(&["stack", "check", anneal_test_configurations::ROOT]);
+    let mut first = project.member.take().unwrap();
+    first.kill();
+    project.cloud.remove("a");
+    let mut launch = Launch::new(first.data_dir().to_owned());
+    launch.variables = project.variables();
+    (launch.variables).push(("REHEARSAL_PROFILE".into(), "other".into()));
+    (project.member.insert(MemberProcess::start(launch))).wait_until_serving();
+    let error = project.fails(&["plan"]);
+    assert!(error.contains("the environment variables of"), "{error}");
 }
