@@ -228,6 +228,18 @@ impl HttpProvider {
             self.after_delete_not_found(ctx, (&spec, action), &id, &response)
                 .await
         } else if action.expects(response.status) {
+            // A service may confirm a deletion in plain text, but does not answer a read of a JSON
+            // object with the same text.
+            if let Some(read) = spec.read.as_ref().filter(|_| spec.desired().is_some())
+                && !response.text.trim().is_empty()
+                && response.parsed("delete").is_err()
+                && let Ok(second) = self.send(ctx, &spec, read, prior.physical_id).await
+                && (second.status, &second.text) == (response.status, &response.text)
+            {
+                let message =
+                    "delete and read requests returned the same text, such as a maintenance page";
+                return Err(Failure::unknown_outcome(FailureClass::Transient, message));
+            }
             Ok(Applied::Deleted)
         } else {
             Err(response.failure("delete"))

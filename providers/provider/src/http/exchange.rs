@@ -164,8 +164,8 @@ async fn execute_request(
         }
     }
     let text = String::from_utf8_lossy(&bytes).into_owned();
-    // A proxy's page has status 200, whereas a server that says 201 has seen the request.
-    if expects_json && status == 200 && is_html(response.headers(), &text) {
+    // A proxy's page has status 200 or 202, whereas a server that says 201 has seen the request.
+    if expects_json && matches!(status, 200 | 202) && is_html(response.headers(), &text) {
         let message = format!(
             "{operation} returned an HTML page instead of JSON, such as a maintenance or login \
              page; if the service itself answers in HTML, add the header `Accept: text/html`"

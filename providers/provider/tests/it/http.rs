@@ -645,6 +645,29 @@ async fn maintenance_page_is_not_a_success() {
 }
 
 #[tokio::test]
+async fn plain_text_confirms_a_deletion_unless_every_request_gets_it() {
+    let (host, provider) = (Host::new(), HttpProvider::default());
+    for (read, is_deleted) in [("Back soon", false), ("{}", true)] {
+        let answer = move |method: Method| async move {
+            match method {
+                Method::POST => r#"{"id": "1"}"#,
+                Method::GET => read,
+                _ => "Back soon",
+            }
+        };
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let router = Router::new().fallback(any(answer));
+        tokio::spawn(async { axum::serve(listener, router).await });
+        let (call, item) = (host.call("1", 1), json!({"path": "/{id}"}));
+        let spec = json!({"url": url, "body": {}, "create": {}, "read": item, "delete": item});
+        let created = expect_done(create(&provider, &call, HTTP, &values(spec)).await);
+        let result = delete(&provider, &call, HTTP, &created).await;
+        assert_eq!(result.is_ok(), is_deleted, "{read}");
+    }
+}
+
+#[tokio::test]
 async fn html_response_is_not_drift() {
     let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
     let call = host.call("1", 1);
