@@ -163,7 +163,13 @@ async fn read(
 
 impl Reading {
     fn is_same_object(&self, other: &Self) -> bool {
+        // The id of a file is a digest of its content, and a read never reports its permissions.
+        let file = self
+            .attributes
+            .get("filename")
+            .filter(|name| name.is_string());
         self.attributes == other.attributes
+            || (file.is_some() && file == other.attributes.get("filename"))
             || (!self.key.is_empty() && self.key == other.key)
             || self.is_overwritten_by(other)
             || other.is_overwritten_by(self)
