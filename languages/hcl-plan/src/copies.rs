@@ -7,7 +7,9 @@
 use anneal_hcl_value::{Marks, Value};
 use anneal_mask::SecretSet;
 
-use crate::{Plan, Providers, resource_schema};
+use crate::builtin::WithBuiltin;
+use crate::changes::Plan;
+use crate::providers::Providers;
 
 /// Shortest string inside a sensitive collection that counts as a secret, in bytes. A shorter part,
 /// such as a user name, would mask unrelated arguments.
@@ -34,7 +36,11 @@ impl SecretCopies {
                 continue;
             }
             let (provider, resource) = (&provider.config.provider, &address.resource);
-            let schema = resource_schema(providers, provider, resource.mode, &resource.type_name);
+            let schema = WithBuiltin(providers).resource_schema(
+                provider,
+                resource.mode,
+                &resource.type_name,
+            );
             let (schema, config) = (schema.ok().flatten(), plan.configs.get(address));
             copies.add(&versions, |name| {
                 let attribute =
