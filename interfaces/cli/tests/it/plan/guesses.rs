@@ -105,7 +105,10 @@ fn ordinary_changes_ask_nothing() {
 
 #[test]
 fn plan_and_apply_warn_about_a_template_of_another_project() {
-    let project = Project::deployed(SHOP);
+    // A stack that is not named after its template has no link, which would refuse the plan.
+    let project = Project::new(SHOP);
+    project.write_template("first.yaml", SHOP);
+    project.run("up shop -f first.yaml", 0);
     std::fs::create_dir(project.path("other")).unwrap();
     project.write_template("other/shop.yaml", BLOG);
     for (arguments, code) in [("plan other/shop.yaml", 0), ("apply other/shop.yaml", 1)] {

@@ -39,7 +39,10 @@ impl From<Output> for CliOutput {
 
 /// Returns an isolated `Command` for the `anneal` binary, or for the client in `make client-test`.
 pub(crate) fn command() -> Command {
-    client().map_or_else(server_command, isolated_command)
+    let mut command = client().map_or_else(server_command, isolated_command);
+    // An apply leaves a record in its working directory, which must not be the checkout.
+    command.current_dir(env!("CARGO_TARGET_TMPDIR"));
+    command
 }
 
 /// Like [`command`], but never selects the client.

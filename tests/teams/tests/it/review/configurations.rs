@@ -69,8 +69,8 @@ fn configuration_is_replaced_and_destroyed_only_through_a_review() {
 const SECRET: &str = r#"
 variable "password" { sensitive = true }
 resource "terraform_data" "database" {
-  input = var.password
-  lifecycle { ignore_changes = [input] }
+  triggers_replace = var.password
+  lifecycle { ignore_changes = [triggers_replace] }
 }
 "#;
 
@@ -87,8 +87,7 @@ async fn planner_needs_an_isolated_namespace_and_receives_no_stored_secret() {
     team.ci
         .fails(&format!("{plan} -o terraform-json"), "operator role");
 
-    let output =
-        "output \"copy\" { value = nonsensitive(sensitive(terraform_data.database.output)) }";
+    let output = "output \"copy\" { value = nonsensitive(sensitive(terraform_data.database.triggers_replace)) }";
     team.write("app/copy.tf", output);
     assert!(team.ann.ok(plan).contains("PLANTED-password"));
     for flag in ["--out app.plan", "--request-review"] {
