@@ -4,7 +4,7 @@
 #
 # Usage: demo.sh DIRECTORY-OF-BINARIES
 set -euo pipefail
-bin=$1
+bin=$(realpath "$1")
 examples=$(cd "$(dirname "$0")/../examples" && pwd)
 work=$(mktemp -d -t anneal-demo-XXXXXX)
 member=
@@ -31,6 +31,7 @@ finish() {
   exit $status
 }
 trap finish EXIT INT TERM
+cd "$work"
 
 address=127.0.0.1:$(free_port)
 port=$(free_port)
