@@ -26,8 +26,10 @@ pub mod review;
 mod running;
 pub mod schema;
 pub mod stream;
+pub mod summary;
 pub mod table;
 pub mod text;
+pub mod tracker;
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 

@@ -19,10 +19,11 @@ use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::follow::{
-    ChangeSummary, CommittedChange, Headline, RefreshResult, finish_with_goal, is_untouched_since,
+    CommittedChange, Headline, RefreshResult, finish_with_goal, is_untouched_since,
     note_other_stacks, refresh_stack, report_interrupted, report_reached,
 };
 use crate::interrupt::Interrupts;
+use crate::output::summary::ChangeSummary;
 
 /// Arguments of `anneal up`.
 #[derive(Debug, Args)]

@@ -10,8 +10,6 @@ mod provisioners;
 mod publication;
 mod refresh;
 mod report;
-mod summary;
-mod tracker;
 
 use std::pin::pin;
 use std::time::Duration;
@@ -30,6 +28,8 @@ use crate::exit::Outcome;
 use crate::interrupt::Interrupts;
 use crate::output::events::EventColumns;
 use crate::output::progress::Progress;
+use crate::output::summary;
+use crate::output::tracker::{ChangeTracker, RevisionEffect};
 
 pub(crate) use notes::{inspect_stack, note_held_actions};
 pub(crate) use other_stacks::{note_other_stacks, note_unfinished_stacks, resume_hint};
@@ -37,8 +37,6 @@ use provisioners::ProvisionerOutput;
 use refresh::refresh_and_fetch;
 pub(crate) use refresh::{RefreshResult, refresh_stack};
 pub(crate) use report::{Headline, note_unfinished_work, report_reached};
-pub(crate) use summary::ChangeSummary;
-use tracker::{ChangeTracker, RevisionEffect};
 
 /// Interval at which the running actions are polled for the progress display.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

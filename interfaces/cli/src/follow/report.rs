@@ -5,13 +5,13 @@ use anneal_client::{Error, Goal, Read, StackName, v1};
 use anneal_tfconfig::outputs;
 
 use super::failures::FailureReport;
-use super::summary::ChangeSummary;
 use super::{ChangeTracker, CommittedChange, WaitResult};
 use crate::address::with_addresses;
 use crate::cli::OutputFormat;
 use crate::client_error::failure;
 use crate::context::{CliContext, Session};
 use crate::exit::{Failure, Outcome};
+use crate::output::summary::ChangeSummary;
 use crate::output::{self, Out, table, text};
 
 /// Reports a committed change and returns without waiting for convergence.

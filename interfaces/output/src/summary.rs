@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anneal_client::{Goal, v1};
 
 use crate::address::with_addresses;
-use crate::output::classify;
+use crate::classify;
 
 /// Maximum number of resources tracked by name. Further resources are summarized as "and more".
 const MAX_TRACKED_RESOURCES: usize = 10_000;
@@ -77,13 +77,13 @@ impl ResourceEffect {
 
 /// Returns `true` if `event` reports a change to a resource, such as a create, an update or a
 /// delete.
-pub(super) fn changes_resource(event: &v1::Event) -> bool {
+pub fn changes_resource(event: &v1::Event) -> bool {
     ResourceEffect::from_event(event).is_some()
 }
 
 /// Accumulates the net effect of a change on each resource.
 #[derive(Debug, Default)]
-pub(crate) struct ChangeSummary {
+pub struct ChangeSummary {
     resources: BTreeMap<String, ResourceEffect>,
     /// Whether the whole stack is being deleted. A create and a delete of the same resource are
     /// normally summarized as "replaced", but not in this case.
@@ -93,12 +93,12 @@ pub(crate) struct ChangeSummary {
     truncated: bool,
     /// Whether any event reported the lookup of an external object, which is an object that the
     /// stack reads but does not manage.
-    pub(super) found_external: bool,
+    pub found_external: bool,
 }
 
 impl ChangeSummary {
     /// Creates an empty summary. `goal` tells the summary whether the whole stack is being deleted.
-    pub(super) fn for_goal(goal: Goal) -> Self {
+    pub fn for_goal(goal: Goal) -> Self {
         Self {
             is_stack_deletion: goal == Goal::Deleted,
             ..Self::default()
@@ -106,7 +106,7 @@ impl ChangeSummary {
     }
 
     /// Updates the summary with an event.
-    pub(super) fn record(&mut self, event: &v1::Event) {
+    pub fn record(&mut self, event: &v1::Event) {
         self.found_external |= event.kind == "found";
         let Some(effect) = ResourceEffect::from_event(event) else {
             return;
@@ -124,7 +124,7 @@ impl ChangeSummary {
     }
 
     /// Formats the summary as a single line, which is empty if no resource changed.
-    pub(super) fn line(&self) -> String {
+    pub fn line(&self) -> String {
         let mut parts = Vec::new();
         for effect in ResourceEffect::ALL {
             let matching = self.resources.iter().filter(|(_, it)| **it == effect);

@@ -5,7 +5,7 @@
 
 use anneal_client::{Cursor, Goal, v1};
 
-use super::summary::ChangeSummary;
+use crate::summary::ChangeSummary;
 
 /// Maximum number of failure events to keep for a change. Later failures are dropped, because the
 /// first failures show the root cause.
@@ -16,7 +16,7 @@ const ROLLED_BACK_CODE: &str = "rolled_back";
 
 /// Tracks the progress of a submitted change by processing the stack's events.
 #[derive(Debug, Default)]
-pub(super) struct ChangeTracker {
+pub struct ChangeTracker {
     cursor: Cursor,
     /// Index of the Raft log entry that committed the change. Events are tracked from this index
     /// inclusive, because a change can complete within that same entry.
@@ -35,14 +35,14 @@ pub(super) struct ChangeTracker {
     ///
     /// Some changes are applied in several steps, each with its own revision. These revisions must
     /// not be mistaken for a newer change from a user.
-    pub(super) continued_revision: u64,
-    pub(super) summary: ChangeSummary,
+    pub continued_revision: u64,
+    pub summary: ChangeSummary,
 }
 
 /// The outcome of the command's revision, if the stack moved to a newer revision while the command
 /// was waiting.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum RevisionEffect {
+pub enum RevisionEffect {
     /// The awaited revision failed and the stack rolled back automatically.
     RolledBack,
     /// The command's revision converged before the newer revision was submitted.
@@ -55,7 +55,7 @@ pub(super) enum RevisionEffect {
 impl ChangeTracker {
     /// Creates a tracker for the change that was committed at log index `index` and created
     /// `revision`. Pass 0 as `revision` to wait for whichever revision is current.
-    pub(super) fn after(index: u64, revision: u64, goal: Goal) -> Self {
+    pub fn after(index: u64, revision: u64, goal: Goal) -> Self {
         Self {
             cursor: Cursor::through(index.saturating_sub(1)),
             change_index: index,
@@ -67,12 +67,12 @@ impl ChangeTracker {
     }
 
     /// Returns the position of the last processed event.
-    pub(super) fn cursor(&self) -> Cursor {
+    pub fn cursor(&self) -> Cursor {
         self.cursor
     }
 
     /// Processes an event. Returns `false` if the event was already processed.
-    pub(super) fn record(&mut self, event: &v1::Event) -> bool {
+    pub fn record(&mut self, event: &v1::Event) -> bool {
         let position = Cursor {
             index: event.index,
             sequence: event.sequence,
@@ -118,18 +118,18 @@ impl ChangeTracker {
 
     /// Returns how the stack's next revision affected the tracked change, or `None` if no such
     /// revision was seen. Ignores revisions that continue the change or can satisfy the wait.
-    pub(super) fn newer_revision(&self) -> Option<&RevisionEffect> {
+    pub fn newer_revision(&self) -> Option<&RevisionEffect> {
         self.newer_revision.as_ref()
     }
 
     /// Returns the message of the `halted` event, which explains why the change was stopped and
     /// rolled back. Empty if no such event occurred.
-    pub(super) fn halt_reason(&self) -> &str {
+    pub fn halt_reason(&self) -> &str {
         self.halted.as_deref().unwrap_or_default()
     }
 
     /// Returns the failed resources with their provider messages.
-    pub(super) fn failures(&self) -> &[(String, String)] {
+    pub fn failures(&self) -> &[(String, String)] {
         &self.failures
     }
 }
