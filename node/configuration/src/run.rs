@@ -241,6 +241,10 @@ impl Run<'_> {
             record.set_changes(&plan, &changes.instances, stored, reviewed);
         }
 
+        let only_reads = plan.is_refresh_only
+            && self.request.stack.is_some()
+            && late.is_none()
+            && publishing.after == Destination::load(&stored.stack.parameters);
         let (mut document, mut resources) = (Vec::new(), Vec::new());
         let (mut extra_documents, mut reusable) = (Vec::new(), None);
         if let Some(reviewed) = reviewed {
@@ -301,6 +305,10 @@ impl Run<'_> {
         budget::spend(0).map_err(|exhausted| Diagnostic::error(exhausted.to_string()))?;
         let mut finished = self.finish(&plan, changes, &record, document);
         finished.summary.has_changes |= sources_note.is_some() || publishing.note().is_some();
+        if only_reads && !finished.summary.has_changes {
+            // A new declaration would create a revision, which makes saved plans stale.
+            finished.compiled = None;
+        }
         finished.modules = modules;
         finished.resources = resources;
         finished.reusable = reusable;

@@ -55,7 +55,7 @@ pub(super) fn removals(
     let removed = stack.declared.difference(&plan.retained);
     Ok(Difference {
         remove: removed.map(|name| name.as_str().into()).collect(),
-        head: head.filter(|head| current.head != Some(head.digest)),
+        head: head.filter(|head| plan.summary.has_changes && current.head != Some(head.digest)),
         options: Some(options).filter(|options| current.options != *options),
         ..Difference::default()
     })

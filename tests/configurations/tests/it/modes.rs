@@ -83,6 +83,10 @@ fn refresh_only_records_drift_and_changes_no_object() {
     ]);
     let plan = ["plan", "-refresh-only", "-detailed-exitcode"];
     assert!(project.ok(&plan).out.contains("still matches"));
+    // Without drift, the apply leaves saved plans valid.
+    project.ok(&["plan", "-out=../saved"]);
+    apply(&project, &["-refresh-only"]);
+    project.ok(&["apply", "--yes", "../saved"]);
     project.cloud.set_value("changed", 9);
     project.cloud.remove("gone");
     project.write(
