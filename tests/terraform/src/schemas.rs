@@ -12,6 +12,8 @@ use anneal_terraform::wire::{IdentityAttribute, IdentitySchema, IdentitySchemasR
 pub(crate) const THING: &str = "rehearsal_thing";
 /// Data source and ephemeral resource type that issues tokens that expire.
 pub(crate) const LOGIN: &str = "rehearsal_login";
+/// Data source that has the arguments of the `archive` provider, but packs nothing.
+pub(crate) const ARCHIVE: &str = "archive_file";
 /// Resource type that imitates the legacy SDK, which treats null and the empty string as equal.
 pub(crate) const LEGACY_TYPE: &str = "rehearsal_old";
 
@@ -263,6 +265,10 @@ pub(crate) fn schemas(protocol: u32, extra_types: usize) -> ProviderSchema {
         )]),
         plans_deletions: false,
     };
+    if std::env::var_os("REHEARSAL_ARCHIVE").is_some() {
+        let schema = flat_schema([("source_dir", text(ValueSource::Required))]);
+        schemas.data_sources.insert(ARCHIVE.to_owned(), schema);
+    }
     if offers_login() {
         (schemas.data_sources).insert(LOGIN.to_owned(), login_schema());
     }

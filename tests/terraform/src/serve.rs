@@ -29,7 +29,7 @@ use crate::fault::needs_schema_request;
 use crate::identity;
 use crate::lifecycle::Provider;
 use crate::login;
-use crate::schemas::{LOGIN, identity_schemas, schemas};
+use crate::schemas::{ARCHIVE, LOGIN, identity_schemas, schemas};
 use crate::to_wire::{in_v5, in_v6};
 
 /// Time allowed for the response to `Shutdown` to be sent before the process exits.
@@ -152,6 +152,11 @@ async fn handle(
             if message.type_name == LOGIN {
                 ReadDataSourceResponse {
                     state: login::log_in(message.config.as_ref()),
+                    ..ReadDataSourceResponse::default()
+                }
+            } else if message.type_name == ARCHIVE {
+                ReadDataSourceResponse {
+                    state: message.config,
                     ..ReadDataSourceResponse::default()
                 }
             } else {

@@ -20,6 +20,17 @@ const MAX_PATH_BYTES: usize = 1024;
 const MAX_LISTED: usize = 5;
 /// Maximum size of a file that is searched for file names, in bytes. A larger file is no script.
 const MAX_SCRIPT_BYTES: u64 = 256 << 10;
+/// Maximum size of a file that is searched for a private key, in bytes. A key with its certificates
+/// fits, but a bundled program that parses keys does not.
+const MAX_KEY_BYTES: u64 = 32 << 10;
+/// The text that marks a private key in the formats of PEM, OpenPGP, PuTTY, age and kubeconfig.
+const KEY_MARKERS: [&str; 5] = [
+    "PRIVATE KEY-----",
+    "PRIVATE KEY BLOCK-----",
+    "PuTTY-User-Key-File-",
+    "AGE-SECRET-KEY-",
+    "client-key-data:",
+];
 /// The parts of a file name that suggest credentials, as in `prod.env` or `id_rsa`.
 const CREDENTIAL_WORDS: &str = "credential creds ecdsa ed25519 env jks key kubeconfig openrc p12 \
     password pem pfx private rsa secret token";
@@ -83,7 +94,8 @@ pub(super) fn add_needed(
     }
     let mut unnamed = Vec::from_iter(selection.git_ignored.iter().cloned());
     unnamed.retain(|name| selection.has_unread(name));
-    let mut withheld = Vec::from_iter(unnamed.iter().filter(|name| is_personal(name)).cloned());
+    let mut withheld = unnamed.clone();
+    withheld.retain(|name| is_personal(name) || has_private_key(&selection.top.join(name)));
     if !withheld.is_empty() {
         let mentioned = mentioned_names(selection);
         withheld.retain(|name| !mentioned.contains(file_name(name)));
@@ -113,6 +125,12 @@ fn is_personal(name: &Path) -> bool {
     let is_product = HIDDEN_PRODUCTS.split(' ').any(|product| product == name);
     (name.starts_with('.') && !is_product)
         || (!is_package && name.split(['.', '-', '_']).any(is_credential))
+}
+
+fn has_private_key(path: &Path) -> bool {
+    fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() <= MAX_KEY_BYTES)
+        && fs::read_to_string(path)
+            .is_ok_and(|text| KEY_MARKERS.iter().any(|marker| text.contains(marker)))
 }
 
 /// Splits a script or a path into possible file names, without the comment lines.

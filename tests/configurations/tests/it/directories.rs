@@ -114,6 +114,29 @@ fn cluster_reads_the_repository_and_never_takes_a_missing_upload_for_an_absent_f
 }
 
 #[test]
+fn archive_with_a_computed_directory_does_not_silently_lack_a_file() {
+    let main = r#"
+        resource "terraform_data" "name" { input = "src" }
+        data "archive_file" "code" {
+          provider   = rehearsal
+          source_dir = terraform_data.name.output
+        }
+    "#;
+    let project = Project::new(main).with_provider().served();
+    project.install_provider("1.0.0", "REHEARSAL_ARCHIVE=1");
+    project.write("../.git/HEAD", "");
+    project.write(".gitignore", "deploy");
+    project.write("src/main.py", "");
+    // Only its contents keep this file out of the upload.
+    project.write("src/deploy", "-----BEGIN OPENSSH PRIVATE KEY-----");
+    let error = project.fails(&["apply", "--yes"]);
+    assert!(error.contains("src/deploy was not uploaded"), "{error}");
+
+    project.write(".terraformignore", "!src/deploy");
+    project.apply();
+}
+
+#[test]
 fn root_module_keeps_its_parents_in_the_repository() {
     let project = project();
     project.write("../.git/HEAD", "");
