@@ -23,6 +23,8 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
+use anneal_proto::v1::Stack;
+
 pub(crate) use self::complete::all_settings;
 pub use self::init::{BackendOptions, has_backend_settings};
 pub(crate) use self::init::{RECORD_FILE, remember};
@@ -52,6 +54,10 @@ const BACKEND_TAG: &str = "tf-backend=";
 
 /// The start of the tag that recognizes a stack's repository by a commit, after a rename.
 const HISTORY_TAG: &str = "tf-history=";
+
+/// The directory that records the clusters of templates' stacks. The records cannot be in `.anneal`,
+/// because a member initializes only an empty directory.
+pub(crate) const TEMPLATE_RECORDS: &str = ".anneal-applied";
 
 /// Number of hexadecimal digits in a digest. 128 bits rule out collisions, and fit in a tag.
 const DIGEST_CHARS: usize = 32;
@@ -119,6 +125,18 @@ impl Identity {
             _ => self.home().to_owned(),
         };
         location.to_string_lossy().trim_end_matches('/').to_owned()
+    }
+
+    /// Returns whether `stack` was created from this directory, with any backend and workspace.
+    pub(crate) fn is_source_of(&self, stack: &Stack, is_local: bool) -> bool {
+        let location = if is_local && state_directory().is_none() {
+            ".".to_owned()
+        } else {
+            self.location()
+        };
+        let in_workspace = format!("{location}@{}", workspace_of(stack).unwrap_or_default());
+        let tags = [location, in_workspace].map(|source| stack::readable_tag(SOURCE_TAG, &source));
+        tags.iter().any(|tag| stack.tags.contains(tag))
     }
 
     /// Returns the remote of the root module's repository, and the path within the repository.

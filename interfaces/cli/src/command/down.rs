@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anneal_client::{Client, Goal, RequestId};
+use anneal_client::{Client, Goal, RequestId, StackName};
 use clap::Args;
 
 use super::change::BaseRevision;
@@ -11,7 +11,7 @@ use super::guess::confirm_only_stack;
 use super::plan::protection::ProtectedResources;
 use super::stack::snapshot::warn_of_kept_data;
 use super::target::{self, DEFAULT_TEMPLATE, Target, only_stack_name, template_stack};
-use crate::cli::{RequestTimeout, WaitLimitArgs};
+use crate::cli::{RequestTimeout, WaitLimitArgs, WaitMode};
 use crate::client_error::failure;
 use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
@@ -83,18 +83,7 @@ impl Down {
                 ));
             }
             check_deletion_by_name(&session.client, &stack).await?;
-            let protected = ProtectedResources::find(ctx, &session.client, &stack, file).await?;
-            protected.check_unplanned(&session.client, &stack).await?;
-            let wait_mode = self.wait.mode();
-            let watch = watch_before_delete(&session.client, &stack, wait_mode).await?;
-            let (client, request) = (&session.client, RequestId::fresh());
-            let deletion = client.delete_stack(&request, &stack, self.base.base_revision);
-            let reply = warn_of_kept_data(client, &stack, None, deletion)
-                .await
-                .map_err(failure)?;
-            let change =
-                CommittedChange::from_reply(&stack, reply, "being deleted").with_watch(watch);
-            finish_with_goal(ctx, &session, change, Goal::Deleted, wait_mode).await
+            delete(ctx, &session, &stack, file, &self.base, self.wait.mode()).await
         }
         .await;
         session.close().await;
@@ -134,4 +123,26 @@ impl Down {
             }
         }
     }
+}
+
+/// Deletes `stack` without showing a plan, unless `file` or the stack's local files protect a
+/// resource.
+pub(super) async fn delete(
+    ctx: &CliContext,
+    session: &Session,
+    stack: &StackName,
+    file: Option<PathBuf>,
+    base: &BaseRevision,
+    wait_mode: WaitMode,
+) -> Outcome {
+    let (client, request) = (&session.client, RequestId::fresh());
+    let protected = ProtectedResources::find(ctx, client, stack, file).await?;
+    protected.check_unplanned(client, stack).await?;
+    let watch = watch_before_delete(client, stack, wait_mode).await?;
+    let deletion = client.delete_stack(&request, stack, base.base_revision);
+    let reply = warn_of_kept_data(client, stack, None, deletion)
+        .await
+        .map_err(failure)?;
+    let change = CommittedChange::from_reply(stack, reply, "being deleted").with_watch(watch);
+    finish_with_goal(ctx, session, change, Goal::Deleted, wait_mode).await
 }

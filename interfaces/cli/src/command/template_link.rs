@@ -6,6 +6,7 @@ use anneal_client::{Client, StackName, v1};
 use anneal_tfconfig::identity::{Choice, TemplateIdentity};
 
 use super::configuration::refused;
+use super::stack_name::default_stack_name;
 use crate::client_error::failure;
 use crate::context::Session;
 use crate::exit::{Failure, Outcome};
@@ -42,18 +43,39 @@ pub(super) async fn to_submit(
     Ok(Some(v1::TemplateLink { location, is_move }))
 }
 
-/// Returns the file at the linked path, if it exists here. The file may be in another repository,
-/// so the caller must [`check`] it.
-pub(super) async fn find_file(client: &Client, stack: &StackName) -> Outcome<Option<PathBuf>> {
-    let Some(location) = linked(client, stack).await? else {
-        return Ok(None);
-    };
-    let Some((_, path)) = location.rsplit_once("//") else {
-        return Ok(Some(PathBuf::from(&location)).filter(|file| file.is_file()));
+/// Returns the templates that select `stack`: those among `candidates`, and the file at the linked
+/// path. Each comes with whether the stack is linked to a file of that name.
+pub(super) async fn find_files(
+    client: &Client,
+    stack: &StackName,
+    candidates: Vec<PathBuf>,
+) -> Outcome<Vec<(PathBuf, bool)>> {
+    let (link, mut found) = (linked(client, stack).await?, Vec::new());
+    for file in candidates
+        .into_iter()
+        .chain(link.as_deref().and_then(locate))
+    {
+        if !(file.is_file() && default_stack_name(&file).is_ok_and(|name| name == stack.name)) {
+            continue;
+        }
+        let is_linked = match &link {
+            Some(link) if identify(&file)?.check(&stack.name, link).is_err() => continue,
+            Some(link) => Path::new(link).file_name() == file.file_name(),
+            None => false,
+        };
+        found.push((file, is_linked));
+    }
+    Ok(found)
+}
+
+/// Returns the path that `link` has here. The file may belong to another repository.
+fn locate(link: &str) -> Option<PathBuf> {
+    let Some((_, path)) = link.rsplit_once("//") else {
+        return Some(link.into());
     };
     let here = Path::new(".").canonicalize().unwrap_or_default();
     let mut files = here.ancestors().map(|base| base.join(path));
-    Ok(files.find(|file| file.is_file()))
+    files.find(|file| file.is_file())
 }
 
 fn identify(file: &Path) -> Outcome<TemplateIdentity> {

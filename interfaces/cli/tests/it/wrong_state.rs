@@ -40,7 +40,15 @@ fn cluster_and_local_state_refuse_each_others_templates() {
 
     assert_eq!(remote(&["plan", "shop.yaml", "--stack", "other"]).code, 0);
     assert_eq!(local(&["stack", "abandon", "shop", "--wait"]).code, 0);
-    assert_eq!(remote(&["up", "shop.yaml"]).code, 0);
+    let other = project.path().join("ci");
+    fs::create_dir(&other).expect("a directory");
+    let remote = |arguments: &[&str]| {
+        anneal_in(
+            &other,
+            &[&["--endpoints", &member.address], arguments].concat(),
+        )
+    };
+    assert_eq!(remote(&["up", "../shop.yaml"]).code, 0);
 
     let refused = local(&["up", "shop.yaml"]).stderr;
     assert!(refused.contains("set ANNEAL_ENDPOINTS="), "{refused}");

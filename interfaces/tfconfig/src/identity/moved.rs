@@ -4,14 +4,15 @@
 //! Only the stacks' tags are compared with the checkout, so a fresh clone reaches the same result.
 //! A directory that is only on another branch or host, or outside a sparse checkout, looks moved.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use anneal_hcl_config::address::InstanceAddress;
 use anneal_hcl_config::select_files;
-use anneal_proto::v1::Stack;
+use anneal_proto::v1::{Resource, Stack};
 
-use super::repository::commits;
+use super::repository::{commits, is_shallow};
 use super::select::{describe, identity_of, value};
 use super::stack::{MAX_TAG_CHARS, NAMED, Scope, readable};
 use super::terragrunt::UNIT_FILES;
@@ -50,16 +51,50 @@ impl StackIdentity {
             if stack.tags.iter().any(|tag| history.contains(tag))
                 && identity_of(stack).is_some_and(|tag| !self.owns(&stack.name, tag))
             {
-                selection.related.retain(|other| other.name != stack.name);
-                selection.related.push(Related {
-                    name: stack.name.clone(),
-                    origin: format!("{}, which has the same Git history", describe(stack)),
-                    is_selectable: false,
-                    is_other_environment: false,
-                    is_distinct: false,
-                    is_missing: false,
-                });
+                relate(stack, "has the same Git history", selection);
             }
+        }
+    }
+
+    /// Returns the `stacks` of other repositories that have this path and state, if the checkout is
+    /// too shallow to compare the histories. Pass each to [`Self::relate_by_resources`].
+    pub fn uncompared<'a>(&self, stacks: &'a [Stack], selection: &Selection) -> Vec<&'a Stack> {
+        let place = |stack: &Stack| {
+            let source = value(stack, SOURCE_TAG)?;
+            let path = &source[source.find(['/', '@']).unwrap_or(source.len())..];
+            let is_named = identity_of(stack)?.contains(NAMED);
+            let backend = value(stack, BACKEND_TAG).map(str::to_owned);
+            (!is_named).then(|| (path.to_owned(), backend))
+        };
+        let own = place(&Stack {
+            tags: selection.link_tags.clone(),
+            ..Stack::default()
+        });
+        if own.is_none() || !repository_root(self.module.home()).is_some_and(is_shallow) {
+            return Vec::new();
+        }
+        stacks.iter().filter(|stack| place(stack) == own).collect()
+    }
+
+    /// Adds `stack` to `selection.related` if this configuration declares most of its `resources`.
+    pub fn relate_by_resources(
+        &self,
+        stack: &Stack,
+        resources: &[Resource],
+        selection: &mut Selection,
+    ) {
+        let blocks = resources.iter().filter_map(|resource| {
+            let address = InstanceAddress::from_resource_name(&resource.name)?;
+            Some(match address.module.steps().first() {
+                Some(call) => format!("module.{}", call.name),
+                None => address.resource.to_string(),
+            })
+        });
+        let blocks = BTreeSet::from_iter(blocks);
+        if blocks.intersection(&self.blocks).count() * 2 > blocks.len() {
+            let reason =
+                "has similar resources; to compare the Git histories, run `git fetch --unshallow`";
+            relate(stack, reason, selection);
         }
     }
 
@@ -163,6 +198,19 @@ impl StackIdentity {
         }
         location.split('/').next() == Some(name) && !exists(location)
     }
+}
+
+/// Adds `stack`, whose repository may have been renamed, to `selection.related`.
+fn relate(stack: &Stack, reason: &str, selection: &mut Selection) {
+    selection.related.retain(|other| other.name != stack.name);
+    selection.related.push(Related {
+        name: stack.name.clone(),
+        origin: format!("{}, which {reason}", describe(stack)),
+        is_selectable: false,
+        is_other_environment: false,
+        is_distinct: false,
+        is_missing: false,
+    });
 }
 
 /// Returns whether a configuration is at the path below `directory` that a tag spells as `names`.

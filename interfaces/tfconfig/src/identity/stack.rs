@@ -1,5 +1,6 @@
 //! Derives the identity of a stack from the effective settings of its backend.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
 use std::sync::Arc;
@@ -66,6 +67,8 @@ pub struct StackIdentity {
     pub(super) is_parameterized: bool,
     /// The identifying settings that are constants in the backend block.
     constants: Vec<String>,
+    /// The addresses of the resources and module calls in the root module.
+    pub(super) blocks: BTreeSet<String>,
     /// The readable location and workspace.
     source: String,
     /// The names for a new stack, in order of preference.
@@ -118,7 +121,14 @@ impl StackIdentity {
         let is_global = !reference.is_empty() && is_unique(kind, &settings);
         let local_file = backend.local_path().ok().filter(|_| kind == "local");
         let storage = storage(module, local_file.as_ref().map(Path::new), is_global)?;
+        let resources = request.root.resources.keys().map(ToString::to_string);
+        let calls = request
+            .root
+            .module_calls
+            .keys()
+            .map(|name| format!("module.{name}"));
         let mut identity = Self {
+            blocks: resources.chain(calls).collect(),
             storage,
             backend: block.map(|_| state[0].clone()),
             state,
@@ -178,7 +188,7 @@ impl StackIdentity {
     }
 
     /// Returns the tag of the stack that commands select without `--stack`.
-    pub(super) fn tag(&self) -> String {
+    pub(crate) fn tag(&self) -> String {
         format!("{IDENTITY_TAG}{}", self.digest(&self.scope, ""))
     }
 
@@ -435,7 +445,7 @@ pub(super) fn readable(text: &str) -> String {
 }
 
 /// Builds a tag from the end of `text`. The tag need not be unique.
-fn readable_tag(prefix: &str, text: &str) -> String {
+pub(super) fn readable_tag(prefix: &str, text: &str) -> String {
     let text = readable(text);
     let excess = (prefix.len() + text.len()).saturating_sub(MAX_TAG_CHARS);
     format!("{prefix}{}", &text[excess..])

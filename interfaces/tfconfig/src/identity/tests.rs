@@ -538,5 +538,27 @@ fn stack_of_a_renamed_repository_is_related_by_its_history() {
         let mut selection = identity.select(&stacks, &Choice::ByIdentity).unwrap();
         identity.relate_moved(&stacks, &mut selection);
         assert_eq!(selection.related.len(), expected, "{message} {workspace}");
+        assert!(identity.uncompared(&stacks, &selection).is_empty());
+    }
+
+    // A shallow clone lacks the first commit, so the resources decide.
+    let clone = checkout("h:a/platform", "later");
+    let top: &Path = clone.top.as_ref();
+    fs::write(
+        top.join(".git/shallow"),
+        repository::commits(top).unwrap().concat(),
+    )
+    .unwrap();
+    let mut identity = clone.identity().unwrap();
+    identity.blocks = ["a_b.c".to_owned()].into();
+    let mut selection = identity.select(&stacks, &Choice::ByIdentity).unwrap();
+    assert_eq!(identity.uncompared(&stacks, &selection).len(), 1);
+    for (name, expected) in [("a_b.other", 0), ("a_b.c[1]", 1)] {
+        let resource = anneal_proto::v1::Resource {
+            name: name.into(),
+            ..Default::default()
+        };
+        identity.relate_by_resources(&stacks[0], &[resource], &mut selection);
+        assert_eq!(selection.related.len(), expected, "{name}");
     }
 }

@@ -1,39 +1,58 @@
-//! Remembers that a template's stack is on a cluster. Like the local state, which would otherwise
-//! create the stack's objects again, the record belongs to the working directory.
+//! Remembers that a template's stack is on a cluster, so that local state does not create the
+//! stack's objects again. The working directory has a record, and the template's directory may have
+//! a copy for commands that run elsewhere.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::{self, Path, PathBuf};
 
 use super::Place;
-use crate::identity::Refusal;
+use crate::identity::{Refusal, TEMPLATE_RECORDS};
 
-/// The records cannot be in `.anneal`, because a member initializes only an empty directory.
-const DIRECTORY: &str = ".anneal-applied";
-
-/// The file that holds the endpoints of a stack's cluster.
+/// The file that holds the endpoints of a stack's cluster. A second line names the file's copy.
 #[derive(Debug)]
 pub struct ClusterRecord(PathBuf);
 
 impl ClusterRecord {
+    /// Returns the record in the working directory.
     pub fn of(namespace: &str, name: &str) -> Self {
-        Self(Path::new(DIRECTORY).join(format!("{name}@{namespace}").replace('/', "_")))
+        Self(Path::new(TEMPLATE_RECORDS).join(format!("{name}@{namespace}").replace('/', "_")))
     }
 
-    /// Records an accepted change. Ignores errors, because a read-only directory cannot receive
-    /// local state either.
-    pub fn write(&self, endpoints: &[String]) {
-        if !endpoints.is_empty() {
-            let _ = fs::create_dir_all(DIRECTORY)
-                .and_then(|()| fs::write(Path::new(DIRECTORY).join(".gitignore"), "*\n"))
-                .and_then(|()| fs::write(&self.0, endpoints.join(",")));
+    /// Returns the copy of this record in the directory of `template`.
+    #[must_use]
+    pub fn beside(&self, template: &Path) -> Self {
+        Self(template.with_file_name(&self.0))
+    }
+
+    /// Records an accepted change, here and beside `template`. Ignores errors, because a read-only
+    /// checkout must remain usable.
+    pub fn write(&self, endpoints: &[String], template: Option<&Path>) {
+        if endpoints.is_empty() {
+            return;
         }
+        let store = |file: &Path, other: &Path| {
+            let other = path::absolute(other)?;
+            fs::create_dir_all(file.with_file_name(""))?;
+            fs::write(file.with_file_name(".gitignore"), "*\n")?;
+            fs::write(
+                file,
+                format!("{}\n{}", endpoints.join(","), other.display()),
+            )
+        };
+        let copy = template.map_or_else(|| self.0.clone(), |file| self.beside(file).0);
+        let _ = store(&copy, &self.0);
+        let _ = store(&self.0, &copy);
     }
 
-    /// Drops the record of a stack that the cluster at `endpoints` deletes or abandons.
+    /// Drops the records of a stack that the cluster at `endpoints` deletes or abandons.
     pub fn forget(&self, endpoints: &[String]) {
-        if (self.place()).is_some_and(|place| place.is_same(&Place::new(endpoints))) {
-            // A record that remains can only cause a refusal, which says how to continue.
-            let _ = fs::remove_file(&self.0);
+        let copy = self.line(1).map(|file| Self(file.into()));
+        let copy = copy.filter(|copy| copy.0.ends_with(&self.0));
+        for record in copy.iter().chain([self]) {
+            if (record.place()).is_some_and(|place| place.is_same(&Place::new(endpoints))) {
+                // A record that remains can only cause a refusal, which says how to continue.
+                let _ = fs::remove_file(&record.0);
+            }
         }
     }
 
@@ -53,6 +72,11 @@ impl ClusterRecord {
     }
 
     fn place(&self) -> Option<Place> {
-        Some(Place::new(&[fs::read_to_string(&self.0).ok()?]))
+        Some(Place::new(&[self.line(0)?]))
+    }
+
+    fn line(&self, index: usize) -> Option<String> {
+        let text = fs::read_to_string(&self.0).ok()?;
+        text.lines().nth(index).map(str::to_owned)
     }
 }

@@ -430,6 +430,7 @@ fn is_tool_data(name: &str) -> bool {
             | ".terraform.tfstate.lock.info"
             | crate::identity::RECORD_FILE
             | crate::identity::RECORDS
+            | crate::identity::TEMPLATE_RECORDS
     )
 }
 

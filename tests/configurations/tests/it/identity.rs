@@ -229,6 +229,8 @@ fn deletion_by_name_honours_an_unapplied_prevent_destroy() {
     assert_fails(&project, "destroy app --yes", "`prevent_destroy`");
     assert_fails(&project, "down app", "`prevent_destroy`");
     project.write("m/main.tf", "broken {");
+    assert_fails(&project, "stack delete app", "cannot check the .tf files");
+    std::fs::remove_file(project.path("main.tf")).unwrap();
     ok(&project, "destroy app --yes");
 }
 

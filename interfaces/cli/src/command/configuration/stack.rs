@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use anneal_client::{Client, Error, StackName, v1};
+use anneal_client::{Client, Error, Read, StackName, v1};
 use anneal_tfconfig::identity::{
     Choice, Refusal, Related, Selection, StackIdentity, Storage, conflicting_workspace,
     state_directory, state_directory_problem,
@@ -92,7 +92,18 @@ pub(crate) async fn select_stack(
     let mut selection = selection.map_err(refused)?;
     if identity.may_have_moved(&selection, choice) {
         let stacks = client.list_stacks(Some(namespace), false).all().await;
-        identity.relate_moved(&stacks.map_err(failure)?, &mut selection);
+        let stacks = stacks.map_err(failure)?;
+        for stack in identity.uncompared(&stacks, &selection) {
+            let name = StackName::within(namespace, &stack.name);
+            let mut pages = client.list_resources(&name, Read::default(), true);
+            // The first page is a sufficient sample.
+            match pages.next().await {
+                Ok(Some(page)) => identity.relate_by_resources(stack, &page, &mut selection),
+                Ok(None) | Err(Error::NotFound(_)) => {}
+                Err(error) => return Err(failure(error)),
+            }
+        }
+        identity.relate_moved(&stacks, &mut selection);
     }
     Ok(selection)
 }

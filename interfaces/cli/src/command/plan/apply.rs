@@ -379,6 +379,7 @@ impl Execution {
         request.warn(&plan.summary.warnings);
         let stack = request.stack();
         if !plan.has_changes() {
+            request.record_cluster(ctx);
             let mut out = Out::new();
             match ctx.format() {
                 OutputFormat::Table => out.text(&plan.render())?,

@@ -1,10 +1,13 @@
 //! Keeps a cluster and the local state from both creating the objects of a template.
 
+use std::path::Path;
+
 use anneal_client::v1;
 use anneal_tfconfig::origin::ClusterRecord;
 
 use super::request::PlanRequest;
 use crate::command::configuration::{find_stack, refused};
+use crate::command::target::default_stack_name;
 use crate::context::{CliContext, Session};
 use crate::exit::{Failure, Outcome};
 
@@ -19,19 +22,29 @@ impl PlanRequest {
         ClusterRecord::of(&self.stack().namespace, &self.stack().name)
     }
 
+    fn template(&self) -> Option<&Path> {
+        Some(Path::new(&self.submission.document.name)).filter(|file| file.is_file())
+    }
+
     /// Remembers the cluster that has accepted the request.
     pub(crate) fn record_cluster(&self, ctx: &CliContext) {
         if matches!(self.submission.verb, v1::Verb::Up | v1::Verb::Create) {
-            self.cluster_record().write(ctx.endpoints());
+            // A template that does not name its stack may be in a library that many projects share.
+            let template = self.template().filter(|file| {
+                default_stack_name(file).is_ok_and(|name| name == self.stack().name)
+            });
+            self.cluster_record().write(ctx.endpoints(), template);
         }
     }
 
-    /// Fails if the request would create a stack in the local state, although the working directory
-    /// has applied that stack on a cluster. `--adopt` says that the cluster is lost.
+    /// Fails if the request would create a stack in the local state, although that stack was
+    /// applied on a cluster. `--adopt` says that the cluster is lost.
     pub(super) async fn check_cluster_record(&self, ctx: &CliContext) -> Outcome {
+        let (record, name) = (self.cluster_record(), &self.stack().name);
+        let beside_template = || record.beside(self.template()?).refusal(name);
         if self.may_duplicate()
             && !(ctx.has_endpoints() || self.options.submit.adopt)
-            && let Some(refusal) = self.cluster_record().refusal(&self.stack().name)
+            && let Some(refusal) = record.refusal(name).or_else(beside_template)
             && !(CliContext::has_local_state() && self.is_in_local_state(ctx).await?)
         {
             return Err(refused(refusal));

@@ -13,11 +13,11 @@ use anneal_tfconfig::run::{self, ProtectedBlocks};
 use super::request::{ComputedPlan, PlanRequest};
 use crate::client_error::failure;
 use crate::command::configuration::{Variables, find_stack, invocation};
-use crate::command::target::{DEFAULT_TEMPLATE, TEMPLATE_EXTENSIONS, is_template, template_stack};
+use crate::command::target::{DEFAULT_TEMPLATE, TEMPLATE_EXTENSIONS, is_template};
 use crate::command::template_link;
 use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
-use crate::output::text;
+use crate::output::{self, text};
 use crate::submission::read_document;
 
 /// Ends the search in a template that includes itself.
@@ -43,11 +43,21 @@ impl ProtectedResources {
     /// is an error, because ignoring the file could allow a protected resource to be deleted.
     pub(super) fn read(path: &Path, limits: &Limits) -> Outcome<Self> {
         let mut guarded = Self::default();
-        guarded.add(path, "", limits).map(|()| guarded)
+        match guarded.add(path, "", limits) {
+            Err(Failure::General { message, .. }) => Err(Failure::with_hint(
+                message,
+                format!(
+                    "nothing was changed; fix the template\n  to delete the stack without checking \
+                     for protected resources, rename {}, and run: anneal destroy --stack NAME",
+                    path.display()
+                ),
+            )),
+            added => added.map(|()| guarded),
+        }
     }
 
-    /// Reads `file`, or else the files of `stack` in the working directory. Ignores files with
-    /// errors, because a deletion by name is the way to delete their stack.
+    /// Reads `file`, or else the local files of `stack`. Fails if those files have errors, unless
+    /// only a name suggests that the files belong to the stack.
     pub(crate) async fn find(
         ctx: &CliContext,
         client: &Client,
@@ -61,23 +71,36 @@ impl ProtectedResources {
         {
             let invocation = invocation(ctx, here, &Variables::default(), limits);
             let read = || run::protected_blocks(&invocation, !ctx.has_endpoints(), &stack);
-            found.blocks = tokio::task::block_in_place(read).unwrap_or_default();
+            found.blocks = tokio::task::block_in_place(read).ok_or_else(|| {
+                let way = if ctx.has_endpoints() {
+                    "run this command in another directory"
+                } else {
+                    "move the .tf files out of this directory"
+                };
+                Failure::with_hint(
+                    "cannot check the .tf files for `prevent_destroy`; nothing was changed",
+                    format!("fix the errors above; to delete the stack without the check, {way}"),
+                )
+            })?;
             return Ok(found);
         }
-        let linked = template_link::find_file(client, stack).await?;
         let named = TEMPLATE_EXTENSIONS.map(|end| PathBuf::from(format!("{}.{end}", stack.name)));
-        for file in file
-            .into_iter()
+        let candidates = file
+            .iter()
+            .cloned()
             .chain(named)
-            .chain([PathBuf::from(DEFAULT_TEMPLATE)])
-            .chain(linked)
+            .chain([PathBuf::from(DEFAULT_TEMPLATE)]);
+        let files = template_link::find_files(client, stack, candidates.collect()).await?;
+        let own = files
+            .iter()
+            .find(|(path, is_linked)| *is_linked || file.as_ref() == Some(path));
+        if let Some((path, _)) = own {
+            return Self::read(path, &limits);
+        }
+        if let Some((path, _)) = files.first()
+            && let Err(Failure::General { message, .. }) = found.add(path, "", &limits)
         {
-            if file.is_file()
-                && (template_stack(ctx, client, &file).await).is_ok_and(|name| name == stack.name)
-            {
-                let _ = found.add(&file, "", &limits);
-                break;
-            }
+            output::warn(&message);
         }
         Ok(found)
     }
@@ -93,11 +116,9 @@ impl ProtectedResources {
             .map_err(|error| error.to_string())
             .and_then(|source| anneal_template::to_hot_json(source, limits))
             .map_err(|reason| {
-                Failure::with_hint(
-                    format!("cannot check {file} for protected resources: {reason}"),
-                    "fix the template, or omit the template and select the stack with --stack \
-                     NAME",
-                )
+                Failure::new(format!(
+                    "cannot check {file} for protected resources: {reason}"
+                ))
             })?;
         for (name, resource) in template["resources"].as_object().into_iter().flatten() {
             let name = format!("{prefix}{name}");

@@ -9,6 +9,7 @@ use super::snapshot::warn_of_kept_data;
 use crate::cli::{OutputFormat, RequestTimeout, WaitArgs, WaitMode};
 use crate::client_error::failure;
 use crate::command::change::BaseRevision;
+use crate::command::down;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{DRIFT_DETECTED, FAILURE, Failure, Outcome};
@@ -36,19 +37,11 @@ pub(crate) struct Delete {
 
 impl Delete {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        let base = self.base.base_revision;
-        StackOperation {
-            stack: &self.stack,
-            wait: &self.wait,
-            verb: "being deleted",
-            goal: |_| Goal::Deleted,
-            deletes: true,
-        }
-        .run(ctx, async |client, request, stack| {
-            let deletion = client.delete_stack(request, stack, base);
-            warn_of_kept_data(client, stack, None, deletion).await
-        })
-        .await
+        let (stack, wait_mode) = (ctx.stack(&self.stack), self.wait.mode());
+        let session = ctx.open_to_change(&self.wait).await?;
+        let outcome = down::delete(ctx, &session, &stack, None, &self.base, wait_mode).await;
+        session.close().await;
+        outcome
     }
 
     pub(crate) async fn abandon(self, ctx: &CliContext) -> Outcome {
@@ -213,7 +206,7 @@ impl Cancel {
     }
 }
 
-/// The shared implementation of simple stack commands, such as `pause` and `delete`. Sends a single
+/// The shared implementation of simple stack commands, such as `pause` and `resume`. Sends a single
 /// request and, with `--wait`, waits until the stack reaches `goal`.
 pub(super) struct StackOperation<'a> {
     pub(super) stack: &'a str,

@@ -135,7 +135,16 @@ fn deletion_by_name_honours_protection_in_the_linked_template() {
     project.run("up prod/db.yaml", 0);
     let protected = PLAIN.replace("{ type", "{ protect: true, type");
     project.write_template("prod/db.yaml", &protected);
-    for arguments in ["destroy db --yes", "down db"] {
+    for arguments in ["destroy db --yes", "down db", "stack delete db"] {
         assert_contains(&project.run(arguments, 1).stderr, &["has `protect: true`"]);
     }
+
+    project.write("prod/db.yaml", "resources: [");
+    assert_contains(
+        &project.run("down db", 1).stderr,
+        &["cannot check", "rename"],
+    );
+    // The stack is not linked to the renamed file.
+    std::fs::rename(project.path("prod/db.yaml"), project.path("db.yaml")).unwrap();
+    project.run("down db", 0);
 }
