@@ -13,8 +13,7 @@ use anneal_statemachine::{
 
 use crate::{error::SubmitError, reader::CurrentStack};
 
-/// The start of the reserved tag. **This format is persisted.**
-const TEMPLATE_TAG: &str = "anneal:template=";
+const TEMPLATE_TAG: &str = StackOptions::TEMPLATE_TAG;
 /// Maximum length of a location in bytes, which is the limit of a path on Linux.
 const MAX_LOCATION_BYTES: usize = 4096;
 
@@ -44,8 +43,19 @@ pub(crate) fn with_location(options: &StackOptions, location: Option<&str>) -> S
     }
 }
 
-/// Adds the submitted link to `difference`. Only a move creates a revision by itself, so that an
-/// unchanged template still has no changes.
+/// Returns whether `difference` only gives the stack its first link, which creates no revision.
+pub fn is_only_change(base: Option<&CurrentStack>, difference: &Difference) -> bool {
+    let only_options = Difference {
+        options: difference.options.clone(),
+        ..Difference::default()
+    };
+    let options = difference.options.as_ref().zip(base);
+    options.is_some_and(|(new, base)| new.only_adds_link(&base.options))
+        && *difference == only_options
+}
+
+/// Adds the submitted link to `difference`. Replacing a link needs a revision, and so waits for a
+/// move or another change.
 pub(crate) fn record(
     header: &v1::SubmitHeader,
     level: u32,
@@ -73,7 +83,7 @@ pub(crate) fn record(
         let message = format!("the stack now belongs to the template {old}; nothing was changed");
         return Err(SubmitError::Argument(message));
     }
-    if is_move || *difference != Difference::default() {
+    if is_move || old.is_none() || *difference != Difference::default() {
         let options = difference.options.as_ref().or(before);
         difference.options = options.map(|options| with_location(options, Some(new)));
     }

@@ -128,6 +128,10 @@ impl ApplyContext<'_> {
             consent.is_configuration() && !joins_running_apply(self.state, id, &consent);
         let has_actions = consent.actions().is_some_and(|actions| actions.count() > 0)
             || (!consent.plan_items().is_empty() && (is_new_apply || is_queued));
+        let before = &self.state.stack(id).row.options;
+        let linked = difference
+            .options
+            .take_if(|options| self.state.has(Feature::Permits) && options.only_adds_link(before));
         // Do not create a revision if the submission changes nothing. A plan with explicit actions
         // always gets a revision, which prevents the same plan from being applied twice.
         if difference == Difference::default()
@@ -135,9 +139,13 @@ impl ApplyContext<'_> {
             && cause == RevisionCause::Declared
             && !self.state.stack(id).row.deleting
         {
+            if let Some(options) = linked {
+                self.edit_stack(id).options = options;
+            }
             self.resubmit_unchanged(id, consent);
             return Ok(true);
         }
+        difference.options = difference.options.or(linked);
         difference.consent = consent;
         let declared = check_difference(self.state, id, &difference, cause)?;
         let revision = self.revise(id, &difference, cause, declared);

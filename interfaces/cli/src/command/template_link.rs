@@ -83,7 +83,7 @@ fn identify(file: &Path) -> Outcome<TemplateIdentity> {
         .map_err(|error| Failure::new(format!("cannot locate {}: {error}", file.display())))
 }
 
-async fn linked(client: &Client, stack: &StackName) -> Outcome<Option<String>> {
+pub(super) async fn linked(client: &Client, stack: &StackName) -> Outcome<Option<String>> {
     let query = v1::ListStacksRequest {
         namespace: stack.namespace.clone(),
         names: vec![stack.name.clone()],

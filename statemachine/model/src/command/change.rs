@@ -382,6 +382,24 @@ pub struct StackOptions {
     pub publishes_state: bool,
 }
 
+impl StackOptions {
+    /// The start of the tag that links a stack to its template. **This format is persisted.**
+    pub const TEMPLATE_TAG: &str = "anneal:template=";
+
+    /// Returns whether these options are `before` plus the stack's first link to a template.
+    pub fn only_adds_link(&self, before: &Self) -> bool {
+        let user_tags = self
+            .tags
+            .iter()
+            .filter(|tag| !tag.starts_with(Self::TEMPLATE_TAG));
+        let unlinked = Self {
+            tags: user_tags.cloned().collect(),
+            ..self.clone()
+        };
+        self != before && unlinked == *before
+    }
+}
+
 impl Default for StackOptions {
     fn default() -> StackOptions {
         StackOptions {

@@ -380,6 +380,7 @@ impl Execution {
         let stack = request.stack();
         if !plan.has_changes() {
             request.record_cluster(ctx);
+            request.link_unchanged(session, &plan).await?;
             let mut out = Out::new();
             match ctx.format() {
                 OutputFormat::Table => out.text(&plan.render())?,

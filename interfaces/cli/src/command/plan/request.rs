@@ -227,6 +227,22 @@ impl PlanRequest {
         }
     }
 
+    /// Submits a `plan` without changes if the stack has no link to its template yet.
+    pub(super) async fn link_unchanged(&self, session: &Session, plan: &ComputedPlan) -> Outcome {
+        let client = &session.client;
+        if self.options.template_link.is_some()
+            && template_link::linked(client, self.stack()).await?.is_none()
+        {
+            let mut submission = self.submission.clone();
+            submission.plan_id = Some(plan.summary.plan_id.clone());
+            // An apply without changes also succeeds for a user who may only plan.
+            let _ = session
+                .unless_interrupted(client.apply(&submission, &self.options))
+                .await?;
+        }
+        Ok(())
+    }
+
     /// Applies the plan `plan_id`, then waits as `wait_mode` specifies.
     ///
     /// The template and its inputs are sent again, together with the id. The cluster recomputes the

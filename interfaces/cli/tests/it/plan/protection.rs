@@ -87,13 +87,14 @@ fn template_does_not_select_the_stack_of_another_directory() {
     project.write_template("staging/shop.yaml", EMPTY);
     let tags = || project.json("stack show shop -o json")["tags"].to_string();
 
-    // A stack without a link gains the link with its next real change, and keeps its tags.
+    // A stack without a link gains the link without a revision, and keeps its tags.
     project.write_template("old.yaml", EMPTY);
     project.run("up shop -f old.yaml --tag blue", 0);
     project.run("plan shop.yaml --detailed-exitcode", 0);
-    project.run("up shop.yaml --drift report", 0);
+    project.run("apply shop.yaml --yes", 0);
+    assert_eq!(project.revision(), 1);
     assert_eq!(tags(), r#"["blue"]"#);
-    project.run("apply --stack shop --tag green --yes", 0);
+    project.run("apply --stack shop --tag green --drift report --yes", 0);
     for command in ["apply", "destroy", "up", "down", "down -f"] {
         let result = project.run(&format!("{command} staging/shop.yaml --yes"), 1);
         assert_contains(&result.stderr, &["stack shop belongs to the template"]);
