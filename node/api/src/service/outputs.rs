@@ -6,7 +6,7 @@ use anneal_policy::Policy;
 use anneal_proto::{stored::v1 as stored, v1};
 use anneal_provider_core::Registry;
 use anneal_resource::ceilings::evaluate_for_read;
-use anneal_statemachine::id::StackId;
+use anneal_statemachine::{id::StackId, view::Status};
 use anneal_store::replica::Replica;
 use anneal_submission::values::{SecretScope, StackValues, present_instance};
 use serde_json::Value as Json;
@@ -89,6 +89,10 @@ impl OutputRenderer<'_> {
             description: output.description.clone(),
             ..Default::default()
         };
+        if let Some(name) = tainted_reference(self.replica, self.registry, self.stack, output) {
+            let error = format!("resource {name} is tainted, because its creation did not finish");
+            return v1::Output { error, ..rendered };
+        }
         let (evaluated, ty) = match self.evaluate(output, SecretScope::Any) {
             Ok(evaluated) => evaluated,
             Err(mut error) => {
@@ -215,4 +219,35 @@ impl OutputRenderer<'_> {
             None => "the value is not fully known yet".to_owned(),
         })
     }
+}
+
+/// Returns a resource that `output` reads, and that an unfinished apply of a Terraform configuration
+/// has left tainted. As in Terraform, an output must not lead its readers to such an object.
+pub(super) fn tainted_reference<'a>(
+    replica: &Replica,
+    registry: &Registry,
+    stack: StackId,
+    output: &'a stored::Output,
+) -> Option<&'a str> {
+    let provider_state = |name: &str| {
+        let (type_name, private) = replica.read_then(
+            |state| {
+                state.stack(stack).filter(|view| {
+                    view.row.is_configuration() && view.status != Status::Converged
+                })?;
+                let (id, type_name) = present_instance(state, stack, name)?;
+                (!state.instance(id)?.row.marked_healthy).then_some((id, type_name))
+            },
+            |found, rows| {
+                let (id, type_name) = found?;
+                Some((type_name, rows.private(id).ok()??))
+            },
+        )?;
+        registry.provider(&type_name)?.handed_on(&private)
+    };
+    let mut names = output
+        .references
+        .iter()
+        .map(|reference| reference.resource.as_str());
+    names.find(|name| provider_state(name).is_some_and(|state| state["half_made"] == true))
 }
