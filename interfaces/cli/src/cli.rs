@@ -39,6 +39,10 @@ pub(crate) struct GlobalArgs {
     )]
     pub(crate) namespace: String,
 
+    /// Whether a flag or a variable has set `namespace`, even if to the default.
+    #[arg(skip)]
+    pub(crate) names_namespace: bool,
+
     /// Output format
     #[arg(
         short,

@@ -111,6 +111,10 @@ impl CliContext {
         &self.common.namespace
     }
 
+    pub(crate) fn names_namespace(&self) -> bool {
+        self.common.names_namespace
+    }
+
     /// Returns the paths given by the TLS flags.
     pub(crate) fn tls(&self) -> &TlsArgs {
         &self.common.tls

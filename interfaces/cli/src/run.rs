@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anneal_tofu::{Invocation, Program};
-use clap::{CommandFactory, FromArgMatches};
+use clap::CommandFactory;
 
 use crate::cli::OutputChoice;
 use crate::command::{Cli, Command, help, settings, tofu};
@@ -185,8 +185,8 @@ fn parse(arguments: &[OsString], allows_repeats: bool) -> Result<Cli, clap::Erro
     {
         root = help::with_common_flags(root, name);
     }
-    let mut matches = root.try_get_matches_from_mut(arguments)?;
-    Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut root))
+    let matches = root.try_get_matches_from_mut(arguments)?;
+    Cli::from_matches(matches).map_err(|error| error.format(&mut root))
 }
 
 /// Rewrites [`TERRAFORM_FLAGS`] to their two-dash form, such as `-out` to `--out`. Clap would

@@ -79,6 +79,7 @@ pub struct BackendPrecondition {
 #[derive(Serialize, Deserialize)]
 struct Record {
     place: Place,
+    namespace: Option<String>,
     stack: String,
     /// The stack's identity tag.
     identity: Option<String>,
@@ -205,6 +206,14 @@ impl Origin {
         })
     }
 
+    /// Returns the namespace and name of the stack that this checkout last applied on this cluster,
+    /// if that stack had the tag `identity`. [`Self::check_place`] reports a damaged record.
+    pub fn last_applied(&self, identity: &str) -> Option<(String, String)> {
+        let record = self.read().ok()??;
+        let is_here = matches!(self.place, Place::Cluster(_)) && record.place.is_same(&self.place);
+        (is_here && record.identity? == identity).then_some((record.namespace?, record.stack))
+    }
+
     /// Returns the precondition of a plan that has not consulted the backend yet.
     pub fn precondition(&self, start: StartMode) -> BackendPrecondition {
         BackendPrecondition {
@@ -218,6 +227,7 @@ impl Origin {
     pub fn record(&self, header: &SubmitHeader) -> Option<String> {
         let record = Record {
             place: self.place.clone(),
+            namespace: Some(header.namespace.clone()),
             stack: header.name.clone(),
             identity: (header.configuration.as_ref()).map(|settings| settings.identity.clone()),
         };
@@ -278,8 +288,11 @@ pub fn creation_note(
     endpoints: &[String],
 ) -> Option<String> {
     let is_destroy = (header.configuration.as_ref()).is_some_and(|settings| settings.destroy);
-    let (place, name) = (Place::new(endpoints), &header.name);
-    let place = match place {
+    let name = match header.namespace.as_str() {
+        "" | "default" => header.name.clone(),
+        namespace => format!("{namespace}/{}", header.name),
+    };
+    let place = match Place::new(endpoints) {
         Place::Cluster(members) => format!("on the cluster at {}", members.join(",")),
         Place::StateDirectory(path) => format!("in the state directory {}", path.display()),
         Place::Local => return None,

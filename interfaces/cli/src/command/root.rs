@@ -58,6 +58,15 @@ const EXIT_CODES: &str = "Exit codes:
   6  Drift was detected (only with stack check --report-only or --detailed-exitcode)
   7  This member is no longer part of the cluster";
 
+impl Cli {
+    pub(crate) fn from_matches(mut matches: clap::ArgMatches) -> Result<Self, clap::Error> {
+        let source = matches.value_source("namespace");
+        let mut cli: Self = clap::FromArgMatches::from_arg_matches_mut(&mut matches)?;
+        cli.common.names_namespace = source != Some(clap::parser::ValueSource::DefaultValue);
+        Ok(cli)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

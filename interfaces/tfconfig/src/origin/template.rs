@@ -18,6 +18,23 @@ impl ClusterRecord {
         Self(Path::new(TEMPLATE_RECORDS).join(format!("{name}@{namespace}").replace('/', "_")))
     }
 
+    /// Returns the namespaces in which the stack `name` was applied on the cluster at `endpoints`.
+    pub fn namespaces(name: &str, endpoints: &[String]) -> Vec<String> {
+        let entries = fs::read_dir(TEMPLATE_RECORDS)
+            .into_iter()
+            .flatten()
+            .flatten();
+        let namespaces = entries.filter_map(|entry| {
+            let file = entry.file_name();
+            let namespace = file.to_str()?.strip_prefix(name)?.strip_prefix('@')?;
+            let place = Self(entry.path()).place()?;
+            place
+                .is_same(&Place::new(endpoints))
+                .then(|| namespace.to_owned())
+        });
+        namespaces.collect()
+    }
+
     /// Returns the copy of this record in the directory of `template`.
     #[must_use]
     pub fn beside(&self, template: &Path) -> Self {

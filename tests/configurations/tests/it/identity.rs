@@ -220,6 +220,27 @@ fn arguments_in_the_environment_precede_the_command_line() {
 }
 
 #[test]
+fn checkout_does_not_create_its_stack_again_by_mistake() {
+    let project = Project::new(MAIN).served();
+    ok(&project, "apply --yes --namespace shop");
+    assert_fails(&project, "apply --yes", "with ANNEAL_NAMESPACE=shop");
+    ok(&project, "plan -out=../saved --namespace default");
+    ok(&project, "destroy app --yes --namespace shop");
+    ok(&project, "plan -out=../saved --namespace shop");
+
+    // As after a restore, the record names a stack that the cluster never had.
+    let mut records = project
+        .path(".terraform/anneal-applied")
+        .read_dir()
+        .unwrap();
+    let record = records.next().unwrap().unwrap().path();
+    let text = std::fs::read_to_string(&record).unwrap();
+    std::fs::write(record, text.replace("shop", "default")).unwrap();
+    assert_fails(&project, "apply --yes", "no record of that stack");
+    ok(&project, "plan -out=../saved --start-empty");
+}
+
+#[test]
 fn deletion_by_name_honours_an_unapplied_prevent_destroy() {
     let project = Project::new(r#"module "m" { source = "./m" }"#);
     project.write("m/main.tf", MAIN);
@@ -244,9 +265,16 @@ fn failed_stack_lists_the_outputs_that_have_a_value() {
         resource "terraform_data" "b" { input = terraform_data.a.id }
         output "known" { value = 1 }
         output "missing" { value = terraform_data.b.id }
+        output "missing_tainted" { value = terraform_data.a.id }
         "#,
     );
     project.anneal().run(&["apply", "--yes"]);
+    assert!(
+        !project
+            .ok(&["tofu", "state", "pull"])
+            .out
+            .contains("missing")
+    );
     let listing = project.ok(&["output", "-json"]).out;
     assert!(listing.contains("known") && !listing.contains("missing"));
 }

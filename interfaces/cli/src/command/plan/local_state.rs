@@ -1,15 +1,18 @@
-//! Keeps a cluster and the local state from both creating the objects of a template.
+//! Keeps a cluster and the local state from both creating the objects of a template, and finds
+//! out what became of the stack that a directory last applied.
 
 use std::path::Path;
 
-use anneal_client::v1;
+use anneal_client::{Client, StackName, v1};
 use anneal_tfconfig::origin::ClusterRecord;
 
 use super::request::PlanRequest;
+use crate::client_error::failure;
 use crate::command::configuration::{find_stack, refused};
 use crate::command::target::default_stack_name;
 use crate::context::{CliContext, Session};
 use crate::exit::{Failure, Outcome};
+use crate::output;
 
 impl PlanRequest {
     /// Adopting an export creates no second objects, and is the way to move a stack.
@@ -52,6 +55,27 @@ impl PlanRequest {
         Ok(())
     }
 
+    /// Warns if the request would create a stack that the working directory has already applied on
+    /// this cluster. A refusal would be wrong, because the record may be about another template.
+    pub(super) async fn warn_about_last_apply(&self, ctx: &CliContext, client: &Client) -> Outcome {
+        let stack = self.stack();
+        let namespaces = ClusterRecord::namespaces(&stack.name, ctx.endpoints());
+        if namespaces.is_empty()
+            || !self.may_duplicate()
+            || self.options.submit.adopt
+            || find_stack(client, stack).await?.is_some()
+        {
+            return Ok(());
+        }
+        for namespace in namespaces {
+            let last = StackName::within(namespace, &stack.name);
+            if let Some(risk) = duplicate_risk(client, stack, ctx.names_namespace(), &last).await? {
+                output::warn(&risk);
+            }
+        }
+        Ok(())
+    }
+
     async fn is_in_local_state(&self, ctx: &CliContext) -> Outcome<bool> {
         let local = ctx.open_local_state().await?;
         let found = find_stack(&local.client, self.stack()).await;
@@ -86,4 +110,42 @@ impl PlanRequest {
             ),
         ))
     }
+}
+
+/// Returns why the `new` stack may duplicate the objects of the stack that the directory `last`
+/// applied on this cluster. A user who `names_namespace` may want a stack in each namespace.
+pub(super) async fn duplicate_risk(
+    client: &Client,
+    new: &StackName,
+    names_namespace: bool,
+    last: &StackName,
+) -> Outcome<Option<String>> {
+    let (namespace, name) = (&last.namespace, &last.name);
+    let cause = if *namespace == new.namespace {
+        for deleted in [false, true] {
+            let query = v1::ListStacksRequest {
+                namespace: namespace.clone(),
+                names: vec![name.clone()],
+                deleted,
+                ..Default::default()
+            };
+            if !client
+                .find_stacks(query)
+                .all()
+                .await
+                .map_err(failure)?
+                .is_empty()
+            {
+                return Ok(None);
+            }
+        }
+        ", but the cluster has no record of that stack, as after a restore".to_owned()
+    } else if names_namespace || matches!(find_stack(client, last).await, Ok(None)) {
+        return Ok(None);
+    } else {
+        format!(" with ANNEAL_NAMESPACE={namespace}, which is not set now")
+    };
+    Ok(Some(format!(
+        "this directory applied stack {name}{cause}; a new stack may duplicate its objects"
+    )))
 }

@@ -129,6 +129,7 @@ impl PlanRequest {
             _ => ctx.open(purpose).await?,
         };
         self.check_local_state(ctx, &session).await?;
+        self.warn_about_last_apply(ctx, &session.client).await?;
         if let Some((file, choice)) = &self.link {
             match template_link::to_submit(&session, self.stack(), file, choice).await {
                 Ok(link) => self.options.template_link = link,

@@ -15,7 +15,7 @@ use anneal_tfconfig::origin::Origin;
 use anneal_tfconfig::run::{is_configuration, state_location};
 use anneal_tofu::command::{EditAction, VariableOption};
 use anneal_tofu::{Command, Invocation, Mode};
-use clap::{CommandFactory as _, FromArgMatches as _};
+use clap::CommandFactory as _;
 
 pub(crate) use self::stream::start_stream;
 use super::Cli;
@@ -72,7 +72,7 @@ pub(crate) async fn run(ctx: &CliContext, invocation: Invocation) -> Outcome {
 pub(crate) fn parse_native(words: Vec<String>) -> Outcome<Cli> {
     let root = Cli::command().no_binary_name(true);
     let matches = root.try_get_matches_from(words);
-    let cli = matches.and_then(|mut matches| Cli::from_arg_matches_mut(&mut matches));
+    let cli = matches.and_then(Cli::from_matches);
     cli.map_err(|error| {
         // The paragraphs after the first describe the usage of Anneal's own command.
         let text = error.to_string();

@@ -169,6 +169,7 @@ impl Change {
                 elsewhere,
                 local_state,
                 destroyed: None,
+                names_namespace: ctx.names_namespace(),
             },
             precondition: origin.precondition(start),
             origin,
@@ -244,6 +245,7 @@ impl Change {
             .related
             .into_iter()
             .min_by_key(|stack| (!stack.is_selectable, stack.is_distinct));
+        self.consult_record(client).await?;
         self.consult_backend(Some(client)).await
     }
 

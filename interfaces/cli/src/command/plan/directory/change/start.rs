@@ -1,6 +1,6 @@
 //! Consults Terraform's backend about the objects with which a new stack starts.
 
-use anneal_client::{Client, ConfigurationPlan, Text, v1};
+use anneal_client::{Client, ConfigurationPlan, StackName, Text, v1};
 use anneal_tfconfig::identity::Refusal;
 use anneal_tfconfig::origin::{
     EMPTY_BACKEND_TAG, ImportableState, Stage, StartMode, Version, is_import_tag,
@@ -9,6 +9,7 @@ use anneal_tfconfig::origin::{
 use super::super::guard::{self, Source};
 use super::{Change, has_setting};
 use crate::command::configuration::refused;
+use crate::command::plan::local_state::duplicate_risk;
 use crate::exit::Outcome;
 use crate::output;
 
@@ -21,9 +22,31 @@ pub(super) struct Start {
     pub(super) local_state: Option<String>,
     /// Set if a destroyed stack had imported the local state file, which cannot be imported again.
     pub(super) destroyed: Option<Refusal>,
+    pub(super) names_namespace: bool,
 }
 
 impl Change {
+    /// Makes [`Self::refuse_other_place`] fail if this checkout has applied the missing stack on
+    /// this cluster, and the stack was never deleted.
+    pub(super) async fn consult_record(&mut self, client: &Client) -> Outcome {
+        if !self.stack_exists
+            && self.precondition.start == StartMode::Unspecified
+            && let Some(settings) = &self.request.header.configuration
+            && let Some((namespace, name)) = self.origin.last_applied(&settings.identity)
+        {
+            let (new, last) = (self.request.stack(), StackName::within(namespace, name));
+            let risk = duplicate_risk(client, &new, self.start.names_namespace, &last).await?;
+            self.start.elsewhere = risk.map(|message| Refusal {
+                message,
+                hint:
+                    "nothing was changed; to create the stack, apply with --import-state, or with \
+                       --start-empty and an `import` block for each object that exists"
+                        .into(),
+            });
+        }
+        Ok(())
+    }
+
     /// Checks that Terraform's state permits a plan, and imports that state into a new stack if the
     /// user has asked for that. Call this method once `stack_exists` is known. `client` is `None`
     /// if no stack exists at all.
