@@ -5,7 +5,7 @@
 mod configuration;
 mod resource_data;
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use anneal_definition::{head_language, provider};
 use anneal_proto::v1;
@@ -175,7 +175,7 @@ impl ExportWriter {
         let header = header.to_string();
         self.buffer.push_str(&header[..header.len() - 1]);
         self.buffer.push_str(",\"files\":{");
-        let mut files = BTreeSet::new();
+        let mut files = BTreeMap::new();
         for file in &head.files {
             self.write_file(&file.path, &file.content, &mut files);
         }
@@ -193,7 +193,13 @@ impl ExportWriter {
         // Omit the template's closing brace, because its resources follow.
         let template = template.trim_end();
         let template = template.strip_suffix('}').unwrap_or(template);
-        self.buffer.push_str("},\"template\":");
+        self.buffer.push('}');
+        files.retain(|_, binary| binary.is_some());
+        if !files.is_empty() {
+            self.buffer.push_str(",\"binary_files\":");
+            self.buffer += &serde_json::to_string(&files).map_err(SubmitError::storage)?;
+        }
+        self.buffer.push_str(",\"template\":");
         self.buffer
             .push_str(if template.is_empty() { "{" } else { template });
         if template.len() > 1 {
@@ -271,12 +277,20 @@ impl ExportWriter {
         Ok(environment)
     }
 
-    fn write_file(&mut self, path: &str, content: &[u8], written: &mut BTreeSet<String>) {
-        if written.contains(path) {
+    /// Writes a file as text, as Heat's format requires. Adds the path to `written`, with the exact
+    /// bytes if the file is not text and needs no redaction.
+    fn write_file(
+        &mut self,
+        path: &str,
+        content: &[u8],
+        written: &mut BTreeMap<String, Option<Vec<u8>>>,
+    ) {
+        if written.contains_key(path) {
             return;
         }
         let comma = if written.is_empty() { "" } else { "," };
-        written.insert(path.to_owned());
+        let keeps_bytes = self.redactor.is_none() && str::from_utf8(content).is_err();
+        written.insert(path.to_owned(), keeps_bytes.then(|| content.to_vec()));
         let mut content = String::from_utf8_lossy(content).into_owned();
         if let Some(redactor) = &self.redactor {
             redactor.file(path, &mut content);

@@ -23,6 +23,9 @@ pub(crate) struct Export {
     /// File contents by name.
     #[serde(default)]
     files: Option<BTreeMap<String, Value>>,
+    /// The exact contents of the `files` that are not text.
+    #[serde(default)]
+    binary_files: BTreeMap<String, Vec<u8>>,
     #[serde(default)]
     tags: Option<Vec<String>>,
     #[serde(default)]
@@ -82,6 +85,9 @@ impl Export {
 
     pub(crate) fn files(&self) -> impl Iterator<Item = (String, Arc<[u8]>)> + '_ {
         self.files.iter().flatten().map(|(name, content)| {
+            if let Some(bytes) = self.binary_files.get(name) {
+                return (name.clone(), Arc::from(&bytes[..]));
+            }
             let content = match content {
                 Value::String(text) => text.clone(),
                 other => other.to_string(),

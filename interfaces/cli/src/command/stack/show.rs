@@ -109,11 +109,39 @@ impl Export {
                 return to_tfstate::export(&text, outputs.map_err(failure)?, file);
             }
             to_tfstate::require_template(&text, &self.target.stack)?;
+            warn_about_adoption(client, &stack, &text).await;
             let mut out = Out::new();
             out.bytes(&text)?;
             out.finish()
         })
         .await
+    }
+}
+
+/// Warns about what adopting `export` would lose, while the stack can still be kept.
+async fn warn_about_adoption(client: &Client, stack: &StackName, export: &[u8]) {
+    if client
+        .stack_status(stack)
+        .await
+        .is_ok_and(|stack| stack.drifted > 0)
+    {
+        output::warn(&format!(
+            "adopting this export resets the drifted objects to the template\n  to list those \
+             objects, run: anneal stack check {} --report-only",
+            stack.name
+        ));
+    }
+    let export: serde_json::Value = serde_json::from_slice(export).unwrap_or_default();
+    for (name, resource) in export["template"]["resources"]
+        .as_object()
+        .into_iter()
+        .flatten()
+    {
+        if resource["type"] == "Anneal::Command" && resource["properties"]["read"].is_null() {
+            output::warn(&format!(
+                "resource {name} cannot be adopted, because it has no `read` command"
+            ));
+        }
     }
 }
 

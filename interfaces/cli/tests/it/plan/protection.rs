@@ -149,3 +149,15 @@ fn deletion_by_name_honours_protection_in_the_linked_template() {
     std::fs::rename(project.path("prod/db.yaml"), project.path("db.yaml")).unwrap();
     project.run("down db", 0);
 }
+
+#[test]
+fn adoption_keeps_a_binary_file() {
+    const KEY: [u8; 3] = [0x80, 0, 0xff];
+    let project = Project::new(&SHOP.replace("get_param: greeting", "get_file: key.bin"));
+    project.write("key.bin", KEY);
+    project.run("up shop.yaml", 0);
+    project.write("export", project.run("stack export shop", 0).stdout);
+    project.run("stack abandon shop --wait", 0);
+    project.run("stack adopt shop -f export --wait", 0);
+    assert_eq!(std::fs::read(project.path("page")).unwrap(), KEY);
+}
