@@ -6,7 +6,10 @@ use anneal_policy::Policy;
 use anneal_proto::{stored::v1 as stored, v1};
 use anneal_provider_core::Registry;
 use anneal_resource::ceilings::evaluate_for_read;
-use anneal_statemachine::{id::StackId, view::Status};
+use anneal_statemachine::{
+    id::StackId,
+    view::{Phase, Status},
+};
 use anneal_store::replica::Replica;
 use anneal_submission::values::{SecretScope, StackValues, present_instance};
 use serde_json::Value as Json;
@@ -89,8 +92,8 @@ impl OutputRenderer<'_> {
             description: output.description.clone(),
             ..Default::default()
         };
-        if let Some(name) = tainted_reference(self.replica, self.registry, self.stack, output) {
-            let error = format!("resource {name} is tainted, because its creation did not finish");
+        if let Some(name) = rejected_reference(self.replica, self.registry, self.stack, output) {
+            let error = format!("resource {name} is tainted, or has failed a postcondition");
             return v1::Output { error, ..rendered };
         }
         let (evaluated, ty) = match self.evaluate(output, SecretScope::Any) {
@@ -222,19 +225,23 @@ impl OutputRenderer<'_> {
 }
 
 /// Returns a resource that `output` reads, and that an unfinished apply of a Terraform configuration
-/// has left tainted. As in Terraform, an output must not lead its readers to such an object.
-pub(super) fn tainted_reference<'a>(
+/// has left tainted or with a false postcondition. An output must not lead to such an object.
+pub(super) fn rejected_reference<'a>(
     replica: &Replica,
     registry: &Registry,
     stack: StackId,
     output: &'a stored::Output,
 ) -> Option<&'a str> {
+    let is_unfinished = replica.read(|state| {
+        (state.stack(stack))
+            .is_some_and(|view| view.row.is_configuration() && view.status != Status::Converged)
+    });
+    if !is_unfinished {
+        return None;
+    }
     let provider_state = |name: &str| {
         let (type_name, private) = replica.read_then(
             |state| {
-                state.stack(stack).filter(|view| {
-                    view.row.is_configuration() && view.status != Status::Converged
-                })?;
                 let (id, type_name) = present_instance(state, stack, name)?;
                 (!state.instance(id)?.row.marked_healthy).then_some((id, type_name))
             },
@@ -245,9 +252,16 @@ pub(super) fn tainted_reference<'a>(
         )?;
         registry.provider(&type_name)?.handed_on(&private)
     };
+    let postcondition = |name: &str| {
+        let check = format!("{name}:postcondition");
+        replica.read(|state| state.resource(state.resource_named(stack, &check)?)?.phase)
+    };
     let mut names = output
         .references
         .iter()
         .map(|reference| reference.resource.as_str());
-    names.find(|name| provider_state(name).is_some_and(|state| state["half_made"] == true))
+    names.find(|name| {
+        postcondition(name) == Some(Phase::Failed)
+            || provider_state(name).is_some_and(|state| state["half_made"] == true)
+    })
 }

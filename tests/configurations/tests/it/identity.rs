@@ -280,6 +280,32 @@ fn failed_stack_lists_the_outputs_that_have_a_value() {
 }
 
 #[test]
+fn output_that_has_lost_its_value_is_an_error() {
+    let project = Project::new(
+        r#"
+        variable "v" {}
+        resource "terraform_data" "a" {
+          input = var.v
+          lifecycle {
+            postcondition {
+              condition     = self.output != "0"
+              error_message = "unhealthy"
+            }
+          }
+        }
+        output "o" { value = jsondecode(terraform_data.a.output) }
+        "#,
+    );
+    assert_fails(
+        &project,
+        "tofu apply -auto-approve -var v=x",
+        "output o has no value",
+    );
+    project.fails(&["apply", "--yes", "-var=v=0"]);
+    assert_fails(&project, "output -json", "failed a postcondition");
+}
+
+#[test]
 fn failed_destroy_lists_the_outputs_that_have_a_value() {
     let project = Project::new(
         r#"

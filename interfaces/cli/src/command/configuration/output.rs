@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use anneal_client::{Read, StackName, v1};
+use anneal_tfconfig::origin::{EMPTY_BACKEND_TAG, is_import_tag};
 use anneal_tfconfig::outputs;
 use clap::Args;
 
@@ -114,13 +115,15 @@ pub(crate) async fn fetch_outputs(
     if read.show_secrets {
         found = (session.client.outputs(stack, names, read).await).map_err(failure)?;
     }
-    // After a failed apply, Terraform lists the outputs that have a value. While the stack is still
-    // converging, a partial JSON listing would be mistaken for the result.
+    // Omit an output only where Terraform would lack it too: after a failed first apply or destroy.
+    // Terragrunt replaces a missing output with a mock value, so any other listing must fail.
     if name.is_none()
         && prints_secrets
         && found.iter().any(|output| !output.error.is_empty())
         && (find_stack(&session.client, stack).await?).is_some_and(|stack| {
-            let has_failed = stack.status == "failed"
+            let is_imported =
+                (stack.tags.iter()).any(|tag| is_import_tag(tag) && tag != EMPTY_BACKEND_TAG);
+            let has_failed = (stack.status == "failed" && stack.revision == 1 && !is_imported)
                 || (stack.status == "deleting" && stack.action_status == "failed");
             has_failed && !stack.language.is_empty()
         })

@@ -20,7 +20,7 @@ use anneal_submission::{
 use serde_json::{Value, json};
 
 use super::{CHUNK_BYTES, ExportWriter};
-use crate::service::outputs::tainted_reference;
+use crate::service::outputs::rejected_reference;
 
 /// An instance to export, because its object exists or may exist in the external system.
 struct ExportedInstance {
@@ -150,8 +150,8 @@ impl ExportWriter {
     /// values of the attributes that the expression references.
     fn output(&self, output: &stored::Output) -> Value {
         let lookup = self.replica.lookup(&self.registry, self.stack);
-        let tainted = tainted_reference(&self.replica, &self.registry, self.stack, output);
-        let references = output.references.iter().filter(|_| tainted.is_none());
+        let rejected = rejected_reference(&self.replica, &self.registry, self.stack, output);
+        let references = output.references.iter().filter(|_| rejected.is_none());
         let attributes = references.filter_map(|reference| {
             let (resource, name) = (&reference.resource, reference.attribute.as_ref()?);
             Some(json!([

@@ -81,6 +81,16 @@ pub(super) async fn conclude(
     };
     if !has_setting(request, |settings| settings.destroy) {
         let found = fetch_outputs(session, &request.stack(), None, false).await?;
+        // A limited plan may leave out the resources that an output reads.
+        if !has_setting(request, |settings| {
+            settings.is_partial() || settings.refresh_only
+        }) && let Some(output) = found.iter().find(|output| !output.error.is_empty())
+        {
+            return Err(Failure::with_hint(
+                format!("output {} has no value: {}", output.name, output.error),
+                "the changes to the resources were applied; fix the output, and apply again",
+            ));
+        }
         finish_stream(total, false, &found)?;
         return print(&total.apply_lines(&outputs::listing(&found)));
     }
