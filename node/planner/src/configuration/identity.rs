@@ -10,6 +10,33 @@ use anneal_submission::{CurrentStack, SubmitError};
 
 use super::StoredStack;
 
+const IDENTITY_TAG: &str = "tf-identity=";
+const SOURCE_TAG: &str = "tf-source=";
+/// The starts of the tags that clients maintain together with an identity.
+const LINK_TAGS: [&str; 5] = [
+    IDENTITY_TAG,
+    SOURCE_TAG,
+    "tf-backend=",
+    "tf-history=",
+    "tf-imported=",
+];
+
+/// Returns whether a client that knows no identities, such as 0.2.0, changes a stack that has one.
+pub(super) fn is_ignored(header: &v1::SubmitHeader, current: &CurrentStack) -> bool {
+    (header.configuration.as_ref()).is_some_and(|settings| settings.identity.is_empty())
+        && (current.options.tags.iter()).any(|tag| tag.starts_with(IDENTITY_TAG))
+}
+
+/// Returns the user's tags from `given`, followed by the link tags from `stored`.
+pub(super) fn keep_link(given: &[Text], stored: &[Text]) -> Box<[Text]> {
+    let is_link = |tag: &&Text| LINK_TAGS.iter().any(|start| tag.starts_with(start));
+    let user_tags = given.iter().filter(|tag| !is_link(tag));
+    user_tags
+        .chain(stored.iter().filter(is_link))
+        .cloned()
+        .collect()
+}
+
 /// Fails if the stack belongs to another configuration or environment.
 pub(super) fn check(
     header: &v1::SubmitHeader,
@@ -27,7 +54,7 @@ pub(super) fn check(
     let mut tags = current.options.tags.iter();
     let stored = stack.parameters.get(BACKEND);
     let stored = stored.and_then(|stored| stored.value.as_str());
-    match tags.find(|tag| tag.starts_with("tf-identity=")) {
+    match tags.find(|tag| tag.starts_with(IDENTITY_TAG)) {
         _ if settings.moves_identity => Ok(()),
         Some(tag) if **tag == *settings.identity => Ok(()),
         Some(_) => Err(outdated("the stack now belongs to another configuration")),
@@ -65,6 +92,14 @@ pub(super) fn check_unique(
 ) -> Result<(), SubmitError> {
     let settings = header.configuration.as_ref();
     let identity = settings.map_or("", |settings| &settings.identity);
+    if identity.is_empty()
+        && base.is_none()
+        && let Some(name) = overlooked_stack(replica, header)
+    {
+        return Err(SubmitError::Argument(format!(
+            "this directory already has stack {name}: upgrade the client, or pass --stack {name}"
+        )));
+    }
     let has_identity = |tags: &[Text]| tags.iter().any(|tag| **tag == *identity);
     if identity.is_empty() || base.is_some_and(|current| has_identity(&current.options.tags)) {
         return Ok(());
@@ -79,6 +114,43 @@ pub(super) fn check_unique(
     Ok(())
 }
 
+/// Returns the directory's main stack, if a client without identities is about to create another
+/// stack under the directory's default name.
+fn overlooked_stack(replica: &Replica, header: &v1::SubmitHeader) -> Option<Text> {
+    let settings = header.configuration.as_ref()?;
+    let directory = settings.root.rsplit('/').next()?;
+    if header.name != directory && header.name != format!("{directory}-{}", settings.workspace) {
+        return None;
+    }
+    let source = (header.tags.as_ref()?.tags.iter()).find(|tag| tag.starts_with(SOURCE_TAG))?;
+    let is_main = |tag: &Text| {
+        tag.strip_prefix(IDENTITY_TAG)
+            .is_some_and(|digest| !digest.starts_with("named:"))
+    };
+    replica.read(|state| {
+        let id = state.stacks_after(&header.namespace, "").find(|id| {
+            let tags = state.tags(*id);
+            tags.iter().any(is_main) && tags.iter().any(|tag| **tag == **source)
+        })?;
+        Some(state.stack(id)?.row.name.clone())
+    })
+}
+
 fn outdated(reason: &str) -> SubmitError {
     SubmitError::PlanOutdated(reason.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_tags_keep_the_link() {
+        let tags = |text: &str| Vec::from_iter(text.split(' ').map(Text::from));
+        let kept = keep_link(
+            &tags("new tf-source=b"),
+            &tags("old tf-identity=1 tf-source=a"),
+        );
+        assert_eq!(kept.into_vec(), tags("new tf-identity=1 tf-source=a"));
+    }
 }

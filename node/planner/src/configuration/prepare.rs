@@ -2,6 +2,7 @@
 
 use std::time::SystemTime;
 
+use anneal_definition::source_stack::BACKEND;
 use anneal_proto::v1;
 use anneal_statemachine::{
     command::{Consent, Difference, DriftPolicy, OnFailure, PlannedActions, StackOptions},
@@ -210,7 +211,16 @@ impl ConfigurationSources<'_> {
                 )),
             };
         }
-        if let Some(compiled) = &plan.compiled {
+        if let Some(compiled) = &mut plan.compiled {
+            if base
+                .as_ref()
+                .is_some_and(|current| identity::is_ignored(header, current))
+                && let Some(backend) = stack.and_then(|stack| stack.parameters.get(BACKEND))
+            {
+                compiled
+                    .parameters
+                    .insert(BACKEND.to_owned(), backend.clone());
+            }
             let destination = Destination::load(&compiled.parameters);
             options.publishes_state = destination.is_some();
             if let Some((current, destination)) = base.as_ref().zip(destination) {
@@ -350,6 +360,11 @@ fn stack_options(
         return Err(SubmitError::Argument(message.to_owned()));
     }
     options.tags = merge_tags(header.tags.as_ref(), options.tags)?;
+    if let Some(current) =
+        base.filter(|current| header.tags.is_some() && identity::is_ignored(header, current))
+    {
+        options.tags = identity::keep_link(&options.tags, &current.options.tags);
+    }
     Ok(options)
 }
 
