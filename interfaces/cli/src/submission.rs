@@ -118,12 +118,11 @@ impl TemplateBundle {
         })
     }
 
-    /// Returns the source text of the documents, for excerpts in error messages.
+    /// Returns the source text for excerpts in error messages. Omits the environments, which may hold
+    /// the values of hidden parameters.
     pub(crate) fn sources(&self) -> Sources {
         let mut sources = Sources::default();
-        for text in std::iter::once(&self.document).chain(&self.environments) {
-            sources.add(&text.name, &text.data);
-        }
+        sources.add(&self.document.name, &self.document.data);
         sources
     }
 

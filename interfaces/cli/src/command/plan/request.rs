@@ -150,13 +150,12 @@ impl PlanRequest {
         self.submission.verb == v1::Verb::Delete
     }
 
-    /// Returns the source text of the documents, for excerpts in error messages.
+    /// Returns the source text for excerpts in error messages. Omits the environments, which may hold
+    /// the values of hidden parameters.
     pub(crate) fn sources(&self) -> Sources {
         let mut sources = Sources::default();
-        let submission = &self.submission;
-        for text in std::iter::once(&submission.document).chain(&submission.environments) {
-            sources.add(&text.name, &text.data);
-        }
+        let document = &self.submission.document;
+        sources.add(&document.name, &document.data);
         sources
     }
 

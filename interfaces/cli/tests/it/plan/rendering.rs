@@ -169,3 +169,15 @@ resources:
     let plan = project.json("plan shop.yaml --json");
     assert_eq!(plan["unknown_groups"], json!(["group"]));
 }
+
+#[test]
+fn error_does_not_quote_an_environment() {
+    let project =
+        Project::new("\nparameters: { pw: { type: string, hidden: true }, n: { type: number } }");
+    project.write("env.yaml", "parameters: { pw: hunter2, n: big }");
+    let error = project.run("validate shop.yaml -e env.yaml", 1).stderr;
+    assert!(
+        error.contains("env.yaml:1") && !error.contains("hunter2"),
+        "{error}"
+    );
+}
