@@ -1,5 +1,7 @@
 //! Finds the parts of a configuration that depend on the machine that runs them.
 
+use std::collections::BTreeSet;
+
 use anneal_hcl_config::Config;
 use anneal_hcl_config::address::ResourceMode;
 
@@ -74,6 +76,9 @@ const READERS: &[(&str, &[&str])] = &[
 /// The managed resource types whose objects are files of the machine that runs the provider.
 const FILE_TYPES: [&str; 3] = ["archive_file", "local_file", "local_sensitive_file"];
 
+/// Variables that describe the machine, and that a command therefore should take from the member.
+const HOST_VARIABLES: [&str; 7] = ["HOME", "HOSTNAME", "PATH", "PWD", "SHELL", "TMPDIR", "USER"];
+
 /// The providers and the local effects of a configuration.
 #[derive(Clone, Debug)]
 pub struct Usage {
@@ -81,13 +86,30 @@ pub struct Usage {
     pub providers: Vec<String>,
     /// Whether an apply writes local files, or runs a `local-exec` provisioner.
     pub has_local_effects: bool,
+    /// The environment variables that `local-exec` commands read, but do not set.
+    pub shell_variables: BTreeSet<String>,
 }
 
 impl Usage {
     pub(crate) fn of_config(config: &Config) -> Self {
         let providers = config.provider_requirements().into_keys();
         let mut resources = (config.modules()).flat_map(|node| node.module.resources.values());
+        let blocks = config
+            .modules()
+            .flat_map(|node| node.module.resources.values());
+        let provisioners = blocks.flat_map(|block| &block.provisioners);
+        let shell_variables = provisioners.flat_map(|provisioner| {
+            let content = provisioner.body.content(|_| None, &mut Vec::new());
+            let text = |name: &str| {
+                let attribute = content.attribute(name);
+                attribute.map_or_else(String::new, |attribute| {
+                    attribute.expr.span().text().to_owned()
+                })
+            };
+            inherited_variables(&text("command"), &text("environment"))
+        });
         Self {
+            shell_variables: shell_variables.collect(),
             providers: providers.map(|name| name.type_name.to_string()).collect(),
             has_local_effects: resources.any(|resource| {
                 let (address, mut provisioners) = (&resource.address, resource.provisioners.iter());
@@ -109,9 +131,31 @@ impl Usage {
     }
 }
 
+/// Finds `$NAME` and `$${NAME}` in the source text of a provisioner's `command`.
+fn inherited_variables(command: &str, environment: &str) -> Vec<String> {
+    let command = command.replace("$${", "$");
+    let is_separator = |c: char| !c.is_ascii_alphanumeric() && c != '_';
+    let names = command
+        .split('$')
+        .skip(1)
+        .filter_map(|rest| rest.split(is_separator).next());
+    let inherited = names.filter(|name| {
+        name.starts_with(char::is_alphabetic)
+            && !HOST_VARIABLES.contains(name)
+            && !environment.split(is_separator).any(|word| word == *name)
+    });
+    inherited.map(str::to_owned).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn command_inherits_the_variables_that_its_block_does_not_set() {
+        let found = inherited_variables("rm $HOME/$A/$${B}/${var.c} $D $1", "{ D = 1 }");
+        assert_eq!(found, ["A", "B"]);
+    }
 
     #[test]
     fn each_variable_belongs_to_its_providers() {
@@ -119,6 +163,7 @@ mod tests {
             let usage = Usage {
                 providers: vec![provider.to_owned()],
                 has_local_effects: false,
+                shell_variables: BTreeSet::new(),
             };
             usage.provider_variables()
         };

@@ -181,6 +181,21 @@ impl<'a> WorkingDirectory<'a> {
         (!copies.has_earlier_files()).then_some(&pin.host)
     }
 
+    /// Returns whether the upload differs from that of the last apply.
+    pub(crate) fn has_new_upload(&self) -> bool {
+        self.copies.as_ref().is_some_and(Copies::has_new_upload)
+    }
+
+    /// Returns a note about the uploaded files that an earlier apply has modified.
+    pub(crate) fn modified_files_note(&self) -> Option<String> {
+        let modified = &self.copies.as_ref()?.modified;
+        let (first, count) = (modified.first()?, modified.len());
+        Some(format!(
+            "an earlier apply modified {count} of the uploaded files, such as {first:?}.\nThe \
+             cluster uses its modified copy until you edit the file. Write results to another file."
+        ))
+    }
+
     /// Copies the uploaded and generated files to `staged/`, and returns a `Pin` that identifies
     /// the copy. The new revision stores the `Pin`, so that its actions can find the files and move
     /// them to `apply/`.

@@ -34,6 +34,8 @@ pub(super) struct Copies<'a> {
     previous: Option<Manifest>,
     /// The entries of `plan/` that were copied from the same path in `apply/`.
     inherited: Tree,
+    /// The uploaded files in whose place `plan/` has the version that an apply has modified.
+    pub(super) modified: Vec<String>,
     _lock: File,
 }
 
@@ -63,6 +65,7 @@ impl<'a> Copies<'a> {
             storage,
             upload,
             inherited: Tree::new(),
+            modified: Vec::new(),
             _lock: lock,
         };
         owner::create(&copies.plan, sandbox)?;
@@ -73,6 +76,10 @@ impl<'a> Copies<'a> {
     /// Returns whether `apply/` contains the files of the stack's earlier applies.
     pub(super) fn has_earlier_files(&self) -> bool {
         self.previous.is_some()
+    }
+
+    pub(super) fn has_new_upload(&self) -> bool {
+        (self.previous.as_ref()).is_none_or(|previous| previous.files != self.manifest.files)
     }
 
     pub(super) fn layout(&self) -> &Layout {
@@ -129,6 +136,10 @@ impl<'a> Copies<'a> {
             if !survivors.contains_key(&target) {
                 let executable = self.upload.executables.contains(&**path);
                 tree::write(&self.plan, &target, content, executable)?;
+            } else if matches!(survivors[&target].1, Entry::File { .. })
+                && digest(&self.plan.join(&target), sandbox) != Some(blake3::hash(content))
+            {
+                self.modified.push(target.display().to_string());
             }
         }
         tree::create_directory(&self.plan, &self.manifest.root)
@@ -163,10 +174,7 @@ impl<'a> Copies<'a> {
     /// Returns whether the entry at `path` in `plan/` still equals the entry that was copied from
     /// `apply/`. A file that was rewritten with the same content and mode counts as equal.
     fn is_inherited(&self, path: &Path, entry: &Entry) -> bool {
-        let digest = |top: &Path| {
-            let file = tree::open(&top.join(path), self.upload.sandbox).ok()?;
-            Some(blake3::Hasher::new().update_reader(file).ok()?.finalize())
-        };
+        let digest = |top: &Path| digest(&top.join(path), self.upload.sandbox);
         match (self.inherited.get(path), entry) {
             (Some(inherited), _) if inherited == entry => true,
             (Some(Entry::File { mode: old, .. }), Entry::File { mode, .. }) if old == mode => {
@@ -175,6 +183,11 @@ impl<'a> Copies<'a> {
             _ => false,
         }
     }
+}
+
+fn digest(path: &Path, sandbox: &Sandbox) -> Option<blake3::Hash> {
+    let file = tree::open(path, sandbox).ok()?;
+    Some(blake3::Hasher::new().update_reader(file).ok()?.finalize())
 }
 
 /// Returns the new path of an entry after the root module has moved from `old_root` to `new_root`.

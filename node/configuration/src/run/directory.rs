@@ -1,6 +1,6 @@
 //! The effects of a plan on the stack's working directory.
 
-use anneal_hcl_config::Config;
+use anneal_hcl_config::{Config, ProvisionerWhen};
 use anneal_submission::SubmitError;
 
 use super::Run;
@@ -10,10 +10,17 @@ use crate::pin;
 impl Run<'_> {
     /// Returns whether the apply runs in the stack's existing working directory, ignoring the
     /// uploaded files. Only a refresh-only plan and a destroy do so, unless that directory has been
-    /// lost, or a `removed` block has a provisioner, whose files were never applied.
+    /// lost, or a destroy provisioner may need files that were never applied.
     pub(super) fn keeps_directory(&self, config: &Config) -> bool {
-        let runs_applied_files = self.configuration.refresh_only
-            || (self.configuration.destroy && !pin::has_removed_provisioner(config));
+        let blocks = config
+            .modules()
+            .flat_map(|node| node.module.resources.values());
+        let mut provisioners = blocks.flat_map(|block| &block.provisioners);
+        let needs_upload = pin::has_removed_provisioner(config)
+            || (self.directory.has_new_upload()
+                && provisioners.any(|provisioner| provisioner.when == ProvisionerWhen::Destroy));
+        let runs_applied_files =
+            self.configuration.refresh_only || (self.configuration.destroy && !needs_upload);
         runs_applied_files && self.directory.lost_on().is_none()
     }
 

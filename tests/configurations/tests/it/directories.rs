@@ -47,6 +47,14 @@ fn generated_files_survive_and_dropped_files_disappear() {
     assert_eq!(log, "one\ntwo\n");
     assert!(!directory.join("old").exists());
     assert!(!project.path("log.txt").exists());
+
+    fs::write(directory.join("note.txt"), "edited").unwrap();
+    assert!(
+        project
+            .ok(&["plan"])
+            .out
+            .contains("modified 1 of the uploaded files")
+    );
 }
 
 #[test]

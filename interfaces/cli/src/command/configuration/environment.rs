@@ -5,10 +5,25 @@ use anneal_tfconfig::usage::Usage;
 use crate::context::CliContext;
 use crate::output;
 
-/// On a cluster, prints the names of the variables that are set for the providers in `usage`.
+/// On a cluster, prints the names of the variables that are set here, and that `usage` reads.
 pub(crate) fn warn_about_unused_variables(ctx: &CliContext, usage: &Usage) {
+    let is_set = |name: &&str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+    let names = Vec::from_iter(
+        usage
+            .shell_variables
+            .iter()
+            .map(String::as_str)
+            .filter(is_set),
+    );
+    if ctx.has_endpoints() && !names.is_empty() {
+        output::warn(&format!(
+            "local-exec commands run on the cluster's members, where your {} may be empty\n  to pass \
+             a value, set the provisioner's `environment`\n",
+            names.join(", ")
+        ));
+    }
     let mut names = usage.provider_variables();
-    names.retain(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()));
+    names.retain(is_set);
     if ctx.has_endpoints() && !names.is_empty() {
         output::note(&format!(
             "warning: providers run on the cluster's members, and do not use your {}\n  to select \

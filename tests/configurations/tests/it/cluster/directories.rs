@@ -88,10 +88,11 @@ fn directory_stays_on_its_host_until_the_stack_is_destroyed() {
     assert!(invalid.err.contains("log.tf:1"), "{invalid:#?}");
 
     cluster.project.write("log.tf", "");
+    cluster.project.write("note.txt", "three\n");
     cluster.anneal().ok(&["destroy", "--yes"]);
-    assert_eq!(cluster.project.read("../farewell"), "two\n");
+    assert_eq!(cluster.project.read("../farewell"), "three\n");
     wait_until_removed(&first);
-    assert_eq!(cluster.project.read("note.txt"), "two\n");
+    assert_eq!(cluster.project.read("note.txt"), "three\n");
 }
 
 #[test]

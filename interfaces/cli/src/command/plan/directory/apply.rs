@@ -131,6 +131,7 @@ pub(in crate::command::plan) async fn apply_saved(
     let usage = anneal_tfconfig::usage::Usage {
         providers: saved.providers.clone(),
         has_local_effects: saved.has_local_effects,
+        shell_variables: Default::default(),
     };
     configuration::warn_about_unused_variables(ctx, &usage);
     configuration::warn_about_local_effects(ctx, &usage);
