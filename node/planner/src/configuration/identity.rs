@@ -42,6 +42,18 @@ pub(super) fn check(
     header: &v1::SubmitHeader,
     base: Option<(&CurrentStack, &StoredStack)>,
 ) -> Result<(), SubmitError> {
+    // Unless the stack publishes, only the client can see that Terraform has changed the backend.
+    let came_from_backend = |tag: &Text| tag.starts_with("tf-imported=") && !tag.ends_with(":file");
+    if let Some((current, _)) = base
+        && is_ignored(header, current)
+        && !current.options.publishes_state
+        && current.options.tags.iter().any(came_from_backend)
+    {
+        return Err(SubmitError::Argument(format!(
+            "stack {} needs a check of Terraform's state before each plan: upgrade the client",
+            header.name
+        )));
+    }
     let settings = header.configuration.as_ref();
     let Some(settings) = settings.filter(|settings| !settings.identity.is_empty()) else {
         return Ok(());
