@@ -104,6 +104,7 @@ pub(in crate::command::plan) async fn apply_saved(
             "plan again with --request-review instead of --out",
         ));
     }
+    compatible::check_environment(ctx, saved)?;
     // Wrappers repeat the plan's variables. The member rejects a value that differs.
     let (ephemeral, options) = (&saved.ephemeral_variables, &flags.variables.0);
     if let Some(settings) = &mut request.header.configuration

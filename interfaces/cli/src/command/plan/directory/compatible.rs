@@ -7,6 +7,7 @@ use anneal_tofu::text::{Applied, NOTHING_TO_DESTROY};
 
 use super::change::{Change, has_setting};
 use crate::command::configuration::{fetch_outputs, find_stack};
+use crate::command::plan::file::SavedPlan;
 use crate::context::{CliContext, Session};
 use crate::exit::{Failure, Outcome};
 use crate::output::{Out, stream};
@@ -59,6 +60,34 @@ pub(super) async fn destroys_nothing(
         && find_stack(&session.client, &request.stack())
             .await?
             .is_none())
+}
+
+/// Compares `TF_VAR_*` with the values that the `saved` plan took from its environment. Terragrunt
+/// passes a mock value to the plan in this way, and the real value to the apply.
+pub(super) fn check_environment(ctx: &CliContext, saved: &SavedPlan) -> Outcome {
+    use v1::variable_source::Kind;
+    let settings = saved.header.configuration.iter();
+    let sources = settings.flat_map(|settings| &settings.variables);
+    for source in sources
+        .clone()
+        .filter(|source| source.kind() == Kind::Environment)
+    {
+        let (name, variable) = (&source.name, format!("TF_VAR_{}", source.name));
+        if !std::env::var(&variable).is_ok_and(|text| text != source.text) {
+            continue;
+        }
+        let may_be_overridden = sources.clone().any(|other| match other.kind() {
+            Kind::File => other.text.contains(name.as_str()),
+            kind => kind == Kind::Flag && other.name == *name,
+        });
+        let problem = format!("{variable} has changed since the plan was saved");
+        if ctx.compatible.is_some() && !may_be_overridden {
+            let hint = format!("nothing was changed; create a new plan, or unset {variable}");
+            return Err(Failure::with_hint(problem, hint));
+        }
+        crate::output::warn(&format!("{problem}; the apply uses the saved value"));
+    }
+    Ok(())
 }
 
 pub(super) fn report_nothing_to_destroy() -> Outcome {
