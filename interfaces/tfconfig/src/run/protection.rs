@@ -1,10 +1,12 @@
-//! Finds `prevent_destroy` in a directory, for a deletion that does not plan the directory's files.
+//! Finds `prevent_destroy` and `destroy = false` in a directory, for a deletion that does not plan
+//! the directory's files.
 
-use std::collections::BTreeSet;
 use std::path::Path;
-use std::slice;
+use std::{iter, slice};
 
-use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ModulePath};
+use anneal_hcl_config::address::{
+    ConfigResource, InstanceAddress, ModulePath, ResourceAddress, Target,
+};
 use anneal_hcl_config::{Module, decode_module};
 use anneal_hcl_host::files::{LocalHost, Phase};
 use anneal_hcl_host::sources::Reader;
@@ -15,19 +17,63 @@ use super::session::Session;
 use super::{Invocation, ROOT, enter, evaluate, report};
 use crate::identity::Choice;
 
-/// The blocks whose `prevent_destroy` is the constant `true`.
+/// The blocks whose objects must not be deleted.
 #[derive(Debug, Default)]
-pub struct ProtectedBlocks(BTreeSet<ConfigResource>);
+pub struct ProtectedBlocks {
+    protected: Vec<Blocks>,
+    retained: Vec<Blocks>,
+    /// The `from` and `to` of each `moved` block.
+    moves: Vec<(Blocks, Blocks)>,
+}
+
+/// A resource block, or all blocks in and below a module.
+#[derive(Debug, PartialEq)]
+struct Blocks(ModulePath, Option<ResourceAddress>);
+
+impl Blocks {
+    fn of(base: &ModulePath, target: &Target) -> Self {
+        let module = base.unkeyed_instance().join(target.module());
+        Self(module.path(), target.resource().cloned())
+    }
+
+    fn contains(&self, block: &ConfigResource) -> bool {
+        match &self.1 {
+            Some(resource) => block.module == self.0 && block.resource == *resource,
+            None => block.module.starts_with(&self.0),
+        }
+    }
+}
 
 impl ProtectedBlocks {
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.protected.is_empty() && self.retained.is_empty()
     }
 
-    /// Returns whether a protected block declares the resource that a stack stores as `name`.
-    pub fn contains(&self, name: &str) -> bool {
-        InstanceAddress::from_resource_name(name)
-            .is_some_and(|address| self.0.contains(&address.config_resource()))
+    /// Returns whether the resource that a stack stores as `name` has a constant `prevent_destroy`.
+    pub fn protects(&self, name: &str) -> bool {
+        self.is_among(&self.protected, name)
+    }
+
+    /// Returns whether the resource that a stack stores as `name` has `destroy = false`.
+    pub fn retains(&self, name: &str) -> bool {
+        self.is_among(&self.retained, name)
+    }
+
+    /// Follows the moves, because the stack may not have applied them either.
+    fn is_among(&self, all: &[Blocks], name: &str) -> bool {
+        let stored =
+            InstanceAddress::from_resource_name(name).map(|address| address.config_resource());
+        let addresses = iter::successors(stored, |block| {
+            let mut moves = self.moves.iter();
+            let (from, to) = moves.find(|(from, to)| from != to && from.contains(block))?;
+            let below = &block.module.names()[from.0.names().len()..];
+            Some(ConfigResource {
+                module: to.0.names().iter().chain(below).cloned().collect(),
+                resource: to.1.as_ref().unwrap_or(&block.resource).clone(),
+            })
+        });
+        let mut addresses = addresses.take(self.moves.len() + 1);
+        addresses.any(|block| all.iter().any(|blocks| blocks.contains(&block)))
     }
 
     /// Adds the blocks of all modules. After an error, has added at most those of the root module.
@@ -51,13 +97,19 @@ impl ProtectedBlocks {
 
     fn add(&mut self, path: &ModulePath, module: &Module) {
         for (address, block) in &module.resources {
-            let lifecycle = &block.lifecycle;
-            if !lifecycle.skip_destroy && lifecycle.constant_prevent_destroy() == Some(true) {
-                self.0.insert(ConfigResource {
-                    module: path.clone(),
-                    resource: address.clone(),
-                });
+            let blocks = Blocks(path.clone(), Some(address.clone()));
+            if block.lifecycle.skip_destroy {
+                self.retained.push(blocks);
+            } else if block.lifecycle.constant_prevent_destroy() == Some(true) {
+                self.protected.push(blocks);
             }
+        }
+        for removed in module.removed.iter().filter(|removed| !removed.destroy) {
+            self.retained.push(Blocks::of(path, &removed.from));
+        }
+        for moved in &module.moved {
+            self.moves
+                .push((Blocks::of(path, &moved.from), Blocks::of(path, &moved.to)));
         }
     }
 }

@@ -248,11 +248,41 @@ fn deletion_by_name_honours_an_unapplied_prevent_destroy() {
     let protected = MAIN.replace("input ", "lifecycle { prevent_destroy = true }\ninput ");
     project.write("m/main.tf", &protected);
     assert_fails(&project, "destroy app --yes", "`prevent_destroy`");
+    project.edit(
+        r#"module "m""#,
+        "moved {\n from = module.m\n to = module.n\n}\nmodule \"n\"",
+    );
     assert_fails(&project, "down app", "`prevent_destroy`");
     project.write("m/main.tf", "broken {");
     assert_fails(&project, "stack delete app", "cannot check the .tf files");
     std::fs::remove_file(project.path("main.tf")).unwrap();
     ok(&project, "destroy app --yes");
+}
+
+#[test]
+fn deletion_by_name_honours_an_unapplied_retention() {
+    let project =
+        Project::new("resource \"rehearsal_thing\" \"a\" {\n name = \"a\"\n}").with_provider();
+    project.apply();
+    project.edit("name", "lifecycle { destroy = false }\n name");
+    assert_fails(&project, "down app", "`destroy = false`");
+}
+
+#[test]
+fn saved_plan_is_refused_if_its_environment_variable_differs() {
+    let project = Project::new(MAIN);
+    let with = |value: &str| {
+        let variable = vec![("TF_VAR_env".into(), value.into())];
+        project
+            .anneal()
+            .with_variables([project.variables(), variable].concat())
+    };
+    with("mock").ok(&["tofu", "plan", "-out=../saved"]);
+    let refused = with("real").run(&["tofu", "apply", "../saved"]);
+    assert!(
+        refused.code == 1 && refused.err.contains("TF_VAR_env"),
+        "{refused:?}"
+    );
 }
 
 #[test]

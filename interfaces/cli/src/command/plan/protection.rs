@@ -23,7 +23,7 @@ use crate::submission::read_document;
 /// Ends the search in a template that includes itself.
 const MAX_DEPTH: usize = 10;
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Guard {
     Protect,
     Retain,
@@ -141,7 +141,32 @@ impl ProtectedResources {
                     .insert(name, (Guard::KeepContents, file.clone()));
             }
         }
+        self.follow_moves(&template, prefix);
         Ok(())
+    }
+
+    /// Also guards the old names of renamed resources, which the stack may still use.
+    fn follow_moves(&mut self, template: &serde_json::Value, prefix: &str) {
+        let Some(moved) = template["moved"].as_object() else {
+            return;
+        };
+        for old in moved
+            .keys()
+            .filter(|old| template["resources"][old.as_str()].is_null())
+        {
+            let names =
+                std::iter::successors(Some(old.as_str()), |name| moved.get(*name)?.as_str());
+            let new = format!(
+                "{prefix}{}",
+                names.take(moved.len() + 1).last().unwrap_or_default()
+            );
+            let guards = Vec::from_iter(self.guards.iter().filter_map(|(name, guard)| {
+                let rest = name.strip_prefix(&new)?;
+                (rest.is_empty() || rest.starts_with('/'))
+                    .then(|| (format!("{prefix}{old}{rest}"), guard.clone()))
+            }));
+            self.guards.extend(guards);
+        }
     }
 
     /// Like [`Self::check`], for a command that shows no plan.
@@ -166,7 +191,10 @@ impl ProtectedResources {
                 .map(|end| &resource.name[..end])
             {
                 let (setting, file) = match self.guards.get(name) {
-                    _ if self.blocks.contains(name) => ("prevent_destroy", "the .tf files"),
+                    _ if self.blocks.protects(name) => ("prevent_destroy", "the .tf files"),
+                    _ if resource.stateful && self.blocks.retains(name) => {
+                        ("destroy = false", "the .tf files")
+                    }
                     Some((Guard::Protect, file)) => ("protect: true", file.as_str()),
                     // A plan does not call an object stateful if the stack already retains it.
                     Some((Guard::Retain, file)) if resource.stateful && name == resource.name => {

@@ -134,7 +134,7 @@ fn deletion_by_name_honours_protection_in_the_linked_template() {
     std::fs::create_dir(project.path("prod")).unwrap();
     project.write_template("prod/db.yaml", PLAIN);
     project.run("up prod/db.yaml", 0);
-    let protected = PLAIN.replace("{ type", "{ protect: true, type");
+    let protected = PLAIN.replace("a: {", "b: { protect: true,") + "\nmoved: { a: b }";
     project.write_template("prod/db.yaml", &protected);
     for arguments in ["destroy db --yes", "down db", "stack delete db"] {
         assert_contains(&project.run(arguments, 1).stderr, &["has `protect: true`"]);
