@@ -43,3 +43,4 @@ pub use omitted::{ModuleShape, OmittedModules, ResourceKind, StoredModule, Store
 pub(crate) use prepare::{ConfigurationChange, ConfigurationSources};
 pub(crate) use reuse::KeptPreviews;
 pub use stacks::StoredStacks;
+pub use stored::current_object;

@@ -119,17 +119,16 @@ fn list_page(
     listed
 }
 
-fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<ListedInstance> {
-    let all = resource
-        .current
-        .into_iter()
-        .chain(state.deposed(resource.id));
-    let existing: Vec<_> = all.filter(|it| it.row.may_exist()).collect();
+/// Returns the instance that Terraform's state lists as the resource's current object. The state
+/// machine may already have deposed that instance.
+pub fn current_object(state: &StateMachine, resource: &ResourceView<'_>) -> Option<InstanceId> {
     // A replacement can be abandoned as long as the new object has not been created. Find the
     // newest old instance that could then become the current instance again.
     let restorable = || {
-        let mut existing = existing.iter();
-        existing.rfind(|it| it.row.is_restorable() || it.row.is_restorable_by_plan())
+        let deposed = state.deposed(resource.id);
+        deposed
+            .filter(|old| old.row.is_restorable() || old.row.is_restorable_by_plan())
+            .last()
     };
     // Treat an instance as deposed (replaced and awaiting deletion) once a delete-before-create
     // replacement has begun to delete it. This needs a separate check, because the state machine
@@ -141,13 +140,23 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
     };
     let current = resource.current.filter(|it| it.row.may_exist());
     let current = current.filter(|it| resource.desired.is_none() || !is_replaced(it.row));
-    let current = current.or_else(|| restorable().copied().filter(|_| resource.desired.is_some()));
+    let current = current.or_else(|| restorable().filter(|_| resource.desired.is_some()));
+    current.map(|instance| instance.id)
+}
+
+fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<ListedInstance> {
+    let all = resource
+        .current
+        .into_iter()
+        .chain(state.deposed(resource.id));
+    let existing: Vec<_> = all.filter(|it| it.row.may_exist()).collect();
+    let current = current_object(state, resource);
     let listed = existing.iter().filter_map(|view| {
         let row = view.row;
         let has_failed_replacement = row.consent.was_marked && row.is_restorable_by_plan();
         let is_marked = row.drift.is_some_and(ReportedDrift::is_mark)
             && !(row.has_planned_replacement() || has_failed_replacement);
-        let is_deposed = current.is_none_or(|current| current.id != view.id);
+        let is_deposed = current != Some(view.id);
         // Deletions are assigned in batches, so the engine may not have started a first attempt.
         let running = row.assignment.as_ref().filter(|it| !it.lost);
         let may_be_intact =

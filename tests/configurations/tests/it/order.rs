@@ -351,6 +351,12 @@ fn reverting_a_replacement_ends_its_failed_deletion() {
     apply_initial(&project, &[thing("a", &body)]);
     project.edit("\"x\"", "\"y\"");
     project.fails(&["apply", "--yes"]);
+    let state = project.ok(&["tofu", "state", "pull"]).out;
+    assert!(state.contains("rehearsal_thing"), "{state}");
+    assert!(
+        !state.contains("deposed") && !state.contains("tainted"),
+        "{state}"
+    );
     project.edit("\"y\"", "\"x\"");
     assert_eq!(project.actions(&[]), [""; 0]);
     assert_applies(&project, &[], &[]);

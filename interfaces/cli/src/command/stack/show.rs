@@ -3,6 +3,7 @@
 use std::path::{self, Path, PathBuf};
 
 use anneal_client::{Client, StackName, v1};
+use anneal_tfstate::export::is_configuration;
 use clap::Args;
 
 use super::{ReadArgs, StackArgs, to_tfstate};
@@ -102,14 +103,25 @@ impl Export {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         ctx.with_session(Purpose::RequestOnly, async |client| {
             let stack = ctx.stack(&self.target.stack);
+            // Read the status first, because a create may finish right after the export.
+            let status = client.stack_status(&stack).await.map_err(failure)?;
             let text = client.export_stack(&stack, self.read.options()).await;
             let text = text.map_err(failure)?;
+            if status.status != "converged" && !is_configuration(&text) {
+                output::warn(&format!(
+                    "stack {0} has not converged, so this export may omit objects that are being \
+                     created, replaced or deleted; adopting the export could duplicate them\n  \
+                     before you abandon the stack, finish or roll back its change and export \
+                     again; see: anneal stack explain {0}",
+                    stack.name
+                ));
+            }
             if let Some(file) = &self.tfstate {
                 let outputs = client.outputs(&stack, &[], self.read.options()).await;
                 return to_tfstate::export(&text, outputs.map_err(failure)?, file);
             }
             to_tfstate::require_template(&text, &self.target.stack)?;
-            warn_about_adoption(client, &stack, &text).await;
+            warn_about_adoption(&status, &text);
             let mut out = Out::new();
             out.bytes(&text)?;
             out.finish()
@@ -119,12 +131,8 @@ impl Export {
 }
 
 /// Warns about what adopting `export` would lose, while the stack can still be kept.
-async fn warn_about_adoption(client: &Client, stack: &StackName, export: &[u8]) {
-    if client
-        .stack_status(stack)
-        .await
-        .is_ok_and(|stack| stack.drifted > 0)
-    {
+fn warn_about_adoption(stack: &v1::Stack, export: &[u8]) {
+    if stack.drifted > 0 {
         output::warn(&format!(
             "adopting this export resets the drifted objects to the template\n  to list those \
              objects, run: anneal stack check {} --report-only",

@@ -5,13 +5,14 @@
 //! stored, because this crate cannot interpret the Terraform language.
 
 use anneal_definition::source_stack::STATE_FILE_SECRETS;
+use anneal_planner::configuration::current_object;
 use anneal_proto::stored::v1 as stored;
 use anneal_statemachine::{
     StateMachine,
     command::DeletionPolicy,
     digest::Digest,
     id::{InstanceId, ResourceId, Text},
-    row::{ObservedState, ReportedDrift, Role},
+    row::{ObservedState, ReportedDrift},
     view::InstanceView,
 };
 use anneal_submission::{
@@ -180,13 +181,14 @@ fn instances(state: &StateMachine, id: ResourceId) -> Vec<ExportedInstance> {
                 .clone(),
         )
     };
+    let current = current_object(state, &resource).or(resource.current.map(|instance| instance.id));
     let describe = |InstanceView { id, row, .. }| {
         Some(ExportedInstance {
             id,
             name: resource.name.clone(),
             type_name: state.definition(row.definition)?.0.clone(),
             fragment: resource.desired.map(|desired| desired.fragment),
-            is_deposed: row.role != Role::Current,
+            is_deposed: current != Some(id),
             is_retained: (resource.policy)
                 .is_some_and(|policy| policy.deletion == DeletionPolicy::Retain),
             is_tainted: row.tainted

@@ -85,6 +85,19 @@ resources:
 }
 
 #[test]
+fn export_of_an_unfinished_stack_warns() {
+    let fixture = ClusterFixture::new(1);
+    let anneal = fixture.anneal();
+    fixture.up("  one: { type: OS::Heat::None }\n");
+    let warnings = || anneal.ok(&["stack", "export", "stack"]).err;
+    assert!(!warnings().contains("has not converged"));
+    anneal.ok(&["cluster", "pause"]);
+    fixture.declare("  two: { type: rehearsal_thing, properties: { name: two } }\n");
+    let submitted = anneal.run(&["up", "stack.yaml", "--wait=0"]);
+    assert!(warnings().contains("has not converged"), "{submitted:?}");
+}
+
+#[test]
 fn conflicting_addresses_are_rejected_with_both_names() {
     let fixture = ClusterFixture::new(1);
     let thing = |name: &str, address: &str, provider: &str| {
