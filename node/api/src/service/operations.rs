@@ -5,9 +5,11 @@ use anneal_planner::submitter::{ChangeContext, NO_SNAPSHOT};
 use anneal_proto::v1;
 use anneal_runtime::observe::DriftReport;
 use anneal_statemachine::{
+    StateMachine,
     command::{Change, CommandKind},
     id::{StackId, Text},
     level::Feature,
+    outcome::Rejection,
     view::Phase,
 };
 use anneal_submission::{
@@ -69,6 +71,16 @@ pub(super) async fn mark_health(api: &Api, message: v1::MarkHealthRequest) -> Ch
         .replica
         .read(|state| nested_mark::check(state, &target, &message.name));
     let contains_objects = nested.map_err(to_status)?;
+    if message.unhealthy
+        && api
+            .replica
+            .read(|state| has_unenforced_prevent_destroy(state, &target, &message.name))
+    {
+        let name = message.name.into();
+        return Err(to_status(SubmitError::Rejected(
+            Rejection::ResourceProtected { name },
+        )));
+    }
     let is_without_object = api.replica.read(|state| {
         let stack = state.stack_named(&target.namespace, &target.name)?;
         let resource = state.resource(state.resource_named(stack, &message.name)?)?;
@@ -103,6 +115,25 @@ pub(super) async fn mark_health(api: &Api, message: v1::MarkHealthRequest) -> Ch
         })
         .await;
     api.start_work(outcome)
+}
+
+/// Returns whether the resource has `prevent_destroy`, and the state machine would ignore that
+/// setting because the feature level is below 3.
+fn has_unenforced_prevent_destroy(
+    state: &StateMachine,
+    target: &ChangeContext,
+    name: &str,
+) -> bool {
+    let stack = state.stack_named(&target.namespace, &target.name);
+    let policy = stack
+        .filter(|id| {
+            state
+                .stack(*id)
+                .is_some_and(|stack| stack.row.is_configuration())
+        })
+        .and_then(|id| state.declared(id, name)?.policy.as_deref());
+    state.feature_level() < Feature::Permits.since()
+        && policy.is_some_and(|policy| policy.allow_destructive_repair == Some(false))
 }
 
 fn snapshot_target(message: &v1::SnapshotRequest) -> Result<ChangeContext, Status> {

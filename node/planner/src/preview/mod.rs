@@ -4,6 +4,7 @@
 //! Previews have no side effects. This module does not depend on proposals or gRPC.
 
 mod accepted;
+mod accounts;
 mod cascade;
 mod change;
 mod computed;
@@ -60,7 +61,9 @@ pub use self::observe::{DriftMonitor, ObjectDrift, StackDrift};
 pub(crate) use self::{
     effects::PlanEffects,
     leftover::{LeftoverResults, LeftoverSearch},
-    protection::{affects_protected_stack, check_protected, check_removals},
+    protection::{
+        affects_protected_stack, check_automatic_rollback, check_protected, check_removals,
+    },
 };
 use self::{
     full::PreviewDetails,
@@ -164,7 +167,8 @@ impl PlanSources<'_> {
             warnings: prepared.warnings.clone(),
             changed_options: options::changed(&prepared),
             observed_ms: self.observed_ms(&prepared).unwrap_or_default(),
-            has_changes: prepared.difference != Difference::default()
+            has_changes: (prepared.difference != Difference::default()
+                && !anneal_submission::template_link::is_only_change(base, &prepared.difference))
                 || header.verb() == v1::Verb::Delete
                 || base.is_some_and(|now| now.deleting),
             ..Default::default()

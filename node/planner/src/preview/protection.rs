@@ -6,6 +6,7 @@ use anneal_statemachine::{
     StateMachine,
     command::{DeletionPolicy, Difference},
     id::{InstanceId, Text},
+    level::Feature,
     outcome::Rejection,
 };
 use anneal_store::replica::Replica;
@@ -45,6 +46,44 @@ pub(crate) fn check_removals(
     if !current.options.protect {
         return Ok(());
     }
+    let names = deleted_resources(replica, current, difference, StateMachine::is_stateful);
+    if names.is_empty() {
+        Ok(())
+    } else {
+        Err(SubmitError::RemovesStateful { names })
+    }
+}
+
+/// Rejects an automatic rollback that would delete a protected object. From feature level 3, the
+/// rollback may proceed, because the state machine holds such a deletion.
+pub(crate) fn check_automatic_rollback(
+    replica: &Replica,
+    current: &CurrentStack,
+    difference: &Difference,
+) -> Result<(), Rejection> {
+    if replica.read(StateMachine::feature_level) >= Feature::Permits.since() {
+        return Ok(());
+    }
+    let names = deleted_resources(replica, current, difference, |state, id| {
+        let policy =
+            (state.instance(id)).and_then(|instance| state.resource(instance.row.resource)?.policy);
+        policy.is_some_and(|policy| policy.protect)
+            || (current.options.protect && state.is_stateful(id))
+    });
+    names.first().map_or(Ok(()), |name| {
+        let name = name.as_str().into();
+        Err(Rejection::ResourceProtected { name })
+    })
+}
+
+/// Returns the sorted names of the resources whose removal by `difference` deletes an object that
+/// `is_guarded` selects. Ignores the leftovers of failed creates.
+fn deleted_resources(
+    replica: &Replica,
+    current: &CurrentStack,
+    difference: &Difference,
+    is_guarded: impl Fn(&StateMachine, InstanceId) -> bool,
+) -> Vec<String> {
     let renamed: HashSet<Text> = super::renames(difference).into_values().collect();
     let excluded = difference.set.iter().filter(|it| it.definition.is_none());
     let removed = (difference.remove.iter().chain(excluded.map(|it| &it.name)))
@@ -59,23 +98,19 @@ pub(crate) fn check_removals(
             .chain(state.deposed(resource.id));
         let has_data = instances.any(|it| {
             let is_failed_create = it.row.tainted || it.row.consent.failed_create;
-            it.row.may_exist() && !is_failed_create && state.is_stateful(it.id)
+            it.row.may_exist() && !is_failed_create && is_guarded(state, it.id)
         });
         Some(has_data && !is_retained)
     };
     let mut names = Vec::new();
     for page in removed.collect::<Vec<_>>().chunks(PAGE) {
         replica.read(|state| {
-            let stateful = page.iter().filter(|it| loses_data(state, it) == Some(true));
-            names.extend(stateful.map(|name| name.to_string()));
+            let guarded = page.iter().filter(|it| loses_data(state, it) == Some(true));
+            names.extend(guarded.map(|name| name.to_string()));
         });
     }
     names.sort();
-    if names.is_empty() {
-        Ok(())
-    } else {
-        Err(SubmitError::RemovesStateful { names })
-    }
+    names
 }
 
 /// Rejects a change that would remove or replace a protected object. Detects only the replacements

@@ -68,6 +68,21 @@ impl Submitter {
             Err(SubmitError::Rejected(
                 Rejection::BaseMoved { .. } | Rejection::RollbackNotDue(_),
             )) => Ok(()),
+            // Cancel the change, or the stack would report a rollback in progress forever.
+            Err(SubmitError::Rejected(Rejection::ResourceProtected { name })) => {
+                let context = ChangeContext {
+                    request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
+                    base: Some(failed),
+                    ..change_context
+                };
+                let cancel = Change::Cancel { allow_finish: true };
+                let cancelled = self.change(&context, cancel).await;
+                cancelled.map_err(|error| error.to_string())?;
+                Err(format!(
+                    "paused the stack, because its rollback would delete the protected resource \
+                     {name}; apply a corrected template"
+                ))
+            }
             Err(refused) => Err(refused.to_string()),
             Ok(_) => Ok(()),
         }

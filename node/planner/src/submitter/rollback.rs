@@ -7,7 +7,7 @@ use anneal_submission::{Compiler, CurrentStack, StackReader as _, SubmitError, r
 
 use super::propose::ChangeKind;
 use super::{ChangeContext, MAX_ATTEMPTS, NO_SNAPSHOT, SubmitOutcome, Submitter};
-use crate::preview::check_removals;
+use crate::preview::{check_automatic_rollback, check_removals};
 
 impl Submitter {
     /// Rolls back to revision `to`, or by default to the last settled revision. Must be called on
@@ -126,6 +126,9 @@ impl Submitter {
             if to < current.settled_revision || (is_live && !has_failed) {
                 check_protection_stays(replica, &current, &difference, to)?;
             }
+            if has_failed {
+                check_automatic_rollback(replica, &current, &difference)?;
+            }
             // A manual rollback must not remove protected data. A rollback to revision 0 needs no
             // check here, because the state machine checks it like a deletion of the stack.
             if !has_failed && to != Revision(0) {
@@ -142,20 +145,29 @@ impl Submitter {
     }
 }
 
-/// Rejects a rollback that removes `protect` from a resource, because only a plan warns about that.
+/// Rejects a rollback that removes `protect` or `stateful`, because only a plan warns about that.
 fn check_protection_stays(
     replica: &Replica,
     current: &CurrentStack,
     difference: &Difference,
     to: Revision,
 ) -> Result<(), SubmitError> {
-    let unprotected = difference.set.iter().find(|set| {
-        (set.definition.as_ref()).is_some_and(|definition| !definition.policy.protect)
-            && (replica.desired(current.id, &set.name)).is_some_and(|now| now.is_protected())
+    let unprotected = difference.set.iter().find_map(|set| {
+        let (target, now) = (
+            set.definition.as_ref()?,
+            replica.desired(current.id, &set.name)?,
+        );
+        let stateful = now.policy.as_deref().and_then(|policy| policy.stateful);
+        let is_stateful = |key: Option<bool>| key.unwrap_or(now.traits.is_stateful());
+        if now.is_protected() && !target.policy.protect {
+            return Some((set, "protect"));
+        }
+        (now.definition.is_some() && is_stateful(stateful) && !is_stateful(target.policy.stateful))
+            .then_some((set, "stateful"))
     });
-    unprotected.map_or(Ok(()), |set| {
+    unprotected.map_or(Ok(()), |(set, key)| {
         Err(SubmitError::Argument(format!(
-            "returning to revision {to} removes `protect` from resource {}: review the change with \
+            "returning to revision {to} removes `{key}` from resource {}: review the change with \
              `anneal stack rollback STACK --to {to} --preview`, and apply it with --plan",
             set.name
         )))

@@ -8,7 +8,8 @@ use anneal_test_support::eventually_async;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{Fixture, STACK, object, options, rejection, submission};
+use super::cloud::IMPOSSIBLE;
+use super::{Fixture, STACK, id_of, object, options, rejection, submission};
 use crate::levels::{bootstrap_as_first_release, manual_upgrade_config};
 
 fn disk_in(zone: &str) -> Value {
@@ -72,6 +73,28 @@ async fn rollback_and_deletion_are_planned_and_applied() {
     })
     .await;
     assert_eq!(fixture.cloud.take_effects(), ["delete disk"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn automatic_rollback_pauses_instead_of_deleting_a_protected_object() {
+    let directory = tempfile::tempdir().unwrap();
+    let fixture = old_cluster(&directory).await;
+    let (client, stack) = (&fixture.server.client, StackName::new(STACK));
+    let mut corrected = disk_in("a");
+    corrected["database"] = object(json!({"size": 1}));
+    corrected["database"]["protect"] = true.into();
+    let mut failing = corrected.clone();
+    failing["server"] = object(json!({"zone": IMPOSSIBLE, "image": id_of("database")}));
+    let mut change = submission(&failing);
+    change.options.set_on_failure(v1::OnFailure::Rollback);
+    client.submit(&change).await.unwrap();
+    eventually_async("the stack is paused", async || {
+        client.stack_status(&stack).await.unwrap().status == "paused"
+    })
+    .await;
+    let effects = fixture.cloud.take_effects();
+    assert!(!effects.contains(&"delete database".into()), "{effects:?}");
+    fixture.converge(&submission(&corrected)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -111,7 +111,17 @@ fn finish_everything(recording: &mut Recording, objects: &ObjectDirectory) {
     let mut left = objects.names();
     left.retain(|name| name.starts_with("tf-converged-"));
     assert_eq!(left, [""; 0]);
+    assert_prevent_destroy_stops_a_mark(&anneal, &sources);
     recording.stop();
+}
+
+fn assert_prevent_destroy_stops_a_mark(anneal: &Anneal, sources: &Path) {
+    let block = "resource \"terraform_data\" \"a\" {\n lifecycle { prevent_destroy = true }\n}";
+    fs::create_dir(sources.join("guarded")).expect("the sources are writable");
+    fs::write(sources.join("guarded/main.tf"), block).expect("the sources are writable");
+    anneal.ok(&["apply", "./guarded", "--yes", WAIT]);
+    let refused = anneal.run(&["resource", "mark", "guarded", "terraform_data.a"]);
+    assert!(refused.err.contains("is protected"), "{refused:?}");
 }
 
 /// A recorded stack has no identity, and accepts one only from the backend that the stack last had.
