@@ -173,9 +173,9 @@ resources:
 #[test]
 fn error_does_not_quote_an_environment() {
     let project =
-        Project::new("\nparameters: { pw: { type: string, hidden: true }, n: { type: number } }");
-    project.write("env.yaml", "parameters: { pw: hunter2, n: big }");
-    let error = project.run("validate shop.yaml -e env.yaml", 1).stderr;
+        Project::new("\nparameters: { pw: { type: string, hidden: true }, k: { type: number } }");
+    project.write("env.yaml", "parameters: { pw: hunter2, k: big }");
+    let error = project.run("validate shop.yaml -e env.yaml", 1).stdout;
     assert!(
         error.contains("env.yaml:1") && !error.contains("hunter2"),
         "{error}"
