@@ -6,7 +6,8 @@
 //! * each secret of at least 3 bytes, with or without its surrounding whitespace;
 //! * each line of a secret, if the trimmed line has at least 6 bytes;
 //! * these strings as escaped by the JSON encoders of Rust, Python and Go, by Rust's `Debug`, or by
-//!   Python's `repr` of a string or of bytes;
+//!   Python's `repr` of a string or of bytes, and as quoted by a shell;
+//! * each secret of 6 bytes to 16 KiB in URL encoding or base64, also as part of a longer text;
 //! * the first or last 3 or more bytes of any of these strings, next to a truncation marker or to an
 //!   earlier placeholder.
 //!
@@ -36,6 +37,9 @@ const MIN_BYTES: usize = 3;
 /// Shortest line of a secret that is searched for by itself. Programs print keys line by line, but
 /// shorter lines are usually syntax.
 const MIN_LINE_BYTES: usize = 6;
+/// The lengths of the secrets whose encodings are searched for. Fewer digits occur by chance, and
+/// the encodings of a large file would multiply the size of the index.
+const ENCODED_BYTES: std::ops::RangeInclusive<usize> = 6..=16_384;
 
 /// Returns whether `secret` is long enough to be found inside other text.
 pub fn can_mask(secret: &str) -> bool {

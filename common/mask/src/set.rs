@@ -5,8 +5,10 @@ use std::{
     ops::{Bound, Range},
 };
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+
 use crate::{
-    ELLIPSIS, MASK, MIN_BYTES, MIN_LINE_BYTES, OMITTED_MIDDLE, can_mask,
+    ELLIPSIS, ENCODED_BYTES, MASK, MIN_BYTES, MIN_LINE_BYTES, OMITTED_MIDDLE, can_mask,
     index::{Index, Pattern},
 };
 
@@ -32,6 +34,12 @@ impl SecretSet {
         } else {
             secret
         };
+        if ENCODED_BYTES.contains(&whole.len()) {
+            self.add_pattern(&url_encoded(whole));
+            for offset in 0..3 {
+                self.add_pattern(&base64_at(offset, whole));
+            }
+        }
         let lines = whole.lines().map(str::trim);
         let lines = lines.filter(|line| (MIN_LINE_BYTES..whole.len()).contains(&line.len()));
         for text in lines.chain([whole]).filter(|text| !text.trim().is_empty()) {
@@ -42,6 +50,10 @@ impl SecretSet {
             for quoted in [json, ascii, html, format!("{text:?}")] {
                 self.add_pattern(&quoted[1..quoted.len() - 1]);
             }
+            for apostrophe in [r"'\''", r#"'"'"'"#] {
+                self.add_pattern(&text.replace('\'', apostrophe));
+            }
+            self.add_pattern(&shell_escaped(text));
             // `repr` escapes an apostrophe only if the surrounding text has both kinds of quote.
             for escaped in [
                 python_string(text),
@@ -147,6 +159,39 @@ impl<S: AsRef<str>> FromIterator<S> for SecretSet {
         }
         set
     }
+}
+
+/// Returns the base64 digits that depend only on `text`, if `offset` other bytes precede the text.
+fn base64_at(offset: usize, text: &str) -> String {
+    let padded = " ".repeat(offset) + text;
+    BASE64_STANDARD.encode(&padded)[(offset * 8).div_ceil(6)..padded.len() * 8 / 6].to_owned()
+}
+
+/// Escapes `text` as Bash's `printf %q` does.
+fn shell_escaped(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        if " !\"$&'()*,;<>?[\\]^`{|}".contains(character) {
+            escaped.push('\\');
+        }
+        escaped.push(character);
+    }
+    escaped
+}
+
+/// Encodes `text` as Terraform's `urlencode` does.
+fn url_encoded(text: &str) -> String {
+    let mut encoded = String::with_capacity(text.len());
+    for byte in text.bytes() {
+        match byte {
+            b' ' => encoded.push('+'),
+            _ if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) => {
+                encoded.push(char::from(byte));
+            }
+            _ => encoded.extend([format!("%{byte:02X}")]),
+        }
+    }
+    encoded
 }
 
 /// Writes the selected characters of `json` as `\uXXXX`. By default, Python's encoder does so for

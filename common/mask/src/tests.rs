@@ -5,7 +5,7 @@ use super::*;
 
 #[test]
 fn examples_of_the_rule() {
-    let cases: [(&[&str], &str, &str); 16] = [
+    let cases: [(&[&str], &str, &str); 22] = [
         (&["12", ""], "exit code 12", "exit code 12"),
         (&["12"], "12", "******"),
         (&["123"], "exit code 123", "exit code ******"),
@@ -15,6 +15,12 @@ fn examples_of_the_rule() {
         (&["a'\"b"], r#"['a\'"b']"#, "['******']"),
         (&["a'\\\u{1}ä"], r#""a'\\\x01ä""#, "\"******\""),
         (&["ä\"\\b"], r#"b'\xc3\xa4"\\b'"#, "b'******'"),
+        (&["swordfish"], "c3dvcmRmaXNo", "******"),
+        (&["swordfish"], "PHN3b3JkZmlzaD4=", "PH******D4="),
+        (&["swordfish"], "YTpzd29yZGZpc2g=", "YTp******g="),
+        (&["p@ss w~rd"], "db://p%40ss+w~rd@h", "db://******@h"),
+        (&["a'b"], r#"'a'\''b' 'a'"'"'b'"#, "'******' '******'"),
+        (&["a $b"], r"a\ \$b", "******"),
         (&["abab"], "ababab", "******"),
         (&["a\"\u{1}"], r#"a\"\u0001 a\"\u{1}"#, "****** ******"),
         (&["short\r\n longer\r\n"], "short longer", "short ******"),

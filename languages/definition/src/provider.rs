@@ -24,7 +24,7 @@ pub const DIRECTORY_KEY: &str = "$directory";
 
 /// A key stored alongside a provider's secrets. Its value lists the resource blocks that have a
 /// provisioner with `when = destroy`. The list also has an entry `{"resource", "provisioners"}` for
-/// each object that runs the provisioners of a `removed` block.
+/// each object that must not run its stored provisioners, as with a `removed` block.
 pub const DESTROY_PROVISIONERS_KEY: &str = "$destroy_provisioners";
 
 /// Keys under which Anneal stores its own data in the same map as a provider's secrets. These
@@ -63,6 +63,25 @@ pub const LOCATION_POINTERS: [&str; 16] = [
     "/uri",
     "/url",
 ];
+
+/// The [`LOCATION_POINTERS`] that are stored with each object, so that its provider notices a change.
+pub const ACCOUNT_POINTERS: [&str; 5] = [
+    "/account_id",
+    "/project",
+    "/region",
+    "/subscription_id",
+    "/tenant_id",
+];
+
+/// The setting that selects an entry in a file of credentials.
+pub const PROFILE_POINTER: &str = "/profile";
+
+/// Returns the settings that may select another server or account: the [`LOCATION_POINTERS`], and
+/// those that are too weak a reason to replace objects.
+pub fn possible_location_pointers() -> impl Iterator<Item = &'static str> {
+    let weak = ["/config_context", "/endpoints", "/port", PROFILE_POINTER];
+    LOCATION_POINTERS.into_iter().chain(weak)
+}
 
 /// Returns whether the JSON pointer names a provider setting that selects where objects are
 /// created, such as an account or an endpoint. See `LOCATION_POINTERS`.

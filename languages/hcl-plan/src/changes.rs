@@ -82,8 +82,9 @@ pub struct Plan {
     pub interiors: BTreeMap<ModulePath, Interior>,
     /// The interiors that the plan skipped. No other field lists their instances.
     pub omitted: Arc<Omitted>,
-    /// The unmarked copies of secrets in the skipped objects that expressions have read.
-    pub omitted_copies: Vec<String>,
+    /// The skipped module instances from which an expression has read an unmarked copy of a secret.
+    /// Masking the copy requires its origin, so the caller must plan again with these instances.
+    pub omitted_copies: BTreeSet<ModuleInstance>,
 }
 
 /// An object that an earlier apply has replaced, but not yet deleted.

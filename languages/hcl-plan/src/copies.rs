@@ -4,6 +4,9 @@
 //! of a `terraform_data`. OpenTofu accepts such a copy in `for_each` and in a plain root output, so
 //! a mark must not reach expressions. Instead, the copy's text is masked wherever it is displayed.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use anneal_hcl_config::address::ConfigResource;
 use anneal_hcl_value::{Marks, Value};
 use anneal_mask::SecretSet;
 
@@ -30,7 +33,7 @@ impl SecretCopies {
         let stored = plan.prior_state.resources.iter();
         let stored =
             stored.map(|(address, object)| (address, &object.provider, [&object.value; 2]));
-        let mut copies = Self(plan.omitted_copies.iter().map(String::as_str).collect());
+        let mut copies = Self::default();
         for (address, provider, versions) in changes.chain(stored) {
             if !versions.into_iter().any(Value::contains_marks) {
                 continue;
@@ -81,14 +84,61 @@ impl SecretCopies {
 
     /// Marks the changes of `plan`. Call this only to display the plan.
     pub fn mask(&self, plan: &mut Plan) {
-        let changes = plan.resources.iter_mut().chain(&mut plan.drift);
-        let objects = changes.flat_map(|change| [&mut change.before, &mut change.after]);
+        if self.0.is_empty() {
+            return;
+        }
+        let readers = self.readers(plan);
+        for change in plan.resources.iter_mut().chain(&mut plan.drift) {
+            // An argument that no copy can reach matches only by chance. A mask would hide the
+            // argument from reviewers, and tell whoever reads the source what the secret is.
+            let public = (plan.configs.get(&change.address))
+                .filter(|_| !readers.contains(&change.address.config_resource()));
+            for object in [&mut change.before, &mut change.after] {
+                *object = object.map_children(|step, value| {
+                    if public.and_then(|config| config.child(&step)) == Some(value) {
+                        value.clone()
+                    } else {
+                        self.marked(value)
+                    }
+                });
+            }
+        }
         let outputs = plan.outputs.values_mut();
-        let outputs = outputs.flat_map(|change| [&mut change.before, &mut change.after]);
-        for value in objects.chain(outputs) {
+        for value in outputs.flat_map(|change| [&mut change.before, &mut change.after]) {
             *value = self.marked(value);
         }
     }
+
+    /// Returns the blocks that depend, directly or indirectly, on an object that may hold a copy.
+    fn readers(&self, plan: &Plan) -> BTreeSet<ConfigResource> {
+        let mut dependents = BTreeMap::<&ConfigResource, Vec<&ConfigResource>>::new();
+        for (block, dependencies) in &plan.dependencies {
+            for dependency in dependencies.iter() {
+                dependents.entry(dependency).or_default().push(block);
+            }
+        }
+        let planned = (plan.resources.iter()).map(|change| (&change.address, &change.after));
+        let stored = plan.prior_state.resources.iter();
+        let objects = planned.chain(stored.map(|(address, object)| (address, &object.value)));
+        let holders =
+            objects.filter(|(_, value)| has_string(value, &|text| self.0.occurs_in(text)));
+        let mut pending = Vec::from_iter(holders.map(|(address, _)| address.config_resource()));
+        pending.extend(plan.omitted.blocks.iter().cloned());
+        let mut readers = BTreeSet::new();
+        while let Some(block) = pending.pop() {
+            let direct = dependents.get_mut(&block).map(std::mem::take);
+            for reader in direct.into_iter().flatten() {
+                readers.insert(reader.clone());
+                pending.push(reader.clone());
+            }
+        }
+        readers
+    }
+}
+
+pub(crate) fn has_string(value: &Value, is_match: &dyn Fn(&str) -> bool) -> bool {
+    value.as_str().is_some_and(is_match)
+        || value.children().any(|child| has_string(child, is_match))
 }
 
 /// Returns the strings in the sensitive parts of `values`.

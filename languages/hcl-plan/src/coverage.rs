@@ -24,8 +24,8 @@ pub enum DeferralReason {
     UnknownValue,
     /// A dependency of the block is itself deferred. Holds the dependency's address.
     Dependency(ConfigResource),
-    /// The block was removed from the configuration, but cannot be deleted yet because a deferred
-    /// resource still depends on it. Holds that resource's address.
+    /// The block's deletion, or another change, must be in the same plan as a deferred resource that
+    /// depends on the block. Holds that resource's address.
     Dependent(ConfigResource),
 }
 

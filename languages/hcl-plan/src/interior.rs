@@ -53,6 +53,9 @@ pub trait OmittedState: Send + Sync {
     /// Reads an attribute of type `ty` without its marks. Much cheaper than [`Self::object`].
     fn attribute(&self, name: &str, attribute: &str, ty: &Type) -> Option<Value>;
 
+    /// Returns whether the apply found a secret in the attribute, even if the attribute has no mark.
+    fn is_secret(&self, name: &str, attribute: &str) -> bool;
+
     /// Reads the object without its marks. Returns `None` if it has another schema version.
     fn object(&self, name: &str, ty: &Type, schema_version: i64) -> Option<Value>;
 }

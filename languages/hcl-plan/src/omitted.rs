@@ -1,7 +1,7 @@
 //! Resolves references to the resources that an incremental plan skips.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anneal_hcl_config::address::ModuleInstance;
@@ -9,7 +9,7 @@ use anneal_hcl_eval::Resolved;
 use anneal_hcl_syntax::Traversal;
 use anneal_hcl_value::Value;
 
-use crate::copies::SecretCopies;
+use crate::copies::has_string;
 use crate::expansion::collect;
 use crate::graph::{NodeId, ResourceNode};
 use crate::interior::Omitted;
@@ -22,8 +22,8 @@ pub(crate) struct OmittedValues {
     is_interior: Vec<bool>,
     /// The values of the resources that have been read as a whole.
     whole: RefCell<BTreeMap<(NodeId, ModuleInstance), Value>>,
-    /// The unmarked copies of secrets in the objects that have been read.
-    pub(crate) copies: RefCell<SecretCopies>,
+    /// See [`Plan::omitted_copies`](crate::Plan::omitted_copies).
+    pub(crate) copies: RefCell<BTreeSet<ModuleInstance>>,
     /// Whether a read has failed. The plan must then fail too.
     pub(crate) has_failed: Cell<bool>,
 }
@@ -74,27 +74,38 @@ impl OmittedValues {
         // An attribute that was not stored also reads as null.
         let mut value = value.filter(|value| !value.is_null())?;
         if !selected.marks.is_empty() || resource_type.has_secrets {
-            // Only the whole object shows whether the attribute copies a secret.
-            self.object(node, &selected.name)?;
             let object = Value::object([(selected.attribute.clone(), value)]);
             let object = resource_type.mark(&object, &object.mark_paths(selected.marks));
             value = (object.get(selected.attribute)?.clone()).with_marks(object.marks());
         }
+        self.note_copy(module, &selected.name, selected.attribute, &value);
         let consumed = selected.consumed;
         Some(Resolved { value, consumed })
     }
 
-    /// Reads an object with its marks, and records its copies of secrets.
-    fn object(&self, node: &ResourceNode<'_>, name: &str) -> Option<Value> {
+    /// Records `module` if `value`, an attribute of its resource `name`, is an unmarked secret.
+    fn note_copy(&self, module: &ModuleInstance, name: &str, attribute: &str, value: &Value) {
+        if !value.contains_marks()
+            && has_string(value, &|text| !text.is_empty())
+            && (self.omitted.state.as_ref()).is_some_and(|state| state.is_secret(name, attribute))
+        {
+            self.copies.borrow_mut().insert(module.clone());
+        }
+    }
+
+    /// Reads an object with its marks.
+    fn object(
+        &self,
+        node: &ResourceNode<'_>,
+        module: &ModuleInstance,
+        name: &str,
+    ) -> Option<Value> {
         let (state, resource_type) = (self.omitted.state.as_ref()?, &node.resource_type);
         let object = state.object(name, resource_type.ty(), resource_type.schema.version)?;
         let marked = object.mark_paths(state.marks(name)?);
         let object = resource_type.mark(&object, &marked);
-        if object.contains_marks() {
-            let attributes = &resource_type.schema.block.attributes;
-            self.copies.borrow_mut().add(&[&object], |name| {
-                (attributes.get(name)).is_some_and(|attribute| attribute.computed)
-            });
+        for (attribute, value) in object.entries().iter() {
+            self.note_copy(module, name, attribute, value);
         }
         Some(object)
     }
@@ -108,7 +119,7 @@ impl OmittedValues {
         let instances = state.instances(module, &node.block.address);
         let objects = instances.iter().map(|address| {
             let name = address.to_resource_name();
-            Some((&address.key, self.object(node, &name)?))
+            Some((&address.key, self.object(node, module, &name)?))
         });
         let value = collect(&node.block.repetition, objects.collect::<Option<Vec<_>>>()?);
         self.whole.borrow_mut().insert(key, value.clone());

@@ -159,7 +159,7 @@ pub(crate) fn members_equal(object: &Value, stored: &Values, block: Option<&Bloc
             (None, Some(nested)) if nested.nesting == Nesting::Group => {
                 members_equal(value, &Values::new(), Some(&nested.block))
             }
-            (None, _) => (block.is_none() || nested.is_some()) && value.known_length() == Some(0),
+            (None, _) => (block.is_none() || nested.is_some()) && is_empty_collection(value),
             (Some(Json::Object(json)), Some(nested)) if nested.nesting != Nesting::Map => {
                 members_equal(value, json, Some(&nested.block))
             }
@@ -171,6 +171,14 @@ pub(crate) fn members_equal(object: &Value, stored: &Values, block: Option<&Bloc
         }
     };
     stored.keys().all(is_known) && object.entries().iter().all(is_equal)
+}
+
+pub(crate) fn is_empty_collection(value: &Value) -> bool {
+    // A primitive value has no children either.
+    !matches!(
+        value.data(),
+        Data::Bool(_) | Data::Number(_) | Data::String(_)
+    ) && value.known_length() == Some(0)
 }
 
 pub(crate) fn equals(value: &Value, json: &Json) -> bool {

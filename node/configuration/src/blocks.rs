@@ -12,7 +12,12 @@ use crate::takeover::name_holders;
 
 /// Builds the graph of configuration blocks that orders deletions. The graph is empty if nothing is
 /// deleted. The old and the new address of a moved block share a node.
-pub(crate) fn graph(plan: &Plan, stored: &Stored<'_>, instances: &[PlannedInstance]) -> BlockGraph {
+pub(crate) fn graph(
+    plan: &Plan,
+    stored: &Stored<'_>,
+    instances: &[PlannedInstance],
+    is_destroy: bool,
+) -> BlockGraph {
     let deletes = |action: Action| action == Action::Delete || action.is_replace();
     if !plan.resources.iter().any(|it| deletes(it.action)) && plan.deposed.is_empty() {
         return BlockGraph::default();
@@ -52,9 +57,42 @@ pub(crate) fn graph(plan: &Plan, stored: &Stored<'_>, instances: &[PlannedInstan
     for (dependent, dependency) in edges {
         dependencies[dependent].insert(dependency);
     }
+    // No apply precedes a destroy, so the configuration may have dependencies that the objects lack.
+    let imported = stored
+        .current
+        .values()
+        .filter(|instance| instance.properties.is_none());
+    let imported =
+        BTreeSet::from_iter(imported.filter_map(|instance| by_name.get(&instance.name).copied()));
+    let mut unlinked = BTreeSet::new();
+    for (block, declared) in plan.dependencies.iter().filter(|_| is_destroy) {
+        let Some(&own) = positions.get(block) else {
+            continue;
+        };
+        for &other in declared.iter().filter_map(|block| positions.get(block)) {
+            let is_linked = dependencies[own].contains(&other)
+                && !imported.contains(&own)
+                && !imported.contains(&other);
+            if !is_linked && !reaches(&dependencies, other, own) {
+                dependencies[own].insert(other);
+                unlinked.insert(own);
+            }
+        }
+    }
     BlockGraph {
+        unlinked,
         by_name,
         dependencies,
         name_holders: name_holders(plan),
     }
+}
+
+fn reaches(dependencies: &[BTreeSet<usize>], from: usize, to: usize) -> bool {
+    let (mut pending, mut visited) = (vec![from], BTreeSet::new());
+    while let Some(block) = pending.pop() {
+        if visited.insert(block) {
+            pending.extend(&dependencies[block]);
+        }
+    }
+    visited.contains(&to)
 }

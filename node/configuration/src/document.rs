@@ -5,7 +5,7 @@ use std::io::Write as _;
 
 use anneal_hcl_config::InputValues;
 use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
-use anneal_hcl_plan::{Action, Context, DeposedObject, Plan, StateObject};
+use anneal_hcl_plan::{Action, Context, DeposedObject, Plan, SecretCopies, StateObject};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::Value;
 use anneal_planner::configuration::{PlannedInstance, StoredStack};
@@ -79,6 +79,31 @@ pub(crate) fn counts(plan: &Plan, instances: &[PlannedInstance]) -> v1::PreviewS
         deferred: plan.deferred.keys().map(ToString::to_string).collect(),
         ..v1::PreviewSummary::default()
     }
+}
+
+/// Finds the unmarked copies of secrets. Includes the computed strings that the engine stored as
+/// secret, because an id can outlive the secret from which it was built.
+pub(crate) fn secret_copies(
+    plan: &Plan,
+    context: Context<'_>,
+    stored: &Stored<'_>,
+) -> SecretCopies {
+    let mut copies = SecretCopies::of(plan, context.providers);
+    let changes = plan.resources.iter().chain(&plan.drift);
+    for change in changes.filter(|change| change.before.contains_marks()) {
+        let Some(instance) = stored.instance(plan.stored_address(change)) else {
+            continue;
+        };
+        let computed = instance.secret_attributes.iter().filter(|name| {
+            (instance.properties.as_ref()).is_some_and(|applied| !applied.contains_key(*name))
+        });
+        let values = computed.filter_map(|name| change.before.get(name));
+        let unmarked = values.filter(|value| !value.contains_marks());
+        for text in unmarked.filter_map(Value::as_str) {
+            copies.0.add(text);
+        }
+    }
+    copies
 }
 
 /// Masks each unmarked argument that the engine found to contain a secret when it applied the

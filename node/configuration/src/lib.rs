@@ -12,6 +12,7 @@ mod applied;
 mod archives;
 mod blocks;
 mod data_sources;
+mod deferral;
 mod directory;
 mod document;
 mod edits;

@@ -4,13 +4,14 @@
 //! region, the read finds nothing, and an apply would stop managing an object that still exists.
 //!
 //! A deleted object looks the same. A plan therefore fails only if two facts coincide: the provider
-//! finds none of its objects, and any of its settings or environment variables has changed.
+//! finds none of its objects, and its settings, environment variables or credentials files have
+//! changed.
 
 mod environment;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_definition::provider::LOCATION_POINTERS;
+use anneal_definition::provider::possible_location_pointers;
 use anneal_hcl_compile::late::LATE_KEY;
 use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
 use anneal_hcl_plan::{Action, Plan, ProviderInstance, ResourceChange};
@@ -20,11 +21,8 @@ use anneal_planner::configuration::StoredInstance;
 use serde_json::Value as Json;
 
 pub(crate) use self::environment::Environments;
-use crate::applied::{equals, members_equal};
+use crate::applied::{equals, is_empty_collection};
 use crate::stored::{Stored, applied_provider};
-
-/// Settings that select a location through a file of credentials.
-const PROFILE_POINTERS: [&str; 2] = ["/config_context", "/profile"];
 
 /// Returns a warning for each change of a provider after which objects are missing.
 ///
@@ -49,18 +47,22 @@ pub(crate) fn check(
         };
         let provider = &*change.provider;
         let finds_nothing = without_objects.contains(provider);
-        // The settings may come from a server that this stack has replaced, along with its objects.
-        let is_edited = finds_nothing
-            && !depends_on_object(plan, address)
-            && has_new_settings(plan, provider, instance, stored);
-        let has_new_environment =
-            finds_nothing && environments.has_changed(&provider.config.provider, stored);
+        // The settings and files may come from a server that this stack has replaced, along with its
+        // objects.
+        let is_independent = !depends_on_object(plan, address);
+        let source = &provider.config.provider;
+        let edited = if !finds_nothing {
+            None
+        } else if is_independent && has_new_settings(plan, provider, instance, stored) {
+            Some("settings")
+        } else if environments.has_changed(source, stored) {
+            Some("environment variables")
+        } else {
+            (is_independent && environments.has_new_files(source, stored))
+                .then_some("credentials files")
+        };
         let cause = provider_change(plan, change, instance, stored)
-            .or_else(|| is_edited.then(|| format!("the settings of {provider} changed")))
-            .or_else(|| {
-                has_new_environment
-                    .then(|| format!("the environment variables of {provider} changed"))
-            });
+            .or_else(|| edited.map(|inputs| format!("the {inputs} of {provider} changed")));
         let Some(cause) = cause else {
             continue;
         };
@@ -69,7 +71,7 @@ pub(crate) fn check(
         let is_protected = plan.prevent_destroy.get(&address.abs_resource()) == Some(&Some(true));
         let reason = if is_protected {
             "has `prevent_destroy`"
-        } else if is_recreated && (is_edited || has_new_environment) {
+        } else if is_recreated && edited.is_some() {
             "would be created again"
         } else if is_recreated || plan.is_refresh_only || instance.is_retained {
             missing.entry(cause).or_default().push(address);
@@ -145,8 +147,8 @@ fn has_new_settings(
         stored.provider_config(instance),
         plan.provider_configs.get(provider),
     ) {
-        (Some(Json::Object(old)), Some(new)) => {
-            !old.contains_key(LATE_KEY) && new.is_wholly_known() && !members_equal(new, &old, None)
+        (Some(old @ Json::Object(_)), Some(new)) => {
+            old.get(LATE_KEY).is_none() && new.is_wholly_known() && !is_same(new, &old)
         }
         _ => false,
     }
@@ -166,10 +168,10 @@ fn provider_change(
         plan.provider_configs.get(provider)?,
     );
     if let Some(applied) = applied_provider(instance).filter(|applied| applied != provider) {
-        let differs = !members_equal(new, old.as_object()?, None);
+        let differs = old.is_object() && !is_same(new, &old);
         return differs.then(|| format!("the provider changed from {applied} to {provider}"));
     }
-    let mut pointers = LOCATION_POINTERS.iter().chain(&PROFILE_POINTERS);
+    let mut pointers = possible_location_pointers();
     let pointer = pointers.find(|pointer| has_changed(&old, new, pointer))?;
     let setting = pointer[1..].replace('/', ".");
     Some(format!("`{setting}` of {provider} changed"))
@@ -183,8 +185,55 @@ fn has_changed(old: &Json, new: &Value, pointer: &str) -> bool {
     });
     let new = new.filter(|value| !value.is_null());
     match old.pointer(pointer).filter(|value| !value.is_null()) {
-        Some(old) => new.is_none_or(|new| new.is_known() && !equals(new, old)),
+        Some(old) => new.is_none_or(|new| new.is_wholly_known() && !is_same(new, old)),
         // A setting that is evaluated for each call, such as an ephemeral value, is not stored.
-        None => new.is_some() && old.get(LATE_KEY).is_none(),
+        None => new.is_some_and(|new| !is_same(new, &Json::Null)) && old.get(LATE_KEY).is_none(),
+    }
+}
+
+/// Compares settings with their stored form, which omits unset arguments and blocks at every level.
+fn is_same(new: &Value, old: &Json) -> bool {
+    match old {
+        Json::Null => new.is_null() || is_empty_collection(new),
+        Json::Object(stored) => {
+            (stored.keys()).all(|name| name.starts_with('$') || new.get(name).is_some())
+                && (new.entries().iter()).all(|(name, value)| is_same(value, &old[&**name]))
+        }
+        Json::Array(blocks) if blocks.iter().any(Json::is_object) => {
+            let is_stored = |block: &Value| blocks.iter().any(|stored| is_same(block, stored));
+            new.items().len() == blocks.len() && new.items().iter().all(is_stored)
+        }
+        _ => equals(new, old),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use anneal_hcl_value::{Name, Type};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn added_setting_is_a_change_but_unset_setting_is_not() {
+        let arguments = [
+            ("s3", Value::string("a")),
+            ("sqs", Value::null(Type::String)),
+        ];
+        let block = Value::object(arguments.map(|(name, value)| (Name::from(name), value)));
+        for (old, blocks, expected) in [
+            (json!({}), vec![], false),
+            (json!({}), vec![block.clone()], true),
+            (json!({"endpoints": [{}]}), vec![block.clone()], true),
+            (
+                json!({"endpoints": [{"s3": "a"}]}),
+                vec![block.clone()],
+                false,
+            ),
+            (json!({"endpoints": [{"s3": "b"}]}), vec![block], true),
+        ] {
+            let new = Value::object([(Name::from("endpoints"), Value::tuple(blocks))]);
+            assert_eq!(has_changed(&old, &new, "/endpoints"), expected, "{old}");
+        }
     }
 }

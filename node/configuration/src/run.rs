@@ -137,7 +137,7 @@ impl Run<'_> {
             self.start(&loaded.config, &host, (stored, &skipped), &record)?;
         diagnostics.extend_from_slice(plugins.warnings());
         diagnostics.extend(stored.unknown_deletions().chain(stored.resolved_objects()));
-        let environments =
+        let mut environments =
             relocation::Environments::of(programs.keys(), self.request.sandbox, &plugins);
         // The last drift check may have read another account.
         if earlier.is_none() && environments.has_any_changed(stored) {
@@ -198,6 +198,7 @@ impl Run<'_> {
             record.run.overwritten = publishing.check_backend(self.request, &plan)?;
         }
         diagnostics.extend(unfinished_imports::check_continued(&plan, stored)?);
+        environments.add_files(&plan, &self.files, root);
         let abandoned = relocation::check(&plan, stored, &environments)?;
         diagnostics.extend(abandoned.iter().cloned().map(Diagnostic::warning));
         diagnostics.extend(shared_objects::spare(&mut plan, self.configuration.destroy));
@@ -272,7 +273,7 @@ impl Run<'_> {
                     .trusts_observations
                     .then(|| NO_REFRESH_NOTE.to_owned()),
             );
-            let copies = SecretCopies::of(&plan, context.providers);
+            let copies = document::secret_copies(&plan, context, stored);
             if !self.configuration.terraform_json {
                 file_secrets.mask(&mut plan);
             }
@@ -447,6 +448,7 @@ impl Run<'_> {
             ));
         }
         notes.extend(self.lost_directory_note());
+        notes.extend(self.directory.modified_files_note());
         notes
     }
 

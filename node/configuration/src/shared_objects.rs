@@ -10,6 +10,9 @@ use anneal_hcl_plan::{Action, Plan};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::Value;
 
+/// The providers whose objects exist only in the state, and so are never shared.
+const LOGICAL_PROVIDERS: [&str; 3] = ["random", "time", "tls"];
+
 /// Turns the deletion of each shared object into a removal from the state, and returns a warning
 /// for each. A replacement or a targeted destroy asks for the deletion, and only gets the warning.
 ///
@@ -41,6 +44,7 @@ pub(crate) fn spare(plan: &mut Plan, is_destroy: bool) -> Diagnostics {
             let change = &plan.resources[*index];
             if change.address != *address
                 && change.address.resource.mode == address.resource.mode
+                && !LOGICAL_PROVIDERS.contains(&&*object.provider.config.provider.type_name)
                 && change.provider == object.provider
                 && change.before.known_equals(&object.value) == Some(true)
             {

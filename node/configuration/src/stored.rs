@@ -267,13 +267,10 @@ impl Lookup for Stored<'_> {
 
     fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
         let Some(instance) = self.current.get(resource) else {
+            let omitted = self.stack.omitted.as_ref()?;
             return Some(KnownValue {
-                value: self
-                    .stack
-                    .omitted
-                    .as_ref()?
-                    .attribute(resource, attribute)?,
                 sensitive: false,
+                ..omitted.attribute(resource, attribute)?
             });
         };
         let attributes = &instance.attributes;

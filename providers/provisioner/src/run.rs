@@ -1,12 +1,14 @@
 //! Runs the provisioners of an object in order, and applies `when` and `on_failure`.
 
+use std::io::Read as _;
 use std::path::Path;
 
-use anneal_provider_core::{CallContext, Companion, Failure, FailureClass, truncate};
-use anneal_terraform::{ProvisionRequest, ProvisionWhen, Provisioners};
+use anneal_provider_core::{CallContext, Companion, Failure, FailureClass, Sandbox, truncate};
+use anneal_terraform::{FileAccess, ProvisionRequest, ProvisionWhen, Provisioners};
 use async_trait::async_trait;
 use serde::Deserialize;
 use serde_json::Value;
+use sha2::{Digest as _, Sha256};
 
 use crate::local::LocalExec;
 use crate::stored::Provisioner;
@@ -34,6 +36,7 @@ impl BuiltInProvisioners {
         transcript: &mut Transcript,
     ) -> Result<(), Failure> {
         let directory = own.directory.unwrap_or(Path::new("."));
+        check_files(ctx, provisioner, directory)?;
         match provisioner.type_name.as_str() {
             "local-exec" => {
                 let exec: LocalExec = provisioner.arguments.evaluate(own, transcript)?;
@@ -85,6 +88,38 @@ impl Provisioners for BuiltInProvisioners {
         }
         Ok(())
     }
+}
+
+/// Fails if the arguments hold the outdated content of a file, for example because a dependency has
+/// rewritten the file. An unreadable file has no newer content.
+fn check_files(
+    ctx: &CallContext,
+    provisioner: &Provisioner,
+    directory: &Path,
+) -> Result<(), Failure> {
+    let digest = |path: &Path| {
+        let files = FileAccess::new(Sandbox::current(), &ctx.host_dir, &[directory]);
+        files
+            .metadata(path)
+            .ok()
+            .filter(std::fs::Metadata::is_file)?;
+        let (mut file, mut hasher, mut buffer) = (files.open(path).ok()?, Sha256::new(), [0; 8192]);
+        while let count @ 1.. = file.read(&mut buffer).ok()? {
+            hasher.update(&buffer[..count]);
+        }
+        Some(String::from_iter(
+            hasher.finalize().iter().map(|byte| format!("{byte:02x}")),
+        ))
+    };
+    for (path, planned) in &provisioner.files {
+        if digest(&directory.join(path)).is_some_and(|found| found != *planned) {
+            return Err(Failure::refused(format!(
+                "the file {path} has changed since the plan read it. Apply again, or let the \
+                 command read the file"
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn decode(provisioners: &Value, when: ProvisionWhen) -> Result<Vec<Provisioner>, String> {

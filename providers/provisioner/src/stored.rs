@@ -1,5 +1,7 @@
 //! Decodes stored provisioners, and evaluates their blocks once the object exists.
 
+use std::collections::BTreeMap;
+
 use anneal_definition::body::TYPES_ATTRIBUTE;
 use anneal_definition::{EvaluatedOutput, Evaluator, KnownValue, Lookup};
 use anneal_hcl_compile::HclEvaluator;
@@ -20,6 +22,9 @@ pub(crate) struct Provisioner {
     /// Whether the block sets `on_failure = continue`.
     pub(crate) optional: bool,
     pub(crate) arguments: Block,
+    /// The SHA-256 digests of the files that the plan read for `arguments`, by path.
+    #[serde(default)]
+    pub(crate) files: BTreeMap<String, String>,
     #[cfg(feature = "ssh")]
     pub(crate) connection: Option<Block>,
 }
@@ -111,6 +116,16 @@ impl Block {
             let is_maskable = scalars.iter().any(is_quoted) && !scalars.iter().any(is_exposed);
             is_complete &= !is_read || scalars.is_empty() || is_maskable;
         }
+        // A shell or its `echo` may interpret a backslash. A text that contains another secret is a
+        // command or a template around that secret, and its own backslashes do not matter.
+        let wraps_secret = |text: &String| {
+            texts
+                .iter()
+                .any(|inner| inner != text && text.contains(inner))
+        };
+        is_complete &= !texts
+            .iter()
+            .any(|text| text.contains('\\') && is_quoted(text) && !wraps_secret(text));
         is_complete |= sensitive.is_empty();
         texts.extend(sensitive);
         Secrets { texts, is_complete }

@@ -49,6 +49,7 @@ pub use child::ChildPlugin;
 pub use client::{Client, Outcome, PreparedConfig, Schemas, Version};
 pub use companion::companion_main;
 pub use created::CreatedObject;
+pub use credential_files::credentials_digest;
 pub use file_access::{CONFIGURATIONS_DIR, FileAccess, directory_name};
 pub use host::{Executable, Host, PluginTimeouts};
 pub use isolation::{PluginSandbox, schema_key};

@@ -111,7 +111,7 @@ impl<'a> Provisioning<'a> {
     }
 
     /// Returns the provisioners with `when = destroy`, which run before the object is deleted.
-    /// These are the provisioners of a `removed` block, or else the last applied provisioners.
+    /// These are the provisioners that the plan chose, or else the last applied provisioners.
     ///
     /// Returns `None` if the object is tainted, or if the user has since removed all such
     /// provisioners from the `resource` block.
@@ -126,7 +126,9 @@ impl<'a> Provisioning<'a> {
             if *entry == block {
                 return reserved::metadata(prior.properties?, "provisioners");
             }
-            (entry["resource"] == *ctx.resource).then(|| &entry["provisioners"])
+            let id = prior.attributes.and_then(|attributes| attributes.get("id"));
+            let is_object = entry["id"].is_null() || entry.get("id") == id;
+            (entry["resource"] == *ctx.resource && is_object).then(|| &entry["provisioners"])
         });
         if provisioners.is_none() {
             return Ok(None);

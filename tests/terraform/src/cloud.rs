@@ -28,7 +28,10 @@ pub(crate) struct CloudClient {
 }
 
 impl CloudClient {
-    pub(crate) fn new(url: &str) -> Self {
+    /// A `token` that names a directory simulates the credentials of another account.
+    pub(crate) fn new(url: &str, token: Option<&str>) -> Self {
+        let account = token.filter(|token| token.starts_with("file://"));
+        let url = account.unwrap_or(url);
         Self {
             url: url.trim_end_matches('/').to_owned(),
             client: Client::new(),

@@ -98,8 +98,8 @@ impl Provider {
                 error_diagnostic("unknown region", Some("region"))
             }
             Ok(config) => {
-                *self.cloud.write().await =
-                    CloudClient::new(text(&config, "endpoint").unwrap_or_default());
+                let url = text(&config, "endpoint").unwrap_or_default();
+                *self.cloud.write().await = CloudClient::new(url, text(&config, "token"));
                 Vec::new()
             }
         };

@@ -64,8 +64,12 @@ pub struct CompileOptions {
     pub seed: [u8; 32],
     /// The names of the resources in the stack's current revision.
     pub declared: BTreeSet<String>,
-    /// The names of the resources whose objects were imported, and have no applied arguments yet.
-    pub only_imported: BTreeSet<String>,
+    /// The provisioners that are stored with the current object of each resource, by name.
+    pub applied_provisioners: BTreeMap<String, Vec<Json>>,
+    /// The resource name and the `id` of each deposed object that its `id` identifies.
+    pub deposed: Vec<(String, String)>,
+    /// The names of the resources whose objects are tainted, unless a deletion is the reason.
+    pub tainted: BTreeSet<String>,
     /// The name and the body of each output in the stack's current revision.
     pub outputs: Vec<(String, Vec<u8>)>,
     /// The providers of the instances that an incremental plan skipped. The stack must still
@@ -360,7 +364,7 @@ impl<'a> Compiler<'a> {
     /// Builds the stack's parameters: the values of the root variables, and the hidden parameters
     /// that hold provider credentials and other non-public provider arguments.
     fn parameters(&mut self) -> Result<ParameterValues, Diagnostic> {
-        let mut destroy_provisioners = provisioners::destroying_blocks(self.context.config);
+        let destroy_provisioners = self.destroy_provisioners()?;
         // Include the providers of the resources to delete. The deletions need current credentials
         // even if no remaining resource uses those providers.
         for change in self
@@ -376,7 +380,6 @@ impl<'a> Compiler<'a> {
             if !self.plan.undeclared_providers.contains(&change.provider) {
                 self.providers.encode(&change.provider).map_err(reject)?;
             }
-            destroy_provisioners.extend(self.removed_provisioners(change).map_err(reject)?);
         }
         let mut parameters = std::mem::take(&mut self.providers.parameters);
         // An object is deleted with the provider parameter that its last applied definition names,

@@ -9,7 +9,8 @@
 //! **This format is persisted**, and is read by `anneal-provisioner`:
 //!
 //! ```text
-//! PROVISIONER = {"type", "destroy", "optional", "arguments": BLOCK, "connection"?: BLOCK}
+//! PROVISIONER = {"type", "destroy", "optional", "arguments": BLOCK, "connection"?: BLOCK,
+//!                "files"?: {PATH: SHA256}}
 //! BLOCK       = {"body", "self": NAME, "inputs": [{"resource", "attribute", "value", "sensitive"}],
 //!                "secrets"?: [TEXT], "secret_attributes"?: [NAME]}
 //! ```
@@ -26,15 +27,15 @@ use std::iter::successors;
 use std::sync::Arc;
 
 use anneal_definition::{Reference, body};
-use anneal_hcl_config::address::{ConfigResource, ModuleInstance};
-use anneal_hcl_config::{Config, Connection, OnFailure, Provisioner, ProvisionerWhen};
-use anneal_hcl_plan::{ResourceChange, connection_schema, provisioner_schema};
+use anneal_hcl_config::address::{ConfigResource, InstanceAddress, InstanceKey, ModuleInstance};
+use anneal_hcl_config::{Config, Connection, OnFailure, Provisioner, ProvisionerWhen, Repetition};
+use anneal_hcl_plan::{Action, ResourceChange, connection_schema, provisioner_schema};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::{Marks, Name, Type, Value};
 use serde_json::{Value as Json, json};
 
 use super::instances::{Instance, unknown_object};
-use super::{Compiler, check_depth};
+use super::{Compiler, check_depth, rejection};
 use crate::encode::{encode, with_language};
 use crate::late::is_late_value;
 use crate::operation::{AttributeRef, Obstacle, Operation};
@@ -102,6 +103,13 @@ pub(super) fn compile<'a>(
         };
         let flag = |flag| Term::from(Value::bool(flag));
         let arguments = symbolic.body(&site, &provisioner.body, &schema, Marks::NONE)?;
+        let files = symbolic.file_digests(&site, &provisioner.body)?;
+        let files =
+            (!files.is_empty() && provisioner.when != ProvisionerWhen::Destroy).then(|| {
+                let (_, mut marks) = inspect(&Term::object(arguments.clone()));
+                marks.ephemeral = false;
+                (Name::from("files"), Term::object(files).marked(marks))
+            });
         let mut step = Arguments::from([
             ("type".into(), text(name)),
             (
@@ -114,6 +122,7 @@ pub(super) fn compile<'a>(
             ),
             ("arguments".into(), store(arguments)?),
         ]);
+        step.extend(files);
         if &**name != "local-exec" {
             let connection = connection(symbolic, &site, provisioned.connection, provisioner)?;
             step.insert("connection".into(), store(connection)?);
@@ -124,7 +133,7 @@ pub(super) fn compile<'a>(
 }
 
 /// Returns the addresses of the `resource` blocks that declare a destroy-time provisioner.
-pub(super) fn destroying_blocks(config: &Config) -> Vec<Json> {
+fn destroying_blocks(config: &Config) -> Vec<Json> {
     let is_destroy = |provisioner: &Provisioner| provisioner.when == ProvisionerWhen::Destroy;
     let mut addresses = Vec::new();
     for node in config.modules() {
@@ -139,13 +148,67 @@ pub(super) fn destroying_blocks(config: &Config) -> Vec<Json> {
 }
 
 impl Compiler<'_> {
+    /// Returns the value of
+    /// [`DESTROY_PROVISIONERS_KEY`](anneal_definition::provider::DESTROY_PROVISIONERS_KEY). An engine
+    /// uses the first entry that matches an object.
+    pub(super) fn destroy_provisioners(&self) -> Result<Vec<Json>, Diagnostic> {
+        let (mut entries, blocks) = (Vec::new(), destroying_blocks(self.context.config));
+        // As in OpenTofu, a tainted or deposed object runs no provisioner. An uninstall script would
+        // remove what the successor needs. The `id` keeps the entry from matching that successor.
+        let skip = |address: &InstanceAddress, id: Option<&str>| {
+            let block = Json::from(address.config_resource().to_string());
+            let name = address.to_resource_name();
+            blocks
+                .contains(&block)
+                .then(|| json!({ "resource": name, "id": id, "provisioners": [] }))
+        };
+        for (name, id) in &self.options.deposed {
+            if let Some(address) = InstanceAddress::from_resource_name(name)
+                && self
+                    .plan
+                    .create_before_destroy
+                    .contains(&address.config_resource())
+            {
+                entries.extend(skip(&address, Some(id)));
+            }
+        }
+        for change in &self.plan.resources {
+            let deletes = matches!(
+                change.action,
+                Action::Delete | Action::DeleteThenCreate | Action::CreateThenDelete
+            );
+            if !deletes || !self.is_applied(&change.address) {
+                continue;
+            }
+            let stored = self.plan.stored_address(change);
+            let id = change.before.get("id").and_then(Value::as_str);
+            let entry = match change.action {
+                _ if self.options.tainted.contains(&stored.to_resource_name()) => {
+                    Ok(skip(stored, id))
+                }
+                Action::CreateThenDelete => Ok(skip(&change.address, id)),
+                Action::Delete => self.removed_provisioners(change),
+                _ => self.edited_provisioners(change),
+            };
+            entries.extend(
+                entry.map_err(|obstacle| rejection(obstacle).for_address(&change.address))?,
+            );
+        }
+        entries.extend(blocks);
+        Ok(entries)
+    }
+
+    /// A replaced object moves with its resource, but a removed object does not.
+    fn name_at_deletion(&self, change: &ResourceChange) -> String {
+        match change.action {
+            Action::Delete => self.plan.stored_address(change).to_resource_name(),
+            _ => change.address.to_resource_name(),
+        }
+    }
+
     /// Compiles the provisioners that a `removed` block declares for the object that `change`
-    /// deletes. The object has no definition any more, so the result is an entry of
-    /// [`DESTROY_PROVISIONERS_KEY`](anneal_definition::provider::DESTROY_PROVISIONERS_KEY).
-    pub(super) fn removed_provisioners(
-        &self,
-        change: &ResourceChange,
-    ) -> Result<Option<Json>, Obstacle> {
+    /// deletes, or else the [`Self::edited_provisioners`].
+    fn removed_provisioners(&self, change: &ResourceChange) -> Result<Option<Json>, Obstacle> {
         let address = &change.address;
         let mut modules = successors(Some(address.module.clone()), ModuleInstance::parent);
         let block = address.config_resource();
@@ -158,7 +221,7 @@ impl Compiler<'_> {
             (removed.destroy && !removed.provisioners.is_empty()).then_some((module, removed))
         });
         let Some((module, removed)) = found else {
-            return self.imported_provisioners(change);
+            return self.edited_provisioners(change);
         };
         if !self.options.can_provision_removed {
             let summary = "a provisioner in a `removed` block needs a higher cluster feature level";
@@ -168,13 +231,22 @@ impl Compiler<'_> {
         self.destroy_entry(change, &module, &removed.provisioners, None)
     }
 
-    /// Like [`Self::removed_provisioners`], for the `resource` block of an object that was only
-    /// imported. No apply has stored the block's provisioners with such an object.
-    fn imported_provisioners(&self, change: &ResourceChange) -> Result<Option<Json>, Obstacle> {
-        let name = self.plan.stored_address(change).to_resource_name();
+    /// Compiles the destroy provisioners of the object's `resource` block. Returns `None` if the
+    /// object has the same provisioners stored, because every provider call receives all entries.
+    fn edited_provisioners(&self, change: &ResourceChange) -> Result<Option<Json>, Obstacle> {
         let (address, config) = (&change.address, self.context.config);
+        let stored = self.plan.stored_address(change);
+        let applied = self
+            .options
+            .applied_provisioners
+            .get(&stored.to_resource_name());
+        // After a switch between `count` and `for_each`, only the stored provisioners fit the key.
         let block = config.resource(&address.config_resource());
-        let Some(block) = block.filter(|_| self.options.only_imported.contains(&name)) else {
+        let Some(block) = block.filter(|block| match block.repetition {
+            Repetition::Count(_) => matches!(address.key, InstanceKey::Int(_)),
+            Repetition::ForEach(_) => matches!(address.key, InstanceKey::String(_)),
+            _ => true,
+        }) else {
             return Ok(None);
         };
         let mut provisioners = block.provisioners.to_vec();
@@ -183,7 +255,13 @@ impl Compiler<'_> {
             return Ok(None);
         }
         let connection = block.connection.as_ref();
-        self.destroy_entry(change, &address.module, &provisioners, connection)
+        let entry = self.destroy_entry(change, &address.module, &provisioners, connection)?;
+        let applied = applied
+            .into_iter()
+            .flatten()
+            .filter(|step| step["destroy"] == true);
+        let applied = Json::from_iter(applied.cloned());
+        Ok(entry.filter(|entry| stored != address || entry["provisioners"] != applied))
     }
 
     fn destroy_entry(
@@ -193,7 +271,7 @@ impl Compiler<'_> {
         provisioners: &[Provisioner],
         connection: Option<&Connection>,
     ) -> Result<Option<Json>, Obstacle> {
-        let name = self.plan.stored_address(change).to_resource_name();
+        let name = self.name_at_deletion(change);
         let provisioned = Provisioned {
             provisioners,
             connection,

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anneal_definition::budget;
-use anneal_hcl_syntax::{Call, Diagnostic, Expr, Source, parse_template};
-use anneal_hcl_value::Value;
+use anneal_hcl_syntax::{Body, Call, Diagnostic, Expr, Source, parse_template};
+use anneal_hcl_value::{Name, Value};
 use sha2::{Digest, Sha256};
 
 use super::{Interruption, Outcome, Site, Symbolic};
@@ -98,6 +98,39 @@ impl<'a> Symbolic<'a> {
         let expr = call_of_positions(name, arguments.len(), expand_last);
         let result = self.constant(&site, &expr, &expr.traversals())?;
         Ok(result.unwrap_or_else(|| deferred(&user)))
+    }
+
+    /// Maps the path of each file that a function call in `body` reads to the file's SHA-256 digest.
+    /// Omits the paths that are secret, or that use the variable of a `for` expression.
+    pub(crate) fn file_digests(
+        &self,
+        site: &Site<'a>,
+        body: &Body,
+    ) -> Outcome<BTreeMap<Name, Term>> {
+        let mut digests = BTreeMap::new();
+        for expr in body.expressions() {
+            let free = expr.traversals();
+            for call in expr.calls() {
+                let name = call.name.as_str();
+                let reads =
+                    name == "templatefile" || (name.starts_with("file") && name != "fileexists");
+                let Some(path) = call.args.first().filter(|_| reads) else {
+                    continue;
+                };
+                let mut used = path.traversals().into_iter();
+                if !used.all(|used| free.iter().any(|free| std::ptr::eq(*free, used))) {
+                    continue;
+                }
+                let path = self.planned(site, &self.evaluate(site, path)?, name)?;
+                let public = path.known().filter(|path| !path.contains_marks());
+                let Some(text) = public.and_then(Value::as_str).map(Name::from) else {
+                    continue;
+                };
+                let digest = self.planned_call(site, "filesha256", &[path], false)?;
+                digests.extend(digest.known().is_some().then_some((text, digest)));
+            }
+        }
+        Ok(digests)
     }
 
     /// Compiles a call of `templatefile` or `templatestring` by inlining the template. The compiled

@@ -193,8 +193,7 @@ impl<'a> Walk<'a> {
         self.declare_checks();
         self.note_undeclared();
         self.run();
-        let copies = self.values.omitted.copies.take();
-        self.plan.omitted_copies = copies.0.iter().cloned().collect();
+        self.plan.omitted_copies = self.values.omitted.copies.take();
         if self.values.omitted.has_failed.get() {
             (self.report).push(Diagnostic::error("cannot read a skipped object"));
         }

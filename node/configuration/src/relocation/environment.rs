@@ -1,12 +1,14 @@
-//! Notices changes to the environment variables that configure a provider.
+//! Notices changes to the environment variables and credentials files that configure a provider.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use anneal_definition::ParameterValues;
 use anneal_definition::source_stack::hidden;
 use anneal_hcl_config::address::ProviderAddress;
 use anneal_hcl_plan::{Plan, Providers};
 use anneal_provider_core::Sandbox;
+use anneal_terraform::{FileAccess, credentials_digest};
 use serde_json::{Map, Value as Json};
 
 use crate::pin::uses_disk;
@@ -15,8 +17,12 @@ use crate::stored::Stored;
 /// The hidden parameter that holds [`Environments`]. **This format is persisted.**
 const PARAMETER: &str = "$environment_digests";
 
-/// A digest of each provider's variables, by the provider's address.
-pub(crate) struct Environments(Map<String, Json>);
+pub(crate) struct Environments {
+    /// A digest of each provider's variables by its address, and of its files by [`files_key`].
+    digests: Map<String, Json>,
+    /// The values of each provider's variables that may name a credentials file.
+    paths: BTreeMap<ProviderAddress, BTreeSet<String>>,
+}
 
 impl Environments {
     pub(crate) fn of<'a>(
@@ -30,30 +36,58 @@ impl Environments {
         }));
         variables.extend(sandbox.secrets().clone());
         let remote = addresses.filter(|address| !address.is_builtin() && !uses_disk(address));
+        let mut paths = BTreeMap::<ProviderAddress, BTreeSet<String>>::new();
         let digests = remote.filter_map(|address| {
+            let named = paths.entry(address.clone()).or_default();
             let schema = providers.provider_schema(address).ok()?;
             let mut hasher = blake3::Hasher::new_derive_key("anneal provider environment");
             for (name, value) in &variables {
                 let settings = schema.block.attributes.keys().map(String::as_str);
                 if configures(name, &address.type_name, settings) {
                     hasher.update(format!("{name}={value}\0").as_bytes());
+                    named.extend(may_name_credentials(name).then(|| value.clone()));
                 }
             }
             Some((address.to_string(), hasher.finalize().to_string().into()))
         });
-        Self(digests.collect())
+        let digests = digests.collect();
+        Self { digests, paths }
+    }
+
+    /// Adds the digests of the credentials files. Some of their paths are known only from `plan`.
+    pub(crate) fn add_files(&mut self, plan: &Plan, files: &FileAccess, directory: &Path) {
+        for (address, mut paths) in std::mem::take(&mut self.paths) {
+            let configs = plan.provider_configs.iter();
+            let own = configs.filter(|(provider, _)| provider.config.provider == address);
+            let settings = own.flat_map(|(_, config)| config.entries().iter());
+            for (_, value) in settings.filter(|(name, _)| may_name_credentials(name)) {
+                let values = value.children().chain([value]);
+                paths.extend(values.filter_map(|path| path.as_str().map(str::to_owned)));
+            }
+            if let Some(digest) = credentials_digest(&address.type_name, &paths, files, directory) {
+                self.digests.insert(files_key(&address), digest.into());
+            }
+        }
+    }
+
+    pub(super) fn has_changed(&self, provider: &ProviderAddress, stored: &Stored<'_>) -> bool {
+        self.differs(&provider.to_string(), stored)
+    }
+
+    pub(super) fn has_new_files(&self, provider: &ProviderAddress, stored: &Stored<'_>) -> bool {
+        self.differs(&files_key(provider), stored)
     }
 
     /// Returns `false` for a stack that has no digest, because an earlier release applied it.
-    pub(super) fn has_changed(&self, provider: &ProviderAddress, stored: &Stored<'_>) -> bool {
-        let (key, applied) = (provider.to_string(), applied(stored));
-        let both = applied.get(&key).zip(self.0.get(&key));
+    fn differs(&self, key: &str, stored: &Stored<'_>) -> bool {
+        let applied = applied(stored);
+        let both = applied.get(key).zip(self.digests.get(key));
         both.is_some_and(|(old, new)| old != new)
     }
 
     pub(crate) fn has_any_changed(&self, stored: &Stored<'_>) -> bool {
         let mut applied = applied(stored).into_iter();
-        applied.any(|(provider, old)| self.0.get(&provider).is_some_and(|new| *new != old))
+        applied.any(|(provider, old)| self.digests.get(&provider).is_some_and(|new| *new != old))
     }
 
     /// Adds the digests to the new revision's parameters. Only a plan that has read all objects
@@ -69,7 +103,7 @@ impl Environments {
         // A new token alone must not create a revision, which would make saved plans stale.
         let is_revision = plan.has_changes() || stored.stack.revision == 0;
         let mut digests = applied(stored);
-        for (provider, digest) in self.0 {
+        for (provider, digest) in self.digests {
             if is_revision && (has_read_all || !digests.contains_key(&provider)) {
                 digests.insert(provider, digest);
             }
@@ -78,6 +112,16 @@ impl Environments {
             values.insert(PARAMETER.to_owned(), hidden(digests.into()));
         }
     }
+}
+
+fn files_key(provider: &ProviderAddress) -> String {
+    format!("{provider} files")
+}
+
+/// Other settings may name a file that changes with every call, such as a log or a database.
+fn may_name_credentials(setting: &str) -> bool {
+    let setting = setting.to_ascii_lowercase();
+    (["config", "cred", "key", "token"].into_iter()).any(|word| setting.contains(word))
 }
 
 fn applied(stored: &Stored<'_>) -> Map<String, Json> {

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_definition::Compiled;
+use anneal_definition::{Compiled, body::TERRAFORM_PROPERTY};
 use anneal_hcl_compile::{Compilation, CompileOptions, CompiledInterior};
 use anneal_hcl_config::address::ModuleInstance;
 use anneal_hcl_plan::{DeferralReason, Plan, ResourceChange};
@@ -16,7 +16,8 @@ use super::{Run, Session};
 use crate::directory::WorkingDirectory;
 use crate::record::Record;
 use crate::{
-    actions, blocks, document, late, outputs, partial_destroy, pin, remote_state, state_import,
+    actions, blocks, deferral, document, late, outputs, partial_destroy, pin, remote_state,
+    state_import,
 };
 
 /// A compiled plan: the stack's new resource definitions, and the actions on its instances.
@@ -150,7 +151,7 @@ impl Run<'_> {
                 && has_new_files
                 && stored.stack.can_postpone_deletions
                 && instances.iter().any(is_deleted),
-            blocks: blocks::graph(plan, stored, &instances),
+            blocks: blocks::graph(plan, stored, &instances, self.configuration.destroy),
             compiled: Some(compiled),
             retained,
             instances,
@@ -181,10 +182,12 @@ impl Run<'_> {
         };
         // The compiler deferred some blocks to a later plan. Deletions that wait for those blocks
         // must be postponed too, so record the deferrals in the plan and compile again.
-        if !compilation.deferred.is_empty() {
-            for block in compilation.deferred.into_keys() {
-                plan.defer(block, DeferralReason::UnknownValue);
-            }
+        for block in compilation.deferred.keys() {
+            plan.defer(block.clone(), DeferralReason::UnknownValue);
+        }
+        let replace = &self.request.header.replace;
+        let is_extended = deferral::extend(plan, context.config, session.stored, replace)?;
+        if is_extended || !compilation.deferred.is_empty() {
             compilation = anneal_hcl_compile::compile(context, plan, options)?;
         }
         remote_state::reject_pending(&compilation.compiled)?;
@@ -249,7 +252,27 @@ impl Run<'_> {
         });
         let outputs = stack.outputs.iter();
         let objects = session.stored.current.values();
-        let only_imported = objects.filter(|instance| instance.properties.is_none());
+        let provisioners = objects.filter_map(|instance| {
+            let metadata = instance.properties.as_ref()?.get(TERRAFORM_PROPERTY)?;
+            Some((
+                instance.name.clone(),
+                metadata.get("provisioners")?.as_array()?.clone(),
+            ))
+        });
+        let deposed = stack
+            .instances
+            .iter()
+            .filter(|instance| instance.is_deposed);
+        let deposed = deposed.filter_map(|instance| {
+            let id = instance.attributes.get("id")?;
+            let current = session.stored.current.get(&*instance.name);
+            let is_distinct =
+                current.is_none_or(|current| current.attributes.get("id") != Some(id));
+            is_distinct.then_some((instance.name.clone(), id.as_str()?.to_owned()))
+        });
+        let tainted = session.stored.current.values().filter(|instance| {
+            instance.is_still_tainted || (instance.is_tainted && !instance.awaits_deletion)
+        });
         CompileOptions {
             plugins: session.programs.clone(),
             directory: directory.unwrap_or_else(|| "/".to_owned()),
@@ -265,9 +288,9 @@ impl Run<'_> {
             deleting_providers: session.stored.deleting_providers(plan),
             can_provision_removed: stack.can_postpone_deletions,
             declared,
-            only_imported: only_imported
-                .map(|instance| instance.name.clone())
-                .collect(),
+            applied_provisioners: provisioners.collect(),
+            deposed: deposed.collect(),
+            tainted: tainted.map(|instance| instance.name.clone()).collect(),
             outputs: outputs.map(|it| (it.0.clone(), it.1.to_vec())).collect(),
         }
     }

@@ -71,6 +71,7 @@ impl<'a> Run<'a> {
         let mut needed = omitted.with_ids(&shared_objects::deleted_ids(plan));
         let changed = session.skipped.modules.iter().filter(|(address, _)| {
             (digests.get(address)).is_none_or(|inputs| !records.may_contain(inputs))
+                || plan.omitted_copies.contains(address)
         });
         needed.extend(changed.map(|(_, module)| *module));
         if needed.is_empty() {

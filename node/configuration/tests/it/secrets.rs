@@ -146,10 +146,16 @@ fn computed_copy_of_a_secret_is_accepted_but_not_shown() {
           for_each = { key = terraform_data.a.output }
           input    = { url = "db://${each.value}@host", user = "alice" }
         }
+        output "encoded" { value = base64encode(terraform_data.a.output) }
         output "plain" { value = terraform_data.a.output }"#;
     project.write("b.tf", readers);
     let plan = project.preview().unwrap();
     assert!(text(&plan).contains("alice"));
+    assert!(!text(&plan).contains("aHVudGVyM"));
     assert_no_secret(&shown(&plan));
     project.apply(&plan).unwrap();
+
+    let unrelated = r#"resource "terraform_data" "c" { input = "hunter2000" }"#;
+    project.write("b.tf", unrelated);
+    assert!(text(&project.preview().unwrap()).contains("hunter2000"));
 }

@@ -98,6 +98,9 @@ impl<'a> Collector<'a> {
             ..Block::default()
         });
         let mut blocks: Vec<Block> = blocks.collect();
+        for block in &graph.unlinked {
+            blocks[*block].is_unlinked = true;
+        }
         let mut others = BTreeMap::new();
         let by_instance = stack.instances.iter().map(|stored| {
             let block = graph.by_name.get(&stored.name).unwrap_or_else(|| {

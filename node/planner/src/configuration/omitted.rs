@@ -13,6 +13,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
+use anneal_definition::KnownValue;
 use anneal_resource::values::canonical;
 use anneal_statemachine::{
     digest::value_digest,
@@ -21,7 +22,6 @@ use anneal_statemachine::{
 use anneal_store::replica::{Replica, RowReader};
 use anneal_submission::{CurrentStack, SubmitError, stored_head, values::read_value};
 use bytes::Bytes;
-use serde_json::Value as Json;
 
 use self::listing::{Listing, split_name, unkeyed};
 pub use self::listing::{ResourceKind, StoredModule, StoredResource};
@@ -42,7 +42,7 @@ struct Shared {
     replica: Replica,
     rows: RowReader,
     listing: Listing,
-    attributes: Mutex<HashMap<InstanceId, Vec<(Text, Json)>>>,
+    attributes: Mutex<HashMap<InstanceId, Vec<(Text, KnownValue)>>>,
 }
 
 /// The kinds of a module instance's resources, each with the blocks on which it depends.
@@ -98,7 +98,7 @@ impl OmittedModules {
     }
 
     /// Reads an attribute of the skipped resource `name`. An attribute that is not stored is null.
-    pub fn attribute(&self, name: &str, attribute: &str) -> Option<Json> {
+    pub fn attribute(&self, name: &str, attribute: &str) -> Option<KnownValue> {
         let id = self.resource(name)?.instance;
         let mut attributes =
             (self.shared.attributes.lock()).unwrap_or_else(PoisonError::into_inner);
@@ -108,7 +108,11 @@ impl OmittedModules {
         }
         let attribute = Text::from(attribute);
         let row = self.shared.rows.newest().attribute(id, Some(&attribute));
-        let value = row.ok()?.as_ref().and_then(read_value).unwrap_or_default();
+        let row = row.ok()?;
+        let value = KnownValue {
+            value: row.as_ref().and_then(read_value).unwrap_or_default(),
+            sensitive: row.is_some_and(|row| row.sensitive),
+        };
         known.push((attribute, value.clone()));
         Some(value)
     }

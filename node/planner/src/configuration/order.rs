@@ -54,6 +54,8 @@ pub(super) struct Block {
     pub(super) is_kept: bool,
     /// Whether an instance in `removed` has a dependent that the plan neither deletes nor replaces.
     pub(super) is_in_use: bool,
+    /// Whether the state machine lacks one of `dependencies`, so that only a step can enforce it.
+    pub(super) is_unlinked: bool,
 }
 
 impl Block {
@@ -311,7 +313,10 @@ fn summarize_upstream(blocks: &[Block], collides: &[bool]) -> Vec<Upstream> {
     let any_deletes_last = blocks.iter().any(Block::deletes_last);
     let mut all = vec![Upstream::default(); blocks.len()];
     for (rank, block) in blocks.iter().enumerate().rev() {
-        let mut own = Upstream::default();
+        let mut own = Upstream {
+            awaits_deletions: block.is_unlinked,
+            ..Upstream::default()
+        };
         for dependency in &block.dependencies {
             let (direct, beyond) = (&blocks[*dependency], &all[*dependency]);
             // The last condition covers a chain A -> B -> C of old dependencies, where A is this

@@ -107,6 +107,7 @@ impl<'a> Planner<'a> {
             self.propagate(drifted)?;
         }
         self.reread_changed()?;
+        self.check_accounts(&kept)?;
         self.describe_imports(options.imports, options.monitor)?;
         self.plan_removals(obsolete);
         self.plan_remaining(kept);

@@ -138,9 +138,9 @@ impl Submitter {
     /// Deletes the stack.
     ///
     /// Some plans do more than delete: they stop managing objects, lift a protection, supply new
-    /// provider credentials or move the stack to another host. The delete command cannot express
-    /// that. Such a plan first commits a revision that makes those changes and removes all
-    /// resources.
+    /// provider credentials, order deletions or move the stack to another host. The delete command
+    /// cannot express that. Such a plan first commits a revision that makes those changes and removes
+    /// all resources.
     async fn destroy(
         &self,
         context: &ChangeContext,
@@ -209,7 +209,10 @@ fn does_more_than_delete(consent: &Consent) -> bool {
     };
     match consent {
         Consent::Permits(plan) => {
-            plan.items.iter().any(forgets) || plan.configuration.iter().any(|it| it.host.is_some())
+            plan.items.iter().any(forgets)
+                || plan.configuration.iter().any(|steps| {
+                    steps.host.is_some() || steps.order.iter().any(|step| step.deletes_first())
+                })
         }
         Consent::Actions(it) => {
             !it.forget.is_empty() || !it.vanished.is_empty() || it.host.is_some()

@@ -5,7 +5,7 @@
 //! ids alone prove nothing, because some providers give many objects the same id, so the objects
 //! are read and compared.
 
-use anneal_definition::provider::{LOCATION_POINTERS, ProviderConfig};
+use anneal_definition::provider::{ProviderConfig, possible_location_pointers};
 use anneal_provider_core::{
     Applied, CallContext, Failure, FailureEffect, Observed, Prior, PropertyPath, ReadRequest,
     Values, is_hosted, own_id,
@@ -18,9 +18,6 @@ use serde_json::Value as Json;
 use super::call::{ProviderResponse, query};
 use super::prior_state::PriorState;
 use super::request::ProviderRequest;
-
-/// The provider settings that select a server or an account, besides [`LOCATION_POINTERS`].
-const SERVER_POINTERS: [&str; 4] = ["/config_context", "/endpoints", "/port", "/profile"];
 
 /// An instance whose object may also be that of another instance.
 struct Candidate {
@@ -117,7 +114,7 @@ async fn is_shared(
 fn endpoint(replica: &Replica, instance: &Candidate) -> std::io::Result<Vec<Option<Json>>> {
     let definition = replica.rows().newest().definition(instance.definition)?;
     let config = definition.and_then(|definition| ProviderConfig::of(&definition.body).ok()?);
-    let pointers = LOCATION_POINTERS.into_iter().chain(SERVER_POINTERS);
+    let pointers = possible_location_pointers();
     let literal = pointers.map(|pointer| config.as_ref()?.public.pointer(pointer).cloned());
     let name = Text::from(Rows::LOCATION_ATTRIBUTE);
     let computed = replica
@@ -185,5 +182,28 @@ impl Reading {
                 && found != self.stored.attributes.get(name)
                 && found == other.stored.attributes.get(name)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn files_with_equal_content_are_the_same_object_only_at_the_same_path() {
+        let file = |name: Option<&str>, mode: &str| {
+            let attributes = json!({"id": "digest", "filename": name, "file_permission": mode});
+            Reading {
+                stored: PriorState::default(),
+                attributes: serde_json::from_value(attributes).unwrap(),
+                key: String::new(),
+            }
+        };
+        let old = file(Some("a"), "0644");
+        assert!(old.is_same_object(&file(Some("a"), "0600")));
+        assert!(!old.is_same_object(&file(Some("b"), "0644")));
+        assert!(!file(None, "0644").is_same_object(&file(None, "0600")));
     }
 }

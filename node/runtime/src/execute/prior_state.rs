@@ -1,6 +1,8 @@
 //! Loads an instance's stored state for a provider call.
 
 use anneal_provider_core::{Values as Properties, groups::NESTED};
+use anneal_resource::values::canonical;
+use anneal_statemachine::command::{ActionResult, ProbeResult};
 use anneal_statemachine::id::{InstanceId, Text};
 use anneal_statemachine::row::{Action, AttributeRow};
 use anneal_store::replica::Rows;
@@ -21,7 +23,54 @@ pub(super) struct PriorState {
     pub(super) is_fresh_import: bool,
 }
 
+/// The attributes that were secret before an action, whose new inputs may no longer show why.
+pub(super) struct PriorSecrets {
+    names: Vec<Text>,
+    /// The encoded strings that the provider computed. After a rotation, an id still contains the
+    /// secret from which it was built.
+    computed: Vec<Bytes>,
+}
+
+impl PriorSecrets {
+    pub(super) fn keep_masked(&self, result: &mut ActionResult) {
+        // After an update that did not succeed, any attribute may still hold the previous secrets.
+        let (values, is_unconfirmed) = match result {
+            ActionResult::Done(object)
+            | ActionResult::Probed(ProbeResult::MatchesTarget(object)) => {
+                (Some(&mut object.values), false)
+            }
+            ActionResult::Probed(ProbeResult::Differs(object)) => (Some(&mut object.values), true),
+            ActionResult::Failed(failure) => {
+                let object = failure.partial_object.as_mut();
+                (object.map(|object| &mut object.values), true)
+            }
+            _ => return,
+        };
+        for value in values.into_iter().flatten() {
+            let is_kept = self.computed.contains(&value.bytes);
+            value.sensitive |= match &value.name {
+                Some(name) => self.names.contains(name) && (is_kept || is_unconfirmed),
+                None => is_kept,
+            };
+        }
+    }
+}
+
 impl PriorState {
+    /// Without `has_secret_inputs`, the user has declared the inputs public, so a successful action
+    /// also unmasks the attributes that were computed from them.
+    pub(super) fn secrets(&self, has_secret_inputs: bool) -> PriorSecrets {
+        let arguments = self.properties.as_ref().filter(|_| has_secret_inputs);
+        let computed = self.secret_attributes.iter().filter_map(|name| {
+            let value = self.attributes.get(&**name)?;
+            (value.is_string() && !arguments?.contains_key(&**name)).then(|| canonical(value))
+        });
+        PriorSecrets {
+            names: self.secret_attributes.clone(),
+            computed: computed.collect(),
+        }
+    }
+
     pub(super) fn for_action(rows: &Rows<'_>, snapshot: &ActionSnapshot) -> std::io::Result<Self> {
         let instance = snapshot.assignment.instance;
         match snapshot.assignment.action {
@@ -81,5 +130,41 @@ impl PriorState {
                 .collect(),
             private: rows.private(instance)?.unwrap_or_default(),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use anneal_resource::values::reported_value;
+    use anneal_statemachine::command::ReportedObject;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn id_stays_masked_after_its_secret_is_rotated() {
+        let id = json!("user/old");
+        let prior = PriorState {
+            properties: Some(Properties::new()),
+            attributes: Properties::from_iter([("id".to_owned(), id.clone())]),
+            secret_attributes: vec!["id".into()],
+            ..PriorState::default()
+        };
+        let result = |id: &serde_json::Value, is_masked: bool| {
+            let values = [None, Some("id")].map(|name| reported_value(name, id, is_masked));
+            ActionResult::Done(ReportedObject {
+                values: values.to_vec(),
+                ..ReportedObject::default()
+            })
+        };
+        for (id, has_secret_inputs, is_masked) in [
+            (&id, true, true),
+            (&id, false, false),
+            (&json!("other"), true, false),
+        ] {
+            let mut reported = result(id, false);
+            prior.secrets(has_secret_inputs).keep_masked(&mut reported);
+            assert_eq!(reported, result(id, is_masked));
+        }
     }
 }

@@ -11,7 +11,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::provider::{
-    DATA_SOURCE_PREFIX, LOCATION_POINTERS, PLUGIN_KEY, PREFIX, ProviderConfig,
+    ACCOUNT_POINTERS, DATA_SOURCE_PREFIX, PLUGIN_KEY, PREFIX, PROFILE_POINTER, ProviderConfig,
+    possible_location_pointers,
 };
 use anneal_definition::{ParameterValues, ProblemCode};
 use anneal_proto::v1;
@@ -31,19 +32,6 @@ use crate::{
     error::{SubmitError, list_names},
     reader::{AppliedObject, CurrentStack, StackReader},
 };
-
-/// The location settings that a provider stores with each object, so that the provider itself
-/// notices a change.
-const ACCOUNT_POINTERS: [&str; 5] = [
-    "/account_id",
-    "/project",
-    "/region",
-    "/subscription_id",
-    "/tenant_id",
-];
-
-/// Settings that may select another server, but are too weak a reason to replace objects.
-const OTHER_ENDPOINT_POINTERS: [&str; 3] = ["/config_context", "/endpoints", "/port"];
 
 /// A change of a provider's setting.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -262,8 +250,9 @@ fn compare(
         return Ok(None);
     };
     let endpoint_change = |after: &Settings, is_overwritten| {
-        let endpoints = LOCATION_POINTERS.into_iter().chain(OTHER_ENDPOINT_POINTERS);
-        let endpoints = endpoints.filter(|pointer| !ACCOUNT_POINTERS.contains(pointer));
+        // The members of a team often reach one account through different profiles.
+        let endpoints = possible_location_pointers()
+            .filter(|pointer| !ACCOUNT_POINTERS.contains(pointer) && *pointer != PROFILE_POINTER);
         let changed: Vec<_> = endpoints.filter(|at| before.differs(after, at)).collect();
         let values = |pointer: &&str| [before.get(pointer), after.get(pointer)];
         Some(EndpointChange {

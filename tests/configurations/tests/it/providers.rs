@@ -254,9 +254,11 @@ fn provider_that_finds_nothing_in_a_new_environment_recreates_nothing() {
     let apply = |account: &str| {
         let mut variables = project.variables();
         variables.push(("REHEARSAL_PROFILE".into(), account.into()));
+        variables.push(("REHEARSAL_KEY_FILE".into(), "../key".into()));
         let anneal = project.anneal().with_variables(variables);
         anneal.run(&["apply", "--yes"])
     };
+    project.write("../key", "first");
     assert_eq!(apply("first").code, 0);
     project.cloud.remove("a");
     assert_eq!(apply("rotated").code, 0, "`b` identifies the account");
@@ -264,6 +266,10 @@ fn provider_that_finds_nothing_in_a_new_environment_recreates_nothing() {
     project.cloud.remove("b");
     let error = apply("other").err;
     assert!(error.contains("the environment variables of"), "{error}");
+    project.write("../key", "other");
+    let error = apply("rotated").err;
+    assert!(error.contains("the credentials files of"), "{error}");
+    project.write("../key", "first");
     assert_eq!(project.cloud.names(), [""; 0]);
     assert_eq!(apply("rotated").code, 0);
 }

@@ -81,6 +81,42 @@ resource "terraform_data" "a" {
 }
 
 #[test]
+fn provisioner_does_not_run_with_the_outdated_content_of_a_file() {
+    let project = Project::new(
+        r#"
+resource "terraform_data" "a" {
+  provisioner "local-exec" { command = "printf new > tag" }
+  provisioner "local-exec" { command = "echo ${file("tag")} >> log" }
+}"#,
+    );
+    project.write("tag", "old");
+    let error = project.fails(&["apply", "--yes"]);
+    assert!(error.contains("tag has changed"), "{error}");
+    project.apply();
+    assert_eq!(project.read("log"), "new\n");
+}
+
+#[test]
+fn destroy_follows_a_dependency_that_was_never_applied() {
+    let project = Project::new(
+        r#"
+resource "terraform_data" "database" {}
+resource "terraform_data" "dump" {
+  depends_on = []
+  provisioner "local-exec" {
+    when    = destroy
+    command = "false"
+  }
+}"#,
+    );
+    project.apply();
+    project.edit("[]", "[terraform_data.database]");
+    project.fails(&["destroy", "--yes"]);
+    let resources = project.ok(&["stack", "resources", "app"]).out;
+    assert!(resources.contains("terraform_data.database"), "{resources}");
+}
+
+#[test]
 fn failed_destroy_provisioner_keeps_the_object() {
     let project = Project::new(
         r#"
@@ -97,6 +133,38 @@ resource "terraform_data" "a" {
     assert_eq!(project.read("log"), "ran\n");
     let resources = project.ok(&["stack", "resources", "app"]).out;
     assert!(resources.contains("terraform_data.a"), "{resources}");
+    project.edit("ran >> log; exit 5", "fixed >> log");
+    project.destroy();
+    assert_eq!(project.read("log"), "ran\nfixed\n");
+}
+
+#[test]
+fn current_destroy_provisioner_runs_unless_the_object_is_tainted_or_deposed() {
+    let project = Project::new(
+        r#"
+resource "terraform_data" "a" {
+  lifecycle { create_before_destroy = false }
+  provisioner "local-exec" {
+    when    = destroy
+    command = "echo old >> log"
+  }
+}"#,
+    );
+    project.apply();
+    project.ok(&["tofu", "taint", "terraform_data.a"]);
+    project.apply();
+    for (old, new) in [("old", "new"), ("false", "true")] {
+        project.edit(old, new);
+        project.ok(&["apply", "--yes", "-replace=terraform_data.a"]);
+        assert_eq!(project.read("log"), "new\n");
+    }
+    project.edit("\"a\" {", "\"b\" {");
+    project.write(
+        "moved.tf",
+        "moved {\n from = terraform_data.a\n to = terraform_data.b\n}",
+    );
+    project.destroy();
+    assert_eq!(project.read("log"), "new\nnew\n");
 }
 
 #[test]
@@ -212,6 +280,7 @@ resource "terraform_data" "a" {
   provisioner "local-exec" { command = "echo derived ${jsondecode(local.json).key}" }
   provisioner "local-exec" { command = "echo ${upper(self.input.password)}" }
   provisioner "local-exec" { command = "printf 'pin=%s' ${self.id}${var.account.pin}" }
+  provisioner "local-exec" { command = "echo ${sensitive("back\\slash")}" }
   provisioner "local-exec" { command = "echo part ${var.account.key} # 10.0.0.1 ${self.id}" }
   provisioner "local-exec" { command = templatefile("script", { key = var.password }) }
   provisioner "local-exec" { command = "${local.command}; false" }
@@ -229,7 +298,7 @@ locals { json = sensitive("{\"key\": \"trustno1\"}") }"#,
     ] {
         assert!(log.contains(&format!("\n{source} ******\n")), "{log}");
     }
-    assert_eq!(log.matches("the output is hidden").count(), 2, "{log}");
+    assert_eq!(log.matches("the output is hidden").count(), 3, "{log}");
     let shown = error + &events(&project) + &log;
     for secret in [
         "swordfish",

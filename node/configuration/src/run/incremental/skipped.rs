@@ -137,6 +137,10 @@ impl OmittedState for SkippedObjects {
         stored_attribute(self, (name, attribute), ty)
     }
 
+    fn is_secret(&self, name: &str, attribute: &str) -> bool {
+        (self.modules.attribute(name, attribute)).is_none_or(|known| known.sensitive)
+    }
+
     fn object(&self, name: &str, ty: &Type, schema_version: i64) -> Option<Value> {
         let portable = PortableState::from_private(&self.modules.private(name)?)?;
         (portable.schema_version == schema_version)
@@ -154,9 +158,6 @@ impl Lookup for SkippedObjects {
     }
 
     fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
-        Some(KnownValue {
-            value: self.modules.attribute(resource, attribute)?,
-            sensitive: false,
-        })
+        self.modules.attribute(resource, attribute)
     }
 }

@@ -12,21 +12,15 @@ use crate::execute::{external, import};
 
 impl ProviderRequest {
     /// Converts the provider's response into the action result.
-    pub(crate) fn into_result(mut self, response: ProviderResponse) -> ActionResult {
-        let secret_before = std::mem::take(&mut self.prior_state.secret_attributes);
+    pub(crate) fn into_result(self, response: ProviderResponse) -> ActionResult {
+        let secrets = self
+            .used
+            .as_ref()
+            .map_or(&self.secrets, |used| &used.secrets);
+        let has_secrets = !secrets.at.is_empty();
+        let earlier = self.prior_state.secrets(has_secrets);
         let mut result = self.convert(response);
-        // After an update that did not succeed, the object may still hold the previous secrets.
-        let unconfirmed = match &mut result {
-            ActionResult::Probed(ProbeResult::Differs(object)) => Some(&mut object.values),
-            ActionResult::Failed(failure) => {
-                (failure.partial_object.as_mut()).map(|object| &mut object.values)
-            }
-            _ => None,
-        };
-        for value in unconfirmed.into_iter().flatten() {
-            value.sensitive |=
-                (value.name.as_ref()).is_some_and(|name| secret_before.contains(name));
-        }
+        earlier.keep_masked(&mut result);
         result
     }
 

@@ -19,8 +19,11 @@ fn start(is_hidden: bool) -> MultiHostFixture {
         "heat_template_version: 2021-04-16
 parameters:
   url: {{ type: string, hidden: {is_hidden} }}
+  token: {{ type: string, hidden: true, default: first }}
 providers:
-  rehearsal: {{ source: anneal/rehearsal, config: {{ endpoint: {{ get_param: url }} }} }}
+  rehearsal:
+    source: anneal/rehearsal
+    config: {{ endpoint: {{ get_param: url }}, token: {{ get_param: token }} }}
 resources:
   one: {{ type: rehearsal_thing, properties: {{ name: one }} }}
   two: {{ type: rehearsal_thing, properties: {{ name: two }} }}
@@ -77,13 +80,23 @@ fn new_endpoint_needs_an_import_or_a_replacement() {
 }
 
 #[test]
-fn new_hidden_endpoint_needs_an_import() {
+fn new_hidden_settings_must_reach_the_same_objects() {
     let fixture = start(true);
     let original = ids(&fixture, "old");
     // The old value would be lost, so the deletions would reach the new server.
     let replace = ["--replace", "one", "--replace", "two"];
     let other = ["-p", &url(&fixture, "other")];
     assert_refused(&fixture, &[APPLY, &other, &replace], "first remove");
+
+    let token = |server| url(&fixture, server).replacen("url", "token", 1);
+    let same_url = ["-p", &url(&fixture, "old")];
+    let other_account = ["-p", &token("other")];
+    assert_refused(
+        &fixture,
+        &[APPLY, &same_url, &other_account],
+        "still exists",
+    );
+    (fixture.anneal()).ok(&[APPLY, &same_url, &["-p", &token("old")]].concat());
 
     let import = format!("two={}", original[1]);
     let confirmed = ["-p", &url(&fixture, "alias"), "--import", &import];
