@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     address::{link, stack_url},
-    call::{ApiResult, Call, empty_response, json_response},
+    call::{ApiResult, Call, JsonObject, empty_response, json_response, parse_bool},
     failure::ApiError,
     nested::HeatStack,
 };
@@ -59,14 +59,33 @@ pub(crate) async fn patch(call: Call) -> ApiResult {
 async fn update(call: Call, mode: SubmitMode) -> ApiResult {
     let stack = call.live_stack().await?;
     ensure_updatable(&stack)?;
+    let body = call.body()?;
+    ensure_can_converge(&stack, &body)?;
     if stack.is_nested() {
         return super::nested_update::update(&call, stack, mode).await;
     }
-    let body = call.body()?;
     let submission = Submission::from_body(&call, body, &stack.name, mode)?;
     let updated = call.member.stacks().submit(submission.chunks()).await;
     updated.map_err(ApiError::for_stack(&stack.name))?;
     empty_response(StatusCode::ACCEPTED)
+}
+
+/// Rejects `converge`, which asks for drift repair, if the stack never repairs drift.
+fn ensure_can_converge(stack: &HeatStack, body: &JsonObject) -> Result<(), ApiError> {
+    let converge = body
+        .get("converge")
+        .and_then(|value| value.as_bool().or_else(|| parse_bool(value.as_str()?)));
+    let policy = stack.options.as_ref().map(v1::StackOptions::drift);
+    if converge != Some(true) || policy != Some(v1::DriftPolicy::Report) {
+        return Ok(());
+    }
+    let text = format!(
+        "converge is not supported, because the stack only reports drift. To replace a resource, \
+         mark it unhealthy and update the stack. To repair all drift, run `anneal apply --stack {} \
+         --refresh --drift heal`",
+        stack.root_name
+    );
+    Err(ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text))
 }
 
 /// Rejects updates to a stack that is being deleted or is suspended.

@@ -273,6 +273,8 @@ fn heat_stacks_report_drift_unless_configured_and_a_check_never_repairs() {
     anneal.ok(&["cluster", "settings", "--heat-drift", "heal"]);
     let heals = demo.created("heals", &network("heals"));
     demo.update(&reports, &(network("reports") + "description: changed\n"));
+    let (status, body) = demo.call(Method::PATCH, &reports, json!({ "converge": true }));
+    assert_eq!(status, StatusCode::BAD_REQUEST, "{body}");
 
     for (name, path) in [("reports", &reports), ("heals", &heals)] {
         let object = format!("/network/v2.0/networks/{}", networks(&cloud, name)[0].0);
@@ -423,9 +425,10 @@ resources:
     demo.update(&path, template);
     assert_eq!(networks(&cloud, "member").len(), 1);
 
-    // A stack's trust is deleted with the stack, even by another user.
+    // The trusts of all users who have updated a stack are deleted with the stack.
     cloud.add_project_member("ann");
-    demo.colleague(&cloud, "ann").delete(&path);
+    demo.colleague(&cloud, "ann").update(&path, template);
+    demo.delete(&path);
     eventually("only the other stack has a trust", TEST_TIMEOUT, || {
         let trusts = cloud.inventory()["trusts"].take();
         let is_single = trusts.to_string().matches("anneal_stack").count() == 1;
