@@ -4,6 +4,7 @@
 //!
 //! The Keystone protocol itself is implemented in the OpenStack provider.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
@@ -57,8 +58,12 @@ impl Identities for KeystoneIdentities {
             .map(delegated)
     }
 
-    async fn revoke(&self, token: &str, stored: &Delegated) -> Result<(), String> {
-        self.0.revoke(token, &stored.config).await
+    async fn labels(&self) -> Result<BTreeMap<String, String>, String> {
+        self.0.labels().await
+    }
+
+    async fn revoke(&self, id: &str) -> Result<(), String> {
+        self.0.revoke(id).await
     }
 
     async fn covers(&self, token: &str, stored: &Delegated) -> Result<bool, String> {

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use anneal_api::{
-    access::{permit::worker_scope, sessions::Sessions},
+    access::{permit::worker_scope, revocation, sessions::Sessions},
     service,
 };
 use anneal_configuration::{Configurations, LateInputs, Settings};
@@ -96,6 +96,10 @@ pub(super) async fn start(
     service::mount(api_context(context), routes, submitter, handles.observer);
     let notifier = anneal_notify::run(context.replica.clone());
     tokio::spawn(context.stop.clone().run_until_cancelled_owned(notifier));
+    if let Some(identities) = context.config.identities.clone() {
+        let revoker = revocation::run(context.replica.clone(), identities);
+        tokio::spawn(context.stop.clone().run_until_cancelled_owned(revoker));
+    }
     directories::spawn_cleanup(&context.replica, &context.stop);
     Ok(vec![engine, workers, late, publisher::start(context)])
 }

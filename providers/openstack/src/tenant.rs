@@ -4,7 +4,7 @@
 //! Requests to Keystone use the caller's own token, so Anneal needs no privileged account for them.
 //! Only the validation of a trust's token needs the `service` role.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -316,31 +316,54 @@ impl Keystone {
         Ok(others.iter().all(|other| holder.has_roles_of(other)))
     }
 
-    /// Deletes the trust in `stored`, the credentials of a stack that no longer exists. Keeps a
-    /// trust without a label, which other stacks may use.
+    /// Returns the label of each trust that belongs to a single stack, by the trust's ID.
     ///
     /// # Errors
     ///
     /// Returns an error if Keystone is unreachable or refuses.
-    pub async fn revoke(&self, token: &str, stored: &Value) -> Result<(), String> {
-        let Some(trust) = Delegation::from_json(stored).trust else {
-            return Ok(());
+    pub async fn labels(&self) -> Result<BTreeMap<String, String>, String> {
+        let trustee = self.trustee_id.get_or_try_init(|| self.find_trustee());
+        let path = format!("OS-TRUST/trusts?trustee_user_id={}", trustee.await?);
+        let unscoped = self.validator.settings.without_scope();
+        let (status, body) = self.send_as(&unscoped, Method::GET, &path).await?;
+        let Some(trusts) = body["trusts"].as_array() else {
+            return Err(format!(
+                "cannot list trusts: {}",
+                error_message(status, &body)
+            ));
         };
-        // Only its user or an administrator may delete a trust, so act as that user if possible.
-        let settings = self.trustee.through_trust(&trust, None)?;
-        let login = self.validator.log_in(&settings).await.ok();
-        let as_trustor = login.as_ref().and_then(|login| login.token.to_str().ok());
-        let token = as_trustor.unwrap_or(token);
+        let text = |value: &Value| value.as_str().map(str::to_owned);
+        let entry = |trust: &Value| text(&trust["id"]).zip(text(&trust[LABEL_KEY]));
+        Ok(trusts.iter().filter_map(entry).collect())
+    }
+
+    /// Deletes a trust. The trustee may not do so, and therefore acts as the trust's user.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if Keystone is unreachable, or if that user is disabled or has lost a role.
+    pub async fn revoke(&self, trust: &str) -> Result<(), String> {
+        let settings = self.trustee.through_trust(trust, None)?;
         let path = format!("OS-TRUST/trusts/{trust}");
-        let send = |method| self.validator.send(method, &path, token, None);
-        let (mut status, mut body) = send(Method::GET).await?;
-        if body["trust"][LABEL_KEY].is_string() {
-            (status, body) = send(Method::DELETE).await?;
-        }
-        if status.is_success() || status == StatusCode::NOT_FOUND {
-            return Ok(());
-        }
-        Err(format!("trust {trust}: {}", error_message(status, &body)))
+        let reason = match self.send_as(&settings, Method::DELETE, &path).await {
+            Ok((status, _)) if status.is_success() => return Ok(()),
+            Ok((status, body)) => error_message(status, &body),
+            Err(reason) => reason,
+        };
+        Err(format!(
+            "run `openstack trust delete {trust}` as an administrator ({reason})"
+        ))
+    }
+
+    async fn send_as(
+        &self,
+        settings: &Settings,
+        method: Method,
+        path: &str,
+    ) -> Result<(StatusCode, Value), String> {
+        let login = self.validator.log_in(settings).await?;
+        let token = login.token.to_str().map_err(|error| error.to_string())?;
+        self.validator.send(method, path, token, None).await
     }
 
     async fn holder(&self, token: &str) -> Result<TokenIdentity, String> {

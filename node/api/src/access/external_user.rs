@@ -3,7 +3,7 @@
 //!
 //! This module does not depend on any particular identity service.
 
-use std::{fmt, sync::Arc};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use anneal_definition::Delegated;
 pub use anneal_statemachine::access::{Grant, Role};
@@ -50,12 +50,22 @@ pub trait Identities: fmt::Debug + Send + Sync {
         self.hand_on(token).await
     }
 
-    /// Revokes the credentials of a stack that no longer exists, unless other stacks may use them.
+    /// Returns the label of all [credentials](Self::credentials) that have a label, by their id.
+    /// The id must appear in [`Delegated::config`].
     ///
     /// # Errors
     ///
     /// Returns an error message if the service rejects the request or cannot be reached.
-    async fn revoke(&self, _token: &str, _stored: &Delegated) -> Result<(), String> {
+    async fn labels(&self) -> Result<BTreeMap<String, String>, String> {
+        Ok(BTreeMap::new())
+    }
+
+    /// Revokes the credentials with an id from [`Self::labels`].
+    ///
+    /// # Errors
+    ///
+    /// Returns an error message if the service rejects the request or cannot be reached.
+    async fn revoke(&self, _id: &str) -> Result<(), String> {
         Ok(())
     }
 
@@ -175,11 +185,6 @@ impl ExternalUser {
             }
             (_, stored, _) => identities.credentials(token, stored.as_ref(), label).await,
         }
-    }
-
-    /// See [`Identities::revoke`].
-    pub(crate) async fn revoke(&self, stored: &Delegated) -> Result<(), String> {
-        self.identities.revoke(&self.token, stored).await
     }
 
     /// See [`Identities::covers`].

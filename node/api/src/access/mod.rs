@@ -20,5 +20,6 @@ mod local_user;
 pub mod oidc;
 pub mod permit;
 pub(crate) mod request_scope;
+pub mod revocation;
 pub mod sessions;
 pub mod token;

@@ -3,15 +3,10 @@
 //! Only the member that authenticates the caller has the caller's token. That member obtains the
 //! credentials, and forwards them to the leader with the request.
 
-use std::time::Duration;
-
 use anneal_definition::Delegated;
 use anneal_proto::v1;
 use anneal_statemachine::{StateMachine, access::Role, id::Text, level::Feature};
-use anneal_submission::{
-    StackReader as _, SubmitError, namespace, predecessor, values::stored_delegation,
-};
-use tokio::time::{Instant, sleep};
+use anneal_submission::{StackReader as _, SubmitError, namespace, values::stored_delegation};
 use tonic::{Request, Status, metadata::MetadataValue};
 
 use super::{Api, reads::begin_read};
@@ -20,6 +15,7 @@ use crate::{
         caller::{AuthMethod, Caller},
         external_user::{ExternalUser, Purpose},
         permit::{Permit, permission_denied},
+        revocation::{Label, last_deleted},
     },
     status::to_status,
 };
@@ -30,12 +26,6 @@ const HEADER: &str = "anneal-caller-credentials-bin";
 const SNAPSHOT_DATA_TAG: &str = "snapshot";
 /// Marks the stacks in which the Heat API stores a software config or deployment.
 const SOFTWARE_TAG: &str = "software";
-/// How often a member checks whether a stack is gone, in order to revoke the stack's credentials.
-const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// A deletion that has not begun after this time is assumed to be refused, or only previewed.
-const REMOVAL_START_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long to wait for a deletion, which is Heat's default timeout. A retry waits again.
-const REMOVAL_TIMEOUT: Duration = Duration::from_secs(3600);
 
 impl Api {
     /// Sets `header.delegated` to the caller's delegated credentials, if the caller is an external
@@ -84,10 +74,7 @@ impl Api {
         }
         let stack = (within, &*header.name);
         let (purpose, label) = match header.verb() {
-            v1::Verb::Delete => {
-                self.revoke_after_removal(caller, stack);
-                (Purpose::DeleteOrCheck, None)
-            }
+            v1::Verb::Delete => (Purpose::DeleteOrCheck, None),
             _ => (
                 Purpose::Change,
                 self.credentials_label(within, header).await?,
@@ -117,45 +104,14 @@ impl Api {
         // The label must differ from that of a deleted stack with the same name, whose credentials
         // may be about to be revoked.
         begin_read(&self.replica, false).await?;
-        let predecessor = predecessor(&self.replica, header).unwrap_or_default();
-        let (cluster, name) = (&self.replica.addressee().cluster_id, &header.name);
-        Ok(Some(format!("{within}/{name}/{cluster}/{predecessor}")))
-    }
-
-    /// Revokes a stack's credentials once the stack is gone. The credentials stay valid if this
-    /// member stops first.
-    fn revoke_after_removal(&self, caller: &Caller, (within, name): (&str, &str)) {
-        let AuthMethod::ExternalUser(user) = &caller.auth_method else {
-            return;
+        let name = &header.name;
+        let label = Label {
+            namespace: within,
+            name,
+            cluster: &self.replica.addressee().cluster_id,
+            predecessor: self.replica.read(|state| last_deleted(state, within, name)),
         };
-        let stack = self.replica.stack(within, name);
-        let Some(stack) = stack.filter(|_| caller.has_role(Role::Operator, Some(within))) else {
-            return;
-        };
-        let Some(stored) = stored_delegation(&self.replica, stack.id) else {
-            return;
-        };
-        let (replica, user, id) = (self.replica.clone(), user.clone(), stack.id);
-        tokio::spawn(self.stop.clone().run_until_cancelled_owned(async move {
-            let start = Instant::now();
-            while let Some(is_deleting) = replica.read(|state| Some(state.stack(id)?.row.deleting)) {
-                let waited = start.elapsed();
-                if waited > REMOVAL_TIMEOUT || (!is_deleting && waited > REMOVAL_START_TIMEOUT) {
-                    return;
-                }
-                sleep(REMOVAL_POLL_INTERVAL).await;
-            }
-            if let Err(error) = user.revoke(&stored).await {
-                anneal_telemetry::warn!(%error, "failed to revoke the credentials of a deleted stack");
-            }
-        }));
-    }
-
-    /// Calls [`Self::revoke_after_removal`] for a request to delete or abandon a stack.
-    pub(super) fn watch_removal(&self, request: &Request<v1::DeleteRequest>) -> Result<(), Status> {
-        let (caller, message) = (Permit::from_request(request)?.caller, request.get_ref());
-        self.revoke_after_removal(&caller, (&message.namespace, &message.name));
-        Ok(())
+        Ok(Some(label.to_string()))
     }
 
     /// Returns the encoded credentials with which the caller deletes or checks `stack`. Authorize

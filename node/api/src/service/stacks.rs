@@ -199,7 +199,6 @@ impl Stacks for Api {
         &self,
         request: Request<v1::DeleteRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        self.watch_removal(&request)?;
         let (message, credentials) = on_leader_as_caller!(self, request, delete);
         let (request, name) = (&message.request_id, &message.name);
         let target = parse_target(request, &message.namespace, name, message.base_revision)?;
@@ -390,7 +389,7 @@ impl Stacks for Api {
         );
         let target = parse_verb_target(&message)?;
         self.check_unplanned(&target, Unplanned::Suspend).await?;
-        self.refuse_stopped_deletion((&target.namespace, &target.name), Restart::EndsPause)?;
+        self.refuse_stopped_deletion((&target.namespace, &target.name), Restart::Suspends)?;
         let outcome = self.submitter.suspend(&target, true).await;
         self.start_work(outcome)
     }
@@ -411,7 +410,6 @@ impl Stacks for Api {
         &self,
         request: Request<v1::DeleteRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        self.watch_removal(&request)?;
         let message = on_leader!(self, request, StacksClient, abandon);
         let (request, name) = (&message.request_id, &message.name);
         let target = parse_target(request, &message.namespace, name, message.base_revision)?;

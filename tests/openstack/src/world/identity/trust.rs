@@ -29,16 +29,15 @@ pub(super) fn handle(
     };
     let plural = "OS-TRUST/trusts";
     match (request.method.as_str(), id) {
-        ("GET", None)
-            if request.query_param("trustor_user_id") != Some(&caller.user) && !caller.admin =>
-        {
-            Err(forbidden("list_trusts"))
-        }
         ("GET", None) => {
-            let requested = request.query_param("trustor_user_id");
+            let filter = ["trustor_user_id", "trustee_user_id"]
+                .into_iter()
+                .find_map(|key| Some((key, request.query_param(key)?)));
+            if !caller.admin && filter.is_none_or(|(_, user)| user != caller.user) {
+                return Err(forbidden("list_trusts"));
+            }
             let trusts = identity.trusts.all();
-            let trusts = trusts
-                .filter(|trust| requested.is_none_or(|user| trust["trustor_user_id"] == user));
+            let trusts = trusts.filter(|trust| filter.is_none_or(|(key, user)| trust[key] == user));
             // Listings omit the roles, which are returned only for an individual trust.
             let trusts = trusts.map(|trust| {
                 let mut trust = render(url, plural, trust);
