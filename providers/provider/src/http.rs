@@ -10,6 +10,7 @@ mod fields;
 mod matching;
 mod orphans;
 mod ownership;
+mod pages;
 mod precondition;
 mod probe;
 mod schema;
@@ -159,6 +160,14 @@ impl HttpSpec {
         }
         self
     }
+}
+
+/// Returns the body of the last response about the object, or null.
+fn last_body(prior: Prior<'_>) -> &Value {
+    let body = prior
+        .attributes
+        .and_then(|attributes| attributes.get("body"));
+    body.unwrap_or(&Value::Null)
 }
 
 fn drifted_fields(
@@ -345,8 +354,9 @@ impl Provider for HttpProvider {
             {
                 return Ok(assume_present(id));
             }
-            if request.aim.is_none() {
-                self.confirm_missing(ctx, &spec, &id).await?;
+            if request.aim.is_none() || is_probe_of(&request, ActionKind::Update) {
+                self.confirm_missing(ctx, (&spec, action), &id, &response)
+                    .await?;
             }
             return Ok(Observed::absent());
         }

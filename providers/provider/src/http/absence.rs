@@ -4,6 +4,7 @@
 //! removes the object from the state, although the object still exists.
 
 use super::exchange::ApiResponse;
+use super::pages::ACCEPT_HTML_HINT;
 use super::spec::{HttpSpec, RequestSpec};
 use super::{HttpProvider, without_effect};
 use anneal_provider_core::call::CallContext;
@@ -35,7 +36,7 @@ impl HttpProvider {
         let absence = if delete.expects(status) {
             Ok(Absence::Unverifiable)
         } else {
-            self.check_absence(ctx, spec, id).await
+            self.check_absence(ctx, (spec, delete), id, response).await
         };
         let unconfirmed = |reason: &str| {
             format!(
@@ -64,25 +65,24 @@ impl HttpProvider {
         }
     }
 
-    /// Fails unless further requests agree with a read that did not find the object `id`. A drift
-    /// repair would otherwise create a second object.
+    /// Fails unless further requests agree with a `response` that did not find the object `id`. The
+    /// engine would otherwise create a second object.
     pub(super) async fn confirm_missing(
         &self,
         ctx: &CallContext,
-        spec: &HttpSpec,
+        request: (&HttpSpec, &RequestSpec),
         id: &str,
+        response: &ApiResponse,
     ) -> Result<(), Failure> {
         match self
-            .check_absence(ctx, spec, id)
+            .check_absence(ctx, request, id, response)
             .await
             .map_err(without_effect)?
         {
             Absence::Confirmed | Absence::Unverifiable => Ok(()),
             Absence::Doubted(reason) => Err(Failure::nothing_done(
                 FailureClass::Transient,
-                format!(
-                    "read request did not find the object {id}, but it may still exist: {reason}"
-                ),
+                format!("a request did not find the object {id}, but it may still exist: {reason}"),
             )),
         }
     }
@@ -103,9 +103,17 @@ impl HttpProvider {
     async fn check_absence(
         &self,
         ctx: &CallContext,
-        spec: &HttpSpec,
+        (spec, action): (&HttpSpec, &RequestSpec),
         id: &str,
+        not_found: &ApiResponse,
     ) -> Result<Absence, Failure> {
+        // Only an object with a server-assigned id is duplicated by a second create.
+        if spec.needs_id() && spec.find.is_none() && spec.is_page(action, not_found) {
+            return Ok(Absence::Doubted(format!(
+                "the response is an HTML page, which could be a proxy's. Add `find` or, \
+                 {ACCEPT_HTML_HINT}"
+            )));
+        }
         let absence = self.check_listing(ctx, spec, id).await?;
         let (Some(read), Absence::Confirmed | Absence::Unverifiable) = (&spec.read, &absence)
         else {

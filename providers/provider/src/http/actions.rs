@@ -2,9 +2,10 @@
 
 use super::exchange::{ApiResponse, exchange};
 use super::ownership::{clear_pending_create, with_original_token};
+use super::pages::{page_failure, unconfirmed};
 use super::precondition::PRECONDITION_FAILED;
 use super::spec::{HttpSpec, Placeholders, RequestSpec};
-use super::{HttpProvider, drifted_fields, without_effect};
+use super::{HttpProvider, drifted_fields, last_body, without_effect};
 use anneal_provider_core::call::CallContext;
 use anneal_provider_core::failure::{Failure, FailureClass};
 use anneal_provider_core::http_client::HttpClients;
@@ -27,7 +28,7 @@ fn on_change(name: &str, spec: &HttpSpec) -> Option<OnChange> {
 const NAME_CONFLICT: u16 = 409;
 
 impl HttpProvider {
-    pub(super) async fn send(
+    pub(super) async fn send_unchecked(
         &self,
         ctx: &CallContext,
         spec: &HttpSpec,
@@ -104,7 +105,9 @@ impl HttpProvider {
         create: &RequestSpec,
     ) -> Result<Applied, Failure> {
         let request = spec.with_precondition(with_original_token(ctx, spec, create)?);
-        let response = self.send(ctx, spec, &request, None).await?;
+        let response = self
+            .send_write(ctx, spec, &request, None, ApiResponse::is_not_found)
+            .await?;
         if create.expects(response.status) {
             let object = self.created_object(spec.clone(), &response)?;
             return Ok(Applied::Done(object));
@@ -161,9 +164,20 @@ impl HttpProvider {
             .as_ref()
             .filter(|_| spec.create.is_some() && !skip_request)
         {
-            let response = self.send(ctx, &spec, action, Some(&id)).await?;
+            // A service may normalize the new values, so only the old values prove a lost update.
+            let is_unchanged = |found: &ApiResponse| {
+                let matches = |spec: &HttpSpec| drifted_fields(spec, found).is_empty();
+                !matches(&spec) && previous.as_ref().is_some_and(matches)
+            };
+            let response = self
+                .send_write(ctx, &spec, action, Some(&id), is_unchanged)
+                .await?;
             return match () {
-                () if response.is_not_found() => Ok(Applied::Gone),
+                () if response.is_not_found() => {
+                    self.confirm_missing(ctx, (&spec, action), &id, &response)
+                        .await?;
+                    Ok(Applied::Gone)
+                }
                 () if !action.expects(response.status) => Err(response.failure("update")),
                 () => {
                     let spec = spec.with_observed_fields(&response);
@@ -191,7 +205,11 @@ impl HttpProvider {
             .await
             .map_err(without_effect)?;
         match () {
-            () if response.is_not_found() && !action.expects(response.status) => Ok(Applied::Gone),
+            () if response.is_not_found() && !action.expects(response.status) => {
+                self.confirm_missing(ctx, (&spec, action), &id, &response)
+                    .await?;
+                Ok(Applied::Gone)
+            }
             () if !action.expects(response.status) => Err(without_effect(response.failure("read"))),
             () if spec.create.is_some() && !drifted_fields(&spec, &response).is_empty() => {
                 // The object has drifted and cannot be updated in place.
@@ -219,19 +237,34 @@ impl HttpProvider {
                 "cannot delete the object: no URL or `delete` request is stored for this resource",
             )
         })?;
+        let spec = spec.succeeding(prior);
         let Some(action) = spec.delete.as_ref().filter(|_| spec.create.is_some()) else {
             return Ok(Applied::Deleted);
         };
-        let response = self.send(ctx, &spec, action, prior.physical_id).await?;
+        let id = spec.id_or_url(prior.physical_id);
+        let exists = |found: &ApiResponse| found.status == 200 && found.json().is_object();
+        let response = self
+            .send_write(ctx, &spec, action, prior.physical_id, exists)
+            .await?;
         if response.is_not_found() {
-            let id = spec.id_or_url(prior.physical_id);
             self.after_delete_not_found(ctx, (&spec, action), &id, &response)
                 .await
         } else if action.expects(response.status) {
+            if spec.read.is_none()
+                && spec.is_doubtful_success(action, &response)
+                && self
+                    .may_still_exist(ctx, &spec, &id)
+                    .await
+                    .map_err(unconfirmed)?
+                && response.status == 200
+            {
+                return Err(page_failure(action, &response));
+            }
             // A service may confirm a deletion in plain text, but does not answer a read of a JSON
-            // object with the same text.
+            // object with the same text, unless that text is its usual answer.
             if let Some(read) = spec.read.as_ref().filter(|_| spec.desired().is_some())
                 && !response.text.trim().is_empty()
+                && *last_body(prior) != response.text
                 && response.parsed("delete").is_err()
                 && let Ok(second) = self.send(ctx, &spec, read, prior.physical_id).await
                 && (second.status, &second.text) == (response.status, &response.text)

@@ -34,10 +34,17 @@ impl HttpSpec {
         Self { create_key, ..self }
     }
 
-    /// Copies the create's idempotency key from the spec that is stored in `prior`.
+    /// Takes the create's idempotency key and the format of the last response from `prior`.
     pub(super) fn succeeding(self, prior: Prior<'_>) -> Self {
         let create_key = from_private::<Self>(prior.private).and_then(|stored| stored.create_key);
-        Self { create_key, ..self }
+        let has_returned_json = self.create.is_some() && super::last_body(prior).is_object();
+        let text = super::last_body(prior).as_str().unwrap_or_default();
+        Self {
+            create_key,
+            has_returned_json,
+            has_returned_markup: text.trim_start().starts_with('<'),
+            ..self
+        }
     }
 
     /// Returns a context in which `{key}` expands to the create's idempotency key, if that key is

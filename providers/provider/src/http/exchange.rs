@@ -23,7 +23,8 @@ const ERROR_BODY_MAX_BYTES: usize = 2 * 1024;
 pub(super) struct ApiResponse {
     pub(super) status: u16,
     pub(super) text: String,
-    retry_after: Option<Duration>,
+    pub(super) is_html: bool,
+    pub(super) retry_after: Option<Duration>,
 }
 
 impl ApiResponse {
@@ -32,6 +33,7 @@ impl ApiResponse {
         Self {
             status: 200,
             text: object.to_string(),
+            is_html: false,
             retry_after: None,
         }
     }
@@ -128,7 +130,7 @@ pub(super) async fn exchange(
         .map_err(|error| refused(&error_chain(&error)))?;
     Sandbox::current().mark_request(request.headers_mut());
     tokio::select! {
-        response = execute_request(client, request, spec.expects_json(action)) => response,
+        response = execute_request(client, request) => response,
         () = ctx.cancel.cancelled() => Err(Failure::unknown_outcome(FailureClass::Aborted, "cancelled")),
     }
 }
@@ -136,7 +138,6 @@ pub(super) async fn exchange(
 async fn execute_request(
     client: &Client,
     request: reqwest::Request,
-    expects_json: bool,
 ) -> Result<ApiResponse, Failure> {
     let operation = format!("{} {}", request.method(), request.url().path());
     let failed = |error: &reqwest::Error| {
@@ -164,16 +165,9 @@ async fn execute_request(
         }
     }
     let text = String::from_utf8_lossy(&bytes).into_owned();
-    // A proxy's page has status 200 or 202, whereas a server that says 201 has seen the request.
-    if expects_json && matches!(status, 200 | 202) && is_html(response.headers(), &text) {
-        let message = format!(
-            "{operation} returned an HTML page instead of JSON, such as a maintenance or login \
-             page; if the service itself answers in HTML, add the header `Accept: text/html`"
-        );
-        return Err(Failure::unknown_outcome(FailureClass::Transient, message).after(retry_after));
-    }
     Ok(ApiResponse {
         status,
+        is_html: is_html(response.headers(), &text),
         text,
         retry_after,
     })
@@ -265,7 +259,7 @@ mod tests {
         ) {
             for value in [date, seconds] {
                 // Building the failure must not panic, however long the delay is.
-                let response = ApiResponse { status: 503, text: String::new(), retry_after: parse_retry_after(&value) };
+                let response = ApiResponse { status: 503, text: String::new(), is_html: false, retry_after: parse_retry_after(&value) };
                 response.failure("GET /");
             }
         }
@@ -283,7 +277,7 @@ mod tests {
             ],
         ) {
             let text = String::from_utf8_lossy(&body).into_owned();
-            let response = ApiResponse { status, text, retry_after: None };
+            let response = ApiResponse { status, text, is_html: false, retry_after: None };
             response.json();
             let _ = response.parsed("GET /");
             let failure = response.failure("GET /");

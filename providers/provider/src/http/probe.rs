@@ -155,7 +155,9 @@ impl HttpProvider {
         create: &RequestSpec,
     ) -> Result<LostCreateOutcome, Failure> {
         let create = spec.with_precondition(with_original_token(ctx, spec, create)?);
-        let response = self.send(ctx, spec, &create, None).await?;
+        let response = self
+            .send_write(ctx, spec, &create, None, ApiResponse::is_not_found)
+            .await?;
         if !create.expects(response.status) {
             return match response.status {
                 // This rejection does not reveal the outcome of the first request. That request may

@@ -57,6 +57,12 @@ pub(super) struct HttpSpec {
     /// Used only to locate the field that holds the ownership tag, and never sent to the server.
     #[serde(skip)]
     pub(super) partial_body: Option<Value>,
+    /// Whether the stored state shows that the service describes the managed object in JSON.
+    #[serde(skip)]
+    pub(super) has_returned_json: bool,
+    /// Whether the last accepted response about the object was HTML or other markup.
+    #[serde(skip)]
+    pub(super) has_returned_markup: bool,
 }
 
 pub(super) const INVALID_POINTER: &str = "a JSON pointer must start with `/`";
@@ -107,6 +113,8 @@ impl HttpSpec {
             seen_fields: Vec::new(),
             create_key: None,
             partial_body: None,
+            has_returned_json: false,
+            has_returned_markup: false,
         };
         if spec.create.is_none() && spec.read.is_none() {
             return Err(Failure::refused(
@@ -120,18 +128,6 @@ impl HttpSpec {
     pub(super) fn needs_id(&self) -> bool {
         let actions = [&self.read, &self.update, &self.delete];
         actions.into_iter().flatten().any(RequestSpec::needs_id)
-    }
-
-    /// Returns `true` if `action` addresses a JSON API, rather than a web page or a plain webhook.
-    pub(super) fn expects_json(&self, action: &RequestSpec) -> bool {
-        let accepts = |format: &str| {
-            let mut headers = self.headers.iter().chain(&action.headers);
-            headers
-                .any(|(name, value)| name.eq_ignore_ascii_case("accept") && value.contains(format))
-        };
-        let manages_object =
-            self.create.is_some() && (self.desired().is_some() || self.delete.is_some());
-        !accepts("html") && (manages_object || !self.attributes.is_empty() || accepts("json"))
     }
 
     /// Checks that `id` and `find.items`, where used, are valid JSON pointers.

@@ -623,18 +623,38 @@ async fn maintenance_page_is_not_a_success() {
         api.lock().unwrap().fail_before = Some(axum::response::Html(text).into_response());
     };
     let page = "<h1>Back soon</h1>";
+    let mut changed = properties.clone();
+    changed["body"]["size"] = 77.into();
     answer(page);
-    let updated = update(&provider, &call, HTTP, &created, &properties).await;
+    let updated = update(&provider, &call, HTTP, &created, &changed).await;
     answer(page);
     for result in [updated, delete(&provider, &call, HTTP, &created).await] {
         assert_eq!(result.unwrap_err().verdict, FailureEffect::Unknown);
     }
-    let wants_html = json!({"body": {}, "headers": {"Accept": "text/html"}});
+    // The same page counts as a success if the request has had its effect.
+    let confirm =
+        || api.lock().unwrap().fail_after = Some(axum::response::Html(page).into_response());
+    confirm();
+    expect_done(update(&provider, &call, HTTP, &created, &changed).await);
+    confirm();
+    assert_eq!(
+        delete(&provider, &call, HTTP, &created).await,
+        Ok(Applied::Deleted)
+    );
+    let mut unreadable = properties.clone();
+    unreadable.retain(|name, _| name != "read" && name != "find");
+    let other = host.call("2", 1);
+    let created = expect_done(create(&provider, &other, HTTP, &unreadable).await);
+    answer(page);
+    assert!(delete(&provider, &other, HTTP, &created).await.is_err());
     for (mut properties, text, is_success) in [
-        (json!({"create": {"body": {}}}), page, false),
+        (json!({"create": {"body": {}}}), page, true),
+        (
+            json!({"create": {}, "delete": {"path": "/{id}"}}),
+            page,
+            false,
+        ),
         (json!({"read": {}, "attributes": {"a": "/a"}}), page, false),
-        (json!({"create": {"body": {}}}), "OK", true),
-        (json!({"create": wants_html}), page, true),
         (json!({"read": {}}), page, true),
     ] {
         properties["url"] = url.as_str().into();
@@ -664,6 +684,32 @@ async fn plain_text_confirms_a_deletion_unless_every_request_gets_it() {
         let created = expect_done(create(&provider, &call, HTTP, &values(spec)).await);
         let result = delete(&provider, &call, HTTP, &created).await;
         assert_eq!(result.is_ok(), is_deleted, "{read}");
+    }
+}
+
+#[tokio::test]
+async fn html_404_proves_absence_only_with_find_or_on_request() {
+    let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
+    for (instance, has_find, accept, is_gone) in [
+        ("1", false, "*/*", false),
+        ("2", true, "*/*", true),
+        ("3", false, "text/html", true),
+    ] {
+        let (call, mut properties) = (host.call(instance, 1), object_properties(&url));
+        properties.retain(|name, _| has_find || name != "find");
+        properties.insert("headers".to_owned(), json!({"Accept": accept}));
+        let created = expect_done(create(&provider, &call, HTTP, &properties).await);
+        api.lock().unwrap().objects.clear();
+        let answer = || {
+            api.lock().unwrap().fail_before =
+                Some((StatusCode::NOT_FOUND, "<html>").into_response())
+        };
+        answer();
+        let updated = update(&provider, &call, HTTP, &created, &properties).await;
+        answer();
+        for result in [updated, delete(&provider, &call, HTTP, &created).await] {
+            assert_eq!(result.is_ok(), is_gone, "{instance}: {result:?}");
+        }
     }
 }
 
