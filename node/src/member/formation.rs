@@ -5,6 +5,9 @@
 //! A member that has lost its data therefore cannot create a second cluster while any other listed
 //! member still has data, whether or not that member is reachable.
 //!
+//! A member that joined later is not listed, but keeps calling the listed members. The founder
+//! therefore waits briefly, and creates no cluster once any listed member has received such a call.
+//!
 //! An answer changes no state, so a lost answer is only requested again. The founder stores its
 //! identity before it admits a member, and thus resumes the same cluster after a crash.
 
@@ -29,6 +32,10 @@ use super::{
 
 /// Timeout for listing the members of a cluster, which needs a round trip to a quorum.
 const LIST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The founder listens for surviving members for an election timeout, in which a survivor notices
+/// the loss of its leader, and then for this time, which covers two of the survivor's retries.
+const SURVIVOR_ALLOWANCE: Duration = Duration::from_secs(2);
 
 /// The answer from the address of another listed member.
 #[derive(Clone, Debug)]
@@ -63,12 +70,13 @@ pub(super) fn check(config: &Config) -> Result<(), MemberError> {
     Err(MemberError::NotLetIn(problem.to_owned()))
 }
 
-/// Returns the identity of the member at `own`, once it can create or join the cluster.
+/// Returns the identity of `member`, once the member can create or join the cluster.
 pub(super) async fn create_or_join(
     config: &Config,
-    own: &str,
+    member: &WaitingMember,
     channels: &Channels,
 ) -> Result<Identity, MemberError> {
+    let own = member.address.as_str();
     let listed = &config.initial_members;
     if !listed.iter().any(|address| address == own) {
         return Err(MemberError::NotLetIn(format!(
@@ -77,6 +85,7 @@ pub(super) async fn create_or_join(
         )));
     }
     let mut logged: Option<(String, Instant)> = None;
+    let create_after = Instant::now() + config.replica.election_max + SURVIVOR_ALLOWANCE;
     loop {
         let mut requests = Vec::new();
         for address in listed.iter().filter(|address| *address != own) {
@@ -84,7 +93,13 @@ pub(super) async fn create_or_join(
         }
         let answers = futures_util::future::join_all(requests).await;
         let reason = match next_step(own, listed, &answers) {
-            Step::Create => return Ok(identity::founder_identity()),
+            Step::Create => match survivor_notice(member) {
+                Some(reason) => reason,
+                None if Instant::now() < create_after => {
+                    "listening for members of an existing cluster".to_owned()
+                }
+                None => return Ok(identity::founder_identity()),
+            },
             Step::JoinThrough(peer) => match join(config, own, peer, &answers, channels).await? {
                 Ok(identity) => return Ok(identity),
                 Err(reason) => reason,
@@ -100,6 +115,15 @@ pub(super) async fn create_or_join(
         }
         tokio::time::sleep(JOIN_RETRY_DELAY).await;
     }
+}
+
+fn survivor_notice(member: &WaitingMember) -> Option<String> {
+    let (address, survivor) = (&member.address, member.survivor.get()?);
+    Some(format!(
+        "{address} was called by a member of an existing cluster on {survivor}. Restart with \
+         --join and that member's address, after `anneal cluster recover` there if its cluster has \
+         no quorum. To discard that cluster instead, stop its members and restart {address}"
+    ))
 }
 
 async fn ask(channels: &Channels, address: &str) -> Answer {
@@ -136,7 +160,7 @@ fn next_step<'a>(own: &str, listed: &[String], answers: &[(&'a str, Answer)]) ->
                 "{address} has a different --initial-member list ({})",
                 peer.initial_members.join(", ")
             )),
-            Answer::Waiting(_) => {}
+            Answer::Waiting(peer) => obstacles.extend(survivor_notice(peer)),
             Answer::Failed(why) => obstacles.push(format!("{address} did not answer ({why})")),
         }
     }
@@ -210,6 +234,7 @@ mod tests {
         Answer::Waiting(WaitingMember {
             address: address.into(),
             initial_members: list(initial_members),
+            survivor: std::sync::Arc::default(),
         })
     }
 
@@ -238,6 +263,11 @@ mod tests {
         for doubtful in [
             Answer::Failed("request timed out".into()),
             in_cluster("x", false),
+            Answer::Waiting(WaitingMember {
+                address: "c".into(),
+                initial_members: list(ALL),
+                survivor: std::sync::Arc::new("10.0.0.4".to_owned().into()),
+            }),
             waiting("a", ALL),
             waiting("b", ALL),
             waiting("c", &["c", "b", "a"]),

@@ -242,13 +242,14 @@ async fn initialize(
         let waiting = WaitingMember {
             address: address.to_owned(),
             initial_members: config.initial_members.clone(),
+            survivor: Arc::default(),
         };
         let listener = listener.ok_or_else(|| {
             MemberError::NotLetIn("an initial member needs a listen address".into())
         })?;
         tokio::select! {
-            identity = formation::create_or_join(config, address, channels) => identity?,
-            error = listener.serve_waiting(waiting) => return Err(error),
+            identity = formation::create_or_join(config, &waiting, channels) => identity?,
+            error = listener.serve_waiting(waiting.clone()) => return Err(error),
         }
     } else {
         identity::founder_identity()

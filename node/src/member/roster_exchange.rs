@@ -314,7 +314,17 @@ impl ExchangeTasks {
     }
 }
 
-/// Sends the roster to a single member whenever the roster changes.
+async fn until_leaderless(context: &Context) {
+    loop {
+        tokio::time::sleep(RETRY_BACKOFF[1]).await;
+        if !context.replica.has_active_leader() {
+            return;
+        }
+    }
+}
+
+/// Sends the roster to a single member whenever the roster changes, and repeatedly while there is no
+/// leader. Members that have lost their data learn from these calls that their cluster still exists.
 async fn exchange_with_member(context: Context, member_id: u64, listed: String) {
     let mut updates = context.replica.roster().urgent_changes();
     let mut pause = RETRY_BACKOFF[0];
@@ -326,8 +336,11 @@ async fn exchange_with_member(context: Context, member_id: u64, listed: String) 
                 pause = RETRY_BACKOFF[0];
                 (last_success, warn_after) = (Instant::now(), UNREACHABLE_WARNING_DELAY);
                 tokio::time::sleep(MIN_UPDATE_INTERVAL).await;
-                if updates.changed().await.is_err() {
-                    return;
+                tokio::select! {
+                    changed = updates.changed() => if changed.is_err() {
+                        return;
+                    },
+                    () = until_leaderless(&context) => {}
                 }
             }
             Ok(Err(why)) => {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anneal_node::{Config, Member};
+use anneal_store::network::{Channels, identify::identify};
 use anneal_test_support::{eventually_async, free_address};
 use tempfile::TempDir;
 use tokio::{net::TcpStream, runtime::Handle, task::JoinHandle};
@@ -28,11 +29,15 @@ impl Machines {
     }
 
     fn launch(&self, n: usize) -> JoinHandle<Member> {
-        launch(Config {
+        launch(self.config(n))
+    }
+
+    fn config(&self, n: usize) -> Config {
+        Config {
             listen: Some(self.addresses[n].clone()),
             initial_members: self.addresses.to_vec(),
             ..config(self.directories[n].path(), &[])
-        })
+        }
     }
 
     async fn until_status(&self, n: usize, path: &str, expected: &str) {
@@ -140,6 +145,42 @@ async fn founder_that_stopped_before_the_first_join_resumes_its_cluster() {
     for member in members {
         member.shutdown().await.unwrap();
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wiped_member_reports_an_unlisted_survivor() {
+    let machines = Machines::new();
+    let [lost, kept] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let address = machines.addresses[1].as_str();
+    let old = start(Config {
+        listen: Some(address.to_owned()),
+        ..config(lost.path(), &[])
+    })
+    .await;
+    // A learner is the quietest survivor, because it starts no election.
+    let survivor = start(Config {
+        learner: true,
+        ..config(kept.path(), &[address])
+    })
+    .await;
+    eventually_async("the learner has caught up", async || {
+        survivor.replica().linearize().await.is_ok()
+    })
+    .await;
+    old.shutdown().await.unwrap();
+
+    let channels = Channels::new(None);
+    let noticed = eventually_async("the survivor is noticed", async || {
+        identify(&channels, address).await.is_err_and(|status| {
+            let survivor = status.metadata().get("anneal-survivor");
+            survivor.is_some_and(|address| !address.is_empty())
+        })
+    });
+    tokio::select! {
+        _ = Box::pin(start(machines.config(1))) => panic!("the member has started"),
+        _ = noticed => {}
+    }
+    survivor.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
