@@ -41,17 +41,28 @@ impl Master {
     /// To rotate keys, the operator lists the old key below the new key until every member has
     /// loaded the new key.
     ///
+    /// Release 0.2.0 took a `#` comment for a key, and a byte order mark for part of a key. Such
+    /// lines therefore still decrypt, but come last.
+    ///
     /// # Errors
     ///
     /// Returns an error if the list is empty or a key is too short.
     pub fn parse_list(text: &str) -> Result<Vec<Self>, KeyError> {
-        let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-        let keys: Vec<_> = lines.map(Self::from_secret).collect::<Result<_, _>>()?;
+        let content = text.trim_start_matches('\u{feff}');
+        // A text of a single word is a password, even if the word starts with `#`.
+        let is_one_word = content.split_whitespace().count() == 1;
+        let is_key = |line: &&str| !line.is_empty() && (is_one_word || !line.starts_with('#'));
+        let lines = content.lines().map(str::trim).filter(is_key);
+        let mut keys: Vec<_> = lines.map(Self::from_secret).collect::<Result<_, _>>()?;
         if keys.is_empty() {
-            Err(KeyError::Empty)
-        } else {
-            Ok(keys)
+            return Err(KeyError::Empty);
         }
+        for legacy in text.lines().flat_map(Self::from_secret) {
+            if !keys.contains(&legacy) {
+                keys.push(legacy);
+            }
+        }
+        Ok(keys)
     }
 
     /// Returns a short identifier that is safe to display and is the same on every machine.

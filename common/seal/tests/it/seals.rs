@@ -190,8 +190,26 @@ fn unencrypted_data_passes_through_unchanged() {
 }
 
 #[test]
+fn comment_and_byte_order_mark_only_decrypt() {
+    let (key, comment) = ("a".repeat(32), "#".repeat(40));
+    for text in [
+        format!("{comment}\n# short\n{key}"),
+        format!("\u{feff}{key}"),
+    ] {
+        let legacy = Master::from_secret(text.lines().next().unwrap()).unwrap();
+        assert_eq!(Master::parse_list(&text).unwrap(), [master('a'), legacy]);
+    }
+    assert!(Master::parse_list(&format!("#{key}\n")).is_ok());
+}
+
+#[test]
 fn invalid_keys_are_rejected_with_a_hint() {
-    for text in ["", " \n", "short"] {
+    for text in [
+        "",
+        " \n",
+        "short",
+        "# This comment is as long as a real key",
+    ] {
         let error = Master::parse_list(text)
             .expect_err("the key should be rejected")
             .to_string();
