@@ -3,7 +3,8 @@
 use anneal_proto::v1::NamespacePolicy;
 use anneal_proto::v1::namespace_policy::{AllowList, Approval};
 
-use crate::allow_list::PROVIDER_TYPES;
+use crate::allow_list::{PROVIDER_TYPES, matches_address, matches_type};
+use crate::violation::Rule;
 
 /// Maximum number of patterns per allow-list. Limited because every action is matched against the
 /// patterns.
@@ -46,6 +47,35 @@ pub fn complete_rules(
     }
     validate(&rules).map_err(InvalidPolicy)?;
     Ok(rules)
+}
+
+/// Returns a warning for each exclusion that is probably misspelled, given the built-in `types`. Such
+/// rules are valid, because a worker or a later release can add a type.
+pub fn ineffective_exclusions(rules: &NamespacePolicy, types: &[&str]) -> Vec<(Rule, String)> {
+    let mut warnings = Vec::new();
+    for pattern in exclusions(rules.types.as_ref()) {
+        let lower = pattern.to_lowercase();
+        let is_built_in = ["anneal:", "os:", "aws:"]
+            .iter()
+            .any(|prefix| lower.starts_with(prefix));
+        if is_built_in && !types.iter().any(|name| matches_type(pattern, name)) {
+            let message = format!("!{pattern} denies no built-in type: check the spelling");
+            warnings.push((Rule::Types, message));
+        }
+    }
+    for pattern in exclusions(rules.providers.as_ref()) {
+        if !pattern.contains('/') && !matches_address(pattern, "openstack") {
+            let message =
+                format!("!{pattern} denies no plugin: use an address such as */{pattern}");
+            warnings.push((Rule::Providers, message));
+        }
+    }
+    warnings
+}
+
+fn exclusions(list: Option<&AllowList>) -> impl Iterator<Item = &str> {
+    let patterns = list.into_iter().flat_map(|list| &list.patterns);
+    patterns.filter_map(|pattern| pattern.strip_prefix('!'))
 }
 
 fn validate(rules: &NamespacePolicy) -> Result<(), String> {

@@ -1,7 +1,7 @@
 use anneal_proto::v1::{NamespacePolicy, namespace_policy::AllowList};
 use prost::Message;
 
-use crate::{Approval, Policy, complete_rules};
+use crate::{Approval, Policy, complete_rules, ineffective_exclusions};
 
 fn list(patterns: &str) -> Option<AllowList> {
     let patterns = patterns.split_whitespace().map(String::from).collect();
@@ -53,6 +53,20 @@ fn provider_patterns_match_every_spelling_but_no_other_registry() {
         let result = allowing(patterns).check_provider(source);
         assert_eq!(result.is_ok(), is_allowed, "{patterns}: {source}");
     }
+}
+
+#[test]
+fn exclusions_that_match_nothing_are_reported() {
+    let rules = NamespacePolicy {
+        types: list("* !Anneal::command !Anneal::C* !aws_vpc !shop::box"),
+        providers: list("!* !aws !*/aws !openstack"),
+        ..NamespacePolicy::default()
+    };
+    let warnings = ineffective_exclusions(&rules, &["Anneal::Command"]);
+    let named = warnings
+        .iter()
+        .filter_map(|(_, text)| text.split(' ').next());
+    assert_eq!(Vec::from_iter(named), ["!Anneal::command", "!aws"]);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anneal_planner::submitter::ChangeContext;
-use anneal_policy::{POOL_LABEL, Policy, Rule};
+use anneal_policy::{POOL_LABEL, Policy, Rule, ineffective_exclusions};
 use anneal_proto::v1::{self, PolicyWarning};
 use anneal_resource::compliance::{Compliance, ComplianceError};
 use anneal_statemachine::{
@@ -46,6 +46,13 @@ pub(super) async fn assess(
     let mut impact = Impact::default();
     let warnings = &mut impact.warnings;
     warnings.extend(missing_user(&policy, rules));
+    let types = Vec::from_iter(api.registry.type_names());
+    let ineffective = ineffective_exclusions(rules, &types);
+    warnings.extend(
+        ineffective
+            .into_iter()
+            .map(|(rule, message)| warning(rule, "", message)),
+    );
     warnings.extend(changed_user(before, policy.user.as_deref()));
     warnings.extend(unenforceable_process_limit(&policy));
     warnings.extend(exceeded_limits(&policy, before));
