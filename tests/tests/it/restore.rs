@@ -226,6 +226,41 @@ fn an_object_replaced_after_the_backup_is_announced_and_can_be_adopted() {
 }
 
 #[test]
+fn preview_shows_planned_replacements_and_reported_drift() {
+    let mut cluster = Cluster::start(1, &[]);
+    let (anneal, home) = (cluster.anneal(), tempfile::tempdir().expect("a directory"));
+    let page = home.path().join("page");
+    let declare = |name: &str| {
+        let resources = json!({
+            "data": {"type": "Anneal::Directory", "properties": {"path": home.path().join(name)}},
+            "page": {"type": "Anneal::File", "properties": {"path": page, "content": "one"}},
+        });
+        write_template(&cluster, "shop", &resources)
+    };
+    anneal.ok(&["up", "shop", "-f", &declare("data"), "--drift", "report"]);
+    anneal.ok(&["cluster", "pause"]);
+    let pending = anneal.run(&[
+        "apply",
+        &declare("typo"),
+        "--stack",
+        "shop",
+        "--yes",
+        "--wait=0",
+    ]);
+    assert_eq!(pending.code, 4, "{pending:?}");
+    anneal.ok(&["cluster", "backup", "backup"]);
+    fs::write(&page, "two").expect("a file");
+
+    restore(&mut cluster, "restored", &[]);
+    wait_for_whoami(&anneal, "");
+    let refused = anneal.run(&["cluster", "resume"]);
+    assert!(
+        refused.code == 1 && refused.err.contains("object of data") && refused.out.contains("page"),
+        "{refused:?}"
+    );
+}
+
+#[test]
 fn restore_names_the_key_that_a_backup_needs() {
     let keys = tempfile::tempdir().expect("a directory");
     let key_file = |name: &str, letters: &[&str]| {

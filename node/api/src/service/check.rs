@@ -6,7 +6,9 @@ use anneal_runtime::observe::{CheckError, DriftReport, Observer};
 use anneal_statemachine::{StateMachine, id::StackId, view::Status as StackStatus};
 use tonic::Status;
 
-use super::{Api, coded::check_failure, operations, reads::outage_status};
+use super::{
+    Api, coded::check_failure, operations, reads::outage_status, stack_gate::pending_deletions,
+};
 use crate::status::{status, to_status};
 
 impl Api {
@@ -47,6 +49,11 @@ impl Api {
             });
             reply.may_duplicate.extend(risks);
             reply.unsearched = found.unsearched;
+            reply.losing_data = self.replica.read(|state| {
+                pending_deletions(state, stack, false)
+                    .map(|name| name.to_string())
+                    .collect()
+            });
         }
         Ok(reply)
     }
@@ -128,5 +135,6 @@ fn check_reply(checked: DriftReport) -> v1::CheckReply {
         left: Vec::new(),
         may_duplicate: Vec::new(),
         unsearched: Vec::new(),
+        losing_data: Vec::new(),
     }
 }

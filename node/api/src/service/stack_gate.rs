@@ -7,10 +7,10 @@ use anneal_planner::submitter::{ChangeContext, SubmitOutcome};
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
-    command::{CommandKind, DeletionPolicy},
+    command::{CommandKind, DeletionPolicy, StackAction},
     id::{RequestId, StackId, Text},
     outcome::WaitReason,
-    view::{InstanceView, Work},
+    view::{InstanceView, Phase, Status as StackStatus, Work},
 };
 use anneal_submission::SubmitError;
 use tonic::{Response, Status};
@@ -28,11 +28,14 @@ pub(super) enum Restart {
     OpensGate,
     /// The request also ends a pause, as every revision does.
     EndsPause,
+    /// Like `EndsPause`, for a request that cannot correct the stopped change. Without a plan, any
+    /// update of that change may turn out to be a replacement.
+    Suspends,
 }
 
 impl Api {
     /// Rejects a request that is unrelated to a stopped change, if the request would let that change
-    /// go on to delete a stateful object.
+    /// go on to delete or replace a stateful object.
     pub(super) fn refuse_stopped_deletion(
         &self,
         (namespace, name): (&str, &str),
@@ -41,9 +44,10 @@ impl Api {
         let pending = self.replica.read(|state| {
             let stack = state.stack(state.stack_named(namespace, name)?)?;
             let restarts = if stack.row.paused {
-                restart == Restart::EndsPause
+                matches!(restart, Restart::EndsPause | Restart::Suspends)
             } else {
-                (self.stack_gate.as_ref()).is_some_and(|gate| gate.holds_back(stack.id))
+                (restart == Restart::Suspends && stack.row.stop.is_some())
+                    || (self.stack_gate.as_ref()).is_some_and(|gate| gate.holds_back(stack.id))
             };
             let was_stopped = if restart == Restart::Unblocks {
                 // The time 0 leaves out scheduled work: retries, and the timeouts of signals.
@@ -53,10 +57,13 @@ impl Api {
             } else {
                 !stack.row.deleting
             };
-            if !restarts || !was_stopped || stack.unwanted == 0 {
+            if !restarts || !was_stopped || stack.status == StackStatus::Converged {
                 return None;
             }
-            let resource = first_pending_deletion(state, stack.id)?;
+            let action = stack.row.last_action.map(|last| last.action);
+            let includes_updates = restart == Restart::Suspends
+                && !matches!(action, Some(StackAction::Suspend | StackAction::Resume));
+            let resource = pending_deletions(state, stack.id, includes_updates).next()?;
             Some((resource, stack.row.is_configuration()))
         });
         pending.map_or(Ok(()), |(resource, is_configuration)| {
@@ -71,9 +78,9 @@ impl Api {
                 )
             };
             Err(to_status(SubmitError::Argument(format!(
-                "this request would resume a stopped change of stack {name}, which deletes the \
-                 stateful object of {resource}: to keep the object, {remedy}; to delete it, run \
-                 `anneal stack resume {name} --wait`"
+                "this request would resume a stopped change of stack {name}, which may delete the \
+                 stateful object of {resource}: to keep the object, {remedy}; to continue, run \
+                 `anneal stack resume {name} --wait`, or apply a failed change again"
             ))))
         })
     }
@@ -132,19 +139,29 @@ fn is_backing_off(state: &StateMachine, stack: StackId) -> bool {
     })
 }
 
-/// Returns the first resource with a stateful object whose deletion needs no further approval.
-fn first_pending_deletion(state: &StateMachine, stack: StackId) -> Option<Text> {
-    let loses_data = |instance: InstanceView<'_>| {
+/// Returns the resources with a stateful object whose deletion needs no further approval.
+pub(super) fn pending_deletions(
+    state: &StateMachine,
+    stack: StackId,
+    includes_updates: bool,
+) -> impl Iterator<Item = Text> {
+    let loses_data = move |instance: InstanceView<'_>, is_settled: bool| {
         let row = instance.row;
-        !(instance.wanted || row.tainted || row.consent.failed_create || row.consent.is_missing)
+        let may_be_replaced = row.seen_present
+            && !is_settled
+            && (includes_updates || state.is_replacement_planned(instance.id));
+        (!instance.wanted || may_be_replaced)
+            && !(row.tainted || row.consent.failed_create || row.consent.is_missing)
             && state.is_stateful(instance.id)
             && state.hold_reason(instance.id).is_none()
     };
-    state.resources_after(stack, None).find_map(|id| {
+    state.resources_after(stack, None).filter_map(move |id| {
         let resource = state.resource(id)?;
         let deletion = resource.policy.map(|policy| policy.deletion);
         let mut instances = resource.current.into_iter().chain(state.deposed(id));
-        (deletion != Some(DeletionPolicy::Retain) && instances.any(loses_data))
-            .then(|| resource.name.clone())
+        let is_settled = resource.phase == Some(Phase::Settled);
+        (deletion != Some(DeletionPolicy::Retain)
+            && instances.any(|instance| loses_data(instance, is_settled)))
+        .then(|| resource.name.clone())
     })
 }

@@ -197,7 +197,7 @@ fn warnings(due: &[PendingAction], restored: bool) -> Vec<String> {
         warnings.push(format!(
             "warning: {} may be created a second time, because Anneal cannot find objects created \
              since the recovery point. Check for such objects before you resume, and import each \
-             with `anneal apply --stack STACK --import RESOURCE=ID`:{}",
+             with an `import` block or, in a template, `anneal apply --import RESOURCE=ID`:{}",
             text::pluralize(at_risk.len() as u64, "resource"),
             at_risk.concat()
         ));
@@ -205,8 +205,9 @@ fn warnings(due: &[PendingAction], restored: bool) -> Vec<String> {
     if restored {
         warnings.extend(due.iter().filter(|due| due.loses_data).map(|due| {
             format!(
-                "warning: the stateful object of {} in stack {} will be deleted, even if that was \
-                 cancelled after the restored state was saved. To keep it, declare it again",
+                "warning: the stateful object of {} in stack {} will be deleted or replaced, even \
+                 if that was cancelled after the restored state was saved. To keep it, apply its \
+                 former declaration",
                 text::one_line(&due.resource),
                 StackName::within(&due.namespace, &due.stack)
             )
@@ -274,7 +275,7 @@ async fn pending_actions_in_stack(
     let mut read_failures: BTreeMap<String, String> =
         read_failures.map(|it| (it.resource, it.message)).collect();
     let drifts = checked.drifts.into_iter();
-    let drifts: BTreeMap<String, String> = drifts.map(describe_drift).collect();
+    let mut drifts: BTreeMap<String, String> = drifts.map(describe_drift).collect();
     let leftovers = checked.left.into_iter();
     let leftovers: BTreeMap<String, String> =
         leftovers.map(|it| (it.resource, it.physical_id)).collect();
@@ -282,13 +283,15 @@ async fn pending_actions_in_stack(
     while let Some(page) = resources.next().await.map_err(failure)? {
         for resource in page {
             let is_obsolete = resource.phase == "unwanted" || !resource.deposed.is_empty();
-            let loses_data = is_obsolete && resource.stateful && resource.held_action.is_empty();
+            let loses_data = (is_obsolete && resource.stateful && resource.held_action.is_empty())
+                || checked.losing_data.contains(&resource.name);
             if resource.phase == "settled" && !loses_data {
                 continue;
             }
+            let drift = drifts.remove(&resource.name);
             let (action, because) = match leftovers.get(&resource.name) {
                 Some(id) => ("take_back", format!("left behind by a lost cluster: {id}")),
-                None => next_action(&resource, drifts.get(&resource.name)),
+                None => next_action(&resource, drift.as_ref()),
             };
             let (action, because) = match read_failures.remove(&resource.name) {
                 Some(reason) if action != "delete" => ("look", reason),
@@ -297,10 +300,9 @@ async fn pending_actions_in_stack(
             add(resource.name, action, because, loses_data);
         }
     }
-    // The remaining entries are resources that were up to date, but whose drift check has just
-    // failed. No action is planned for them. List them anyway, so that the operator sees the
-    // errors.
-    for (resource, reason) in read_failures {
+    // No action is planned for the remaining resources, but the operator must see a failed check,
+    // and drift that is only reported. After a restore, such drift can reveal a lost change.
+    for (resource, reason) in read_failures.into_iter().chain(drifts) {
         add(resource, "none", reason, false);
     }
     Ok(due)
@@ -332,7 +334,7 @@ fn next_action(resource: &v1::Resource, found: Option<&String>) -> (&'static str
         "failed" if resource.observed == "absent" => ("create", resource.reason.clone()),
         "failed" => ("update", resource.reason.clone()),
         _ if resource.observed == "absent" || resource.physical_id.is_empty() => {
-            ("create", found("the object is missing or not created yet"))
+            ("create", found("missing, or not created or imported yet"))
         }
         "waiting" => ("none", resource.reason.clone()),
         _ => ("update", found("differs from the template")),

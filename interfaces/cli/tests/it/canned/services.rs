@@ -171,6 +171,7 @@ impl Stacks for Canned {
             left: Vec::new(),
             may_duplicate: Vec::new(),
             unsearched: Vec::new(),
+            losing_data: Vec::new(),
             read: 3,
             index: 42,
             drifts: vec![
