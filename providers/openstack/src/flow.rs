@@ -10,6 +10,7 @@ mod accept;
 mod adopt;
 mod duplicates;
 mod import;
+mod partial;
 mod replace;
 
 use std::collections::BTreeSet;
@@ -24,9 +25,7 @@ use crate::cloud::listing::REFERENCE;
 use crate::object::descriptor::{Conversion, TypeDescriptor, id, resolve_ids};
 use crate::object::status::{Stage, read_live};
 use crate::object::tag::TagLocation;
-use crate::object::{
-    Call, ObjectRecord, ResourceType, TYPE_DATA, UpdateOutcome, restore, update_fields,
-};
+use crate::object::{Call, ObjectRecord, ResourceType, TYPE_DATA, restore, update_fields};
 use crate::ownership::require_not_imported;
 
 pub(crate) use import::{link_id, names_only};
@@ -58,7 +57,8 @@ impl Flow<'_> {
         let all: BTreeSet<String> = properties.keys().cloned().collect();
         let completion = async {
             let object = self.apply_declared_name(object, properties).await?;
-            self.finish(object, properties, &all, None).await
+            let object = self.finish(object, properties, &all, None).await?;
+            self.build_result(&object, properties, None).await
         };
         completion
             .await
@@ -175,14 +175,14 @@ impl Flow<'_> {
     }
 
     /// Waits until the object is ready, runs the type's follow-up requests, and returns the
-    /// resulting state.
+    /// resulting object.
     async fn finish(
         &self,
         object: Value,
         properties: &Values,
         changed: &BTreeSet<String>,
         before: Option<&ObjectRecord>,
-    ) -> Result<ObjectState, Failure> {
+    ) -> Result<Value, Failure> {
         let mut object = self.wait_ready(object).await?;
         if let Some(completed) = self
             .kind
@@ -191,7 +191,7 @@ impl Flow<'_> {
         {
             object = self.wait_ready(completed).await?;
         }
-        self.build_result(&object, properties, before).await
+        Ok(object)
     }
 
     async fn wait_ready(&self, object: Value) -> Result<Value, Failure> {
@@ -328,7 +328,8 @@ impl Flow<'_> {
             Some(record) => changed.extend(
                 self.drifted(&object, record)
                     .into_iter()
-                    .map(|difference| top_level_name(&difference.path)),
+                    .map(|difference| top_level_name(&difference.path))
+                    .chain(record.half_applied.iter().cloned()),
             ),
             // No record of the last applied properties exists, so compare the template directly
             // with the object. Update each property that differs and can change in place.
@@ -360,32 +361,22 @@ impl Flow<'_> {
                  may hold data. Delete it in the cloud to have it recreated"
             )));
         }
-        let mut object = if has_failed {
+        let object = if has_failed {
             object
         } else {
             self.wait_ready(object).await?
         };
-        if !changed.is_empty()
-            && let UpdateOutcome::NeedsReplace(because) = self
-                .kind
-                .change(&self.call, &object, properties, &changed)
-                .await?
-        {
-            return Ok(needs_replace(because));
-        }
-        if !changed.is_empty() {
-            object = match read_live(&self.call, self.kind, &physical_id).await? {
-                Some(object) => object,
-                None => return Ok(Applied::Gone),
-            };
-        }
         let before = known.unwrap_or_else(|| ObjectRecord {
             own: type_data.unwrap_or_default(),
             ..self.incomplete_record()
         });
-        self.finish(object, properties, &changed, Some(&before))
-            .await
-            .map(Applied::Done)
+        let result = self.write(&object, properties, &changed, &before).await;
+        match result {
+            Err(failure) => Err(self
+                .failure_of_update(&object, before, &changed, failure)
+                .await),
+            applied => applied,
+        }
     }
 
     fn is_updatable(&self, property: &str) -> bool {
@@ -510,7 +501,10 @@ impl Flow<'_> {
         };
         let record = record.unwrap_or_else(|| self.incomplete_record());
         let Some(aim) = aim else {
-            let differences = self.drifted(&object, &record);
+            let mut differences = self.drifted(&object, &record);
+            // An update leaves a failed object alone, unless its creation never completed.
+            let status = self.descriptor().status.filter(|_| record.whole);
+            differences.extend(status.and_then(|status| status.as_drift(&object)));
             return Ok(Observed::present(
                 self.build_result_with(&object, record).await?,
                 differences,

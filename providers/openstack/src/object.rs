@@ -82,6 +82,9 @@ pub(crate) struct ObjectRecord {
     /// [`restore`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) restores: Vec<String>,
+    /// The properties that a failed update has modified, and that the next update must set again.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) half_applied: BTreeSet<String>,
     /// The properties of the last create or update, if the engine passed them with this call.
     #[serde(skip)]
     pub(crate) previous: Option<Values>,
@@ -178,6 +181,17 @@ pub(crate) trait ResourceType: Send + Sync {
     /// Changes `properties` to the values that the object should have while its stack is suspended.
     /// Overridden by types that are suspended through an ordinary property update.
     fn apply_suspension(&self, _properties: &mut Values) {}
+
+    /// Applies the `changed` properties that erase the object's data. Returns whether there are any.
+    async fn rebuild(
+        &self,
+        _call: &Call<'_>,
+        _object: &Value,
+        _properties: &Values,
+        _changed: &BTreeSet<String>,
+    ) -> Result<bool, Failure> {
+        Ok(false)
+    }
 
     /// Updates the `changed` properties in place. The default implementation sends a single
     /// request.

@@ -263,7 +263,13 @@ impl Provider for OpenStackProvider {
                     ..prior
                 };
                 let template_properties = self.normalized(type_name, properties);
-                let updated = operation.applied(flow.update(prior, &template_properties).await)?;
+                let updated = if was_suspended == is_suspended(properties) {
+                    flow.update(prior, &template_properties).await
+                } else {
+                    flow.update_for_suspension(prior, &template_properties)
+                        .await
+                };
+                let updated = operation.applied(updated)?;
                 flow.sync_suspension(updated, was_suspended, is_suspended(properties))
                     .await
             }

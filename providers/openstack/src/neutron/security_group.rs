@@ -89,13 +89,6 @@ impl ResourceType for SecurityGroup {
                     .any(|wanted| rule_key(wanted) == rule_key(rule))
         };
         let (surplus, left): (Vec<&Value>, Vec<&Value>) = existing.iter().partition(is_surplus);
-        for rule in &surplus {
-            let path = format!("security-group-rules/{}", id(rule)?);
-            call.cloud
-                .execute(call.ctx, ServiceRequest::delete(Service::Network, path))
-                .await?
-                .into_optional_body()?;
-        }
         let is_egress = |rule: &&Value| rule["direction"] == "egress";
         let blocks_all_egress = !declares_egress
             && surplus.iter().copied().any(|rule| is_egress(&rule))
@@ -110,7 +103,14 @@ impl ResourceType for SecurityGroup {
                 json!({ "security_group_id": group, "direction": "egress", "ethertype": ethertype })
             }));
         }
+        // Deleting first frees quota. But no template declares the default egress rules, so a
+        // rollback could not restore the group's egress if Neutron refused the new rules.
+        let (last, first): (Vec<&Value>, Vec<&Value>) = surplus
+            .into_iter()
+            .partition(|rule| is_egress(rule) && !missing.iter().any(|new| is_same(new, rule)));
+        delete_rules(call, &first).await?;
         create_rules(call, missing).await?;
+        delete_rules(call, &last).await?;
         let mut updated = self.read(call, group).await?;
         if let Some(updated) = &mut updated {
             let remaining = left.iter().map(|rule| &rule["id"]);
@@ -217,6 +217,18 @@ async fn imported_rules(
         imported.extend(matching_rules(call, group, &declared));
     }
     Ok(imported)
+}
+
+async fn delete_rules(call: &Call<'_>, rules: &[&Value]) -> Result<(), Failure> {
+    for rule in rules {
+        let path = format!("security-group-rules/{}", id(rule)?);
+        let request = ServiceRequest::delete(Service::Network, path);
+        call.cloud
+            .execute(call.ctx, request)
+            .await?
+            .into_optional_body()?;
+    }
+    Ok(())
 }
 
 fn rules_of(group: &Value) -> Vec<Value> {

@@ -306,12 +306,25 @@ impl ResourceType for Server {
             let flavor = resolve_ids(call, ReferenceKind::Flavor, &flavor).await?;
             resize::resize(call, self, object, &flavor).await?;
         }
+        Ok(UpdateOutcome::Applied)
+    }
+
+    async fn rebuild(
+        &self,
+        call: &Call<'_>,
+        object: &Value,
+        properties: &Values,
+        changed: &BTreeSet<String>,
+    ) -> Result<bool, Failure> {
+        let changed = &resize::effective_changes(call, object, properties, changed).await?;
         if changed.contains(restore::PROPERTY) {
             resize::rebuild(call, self, object, &resize::with_restored_image(properties)).await?;
         } else if resize::needs_rebuild(properties, changed) {
             resize::rebuild(call, self, object, properties).await?;
+        } else {
+            return Ok(false);
         }
-        Ok(UpdateOutcome::Applied)
+        Ok(true)
     }
 
     async fn set_suspended(

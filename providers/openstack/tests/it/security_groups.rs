@@ -1,8 +1,8 @@
 //! Tests of how declared security group rules interact with the cloud operator's default rules.
 
 use crate::support::{Cloud, Resource, config_of, done};
-use anneal_openstack_fake::FakeOpenStack;
-use anneal_provider::ObjectState;
+use anneal_openstack_fake::{FakeOpenStack, Fault};
+use anneal_provider::{FailureEffect, ObjectState};
 use http::{Method, Request, header::CONTENT_TYPE};
 use openstack_sdk::{
     AsyncOpenStack, api::AsyncClient as _, config::CloudConfig, types::ServiceType,
@@ -53,6 +53,32 @@ fn egress_ports(group: &ObjectState) -> Vec<Value> {
     let rules = rules.expect("rules").iter();
     let out = rules.filter(|rule| rule["direction"] == "egress");
     out.map(|rule| rule["port_range_min"].clone()).collect()
+}
+
+#[tokio::test]
+async fn half_applied_update_is_reported_and_can_be_undone() {
+    let cloud = Cloud::start().await;
+    let Some(fake) = &cloud.fake else {
+        return;
+    };
+    let old = json!({ "rules": [{ "protocol": "icmp" }] });
+    let mut group = Resource::create(&cloud, "group", GROUP, old.clone()).await;
+    let rules = |group: &ObjectState| {
+        group.attributes["show"]["security_group_rules"]
+            .as_array()
+            .map(Vec::len)
+    };
+    let count = rules(&group.made);
+    group.declared["rules"][0]["direction"] = "egress".into();
+    fake.fault(Fault::on("network", "POST", "security-group-rules").refused(400));
+    let FailureEffect::LeftBehind(left) = group.try_update().await.unwrap_err().verdict else {
+        panic!("the old rule was deleted");
+    };
+    fake.clear_faults();
+    (group.made, group.declared) = (*left, old);
+    group.update().await;
+    assert_eq!(rules(&group.made), count);
+    group.delete().await;
 }
 
 #[tokio::test]

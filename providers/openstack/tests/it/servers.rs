@@ -1,7 +1,7 @@
 //! Tests of server updates, replacement and deletion, including addresses, ports and security
 //! groups.
 
-use crate::support::{Cloud, Fixtures, done, found, prior, values};
+use crate::support::{Cloud, Fixtures, Resource, done, found, prior, values};
 use anneal_openstack_fake::Fault;
 use anneal_provider::{Applied, ApplyRequest, ObjectState, Observed, Prior, Provider};
 use serde_json::{Value, json};
@@ -136,6 +136,25 @@ async fn soft_deleted_server_is_absent_and_force_deleted() {
 }
 
 #[tokio::test]
+async fn rebuild_waits_for_the_other_requests_of_an_update() {
+    let cloud = Cloud::start().await;
+    let Some(fake) = &cloud.fake else {
+        return;
+    };
+    let mut declared = server(&json!([{ "network": "private" }]));
+    declared["user_data_update_policy"] = "REBUILD".into();
+    let mut resource = Resource::create(&cloud, "server", SERVER, declared).await;
+    resource.declared["user_data"] = "new".into();
+    resource.declared["tags"] = json!(["new"]);
+    fake.fault(Fault::on("compute", "POST", "/action").refused(403));
+    fake.fault(Fault::on("compute", "PUT", "/tags").refused(400));
+    let failure = resource.try_update().await.unwrap_err();
+    assert!(failure.message.contains("/tags"), "{failure}");
+    fake.clear_faults();
+    resource.delete().await;
+}
+
+#[tokio::test]
 async fn server_is_suspended_while_its_stack_is_suspended() {
     let cloud = Cloud::start().await;
     let declared = server(&json!([{ "network": "private" }]));
@@ -153,7 +172,12 @@ async fn server_is_suspended_while_its_stack_is_suspended() {
     let object = done(cloud.update("server", SERVER, &object, &suspended).await);
     assert_eq!(status(&object).await, "SUSPENDED");
 
-    let (before, properties) = (values(&suspended), values(&declared));
+    // Resuming must not refresh an attribute, which could replace a dependent resource.
+    let mut object = object;
+    object.attributes["networks"] = json!({});
+    let before = values(&suspended);
+    let mut properties = before.clone();
+    properties.remove("suspended");
     let request = ApplyRequest::Update {
         type_name: SERVER,
         prior: Prior {
@@ -164,7 +188,8 @@ async fn server_is_suspended_while_its_stack_is_suspended() {
         heard: None,
     };
     let resumed = cloud.provider.apply(&cloud.call("server"), request).await;
-    let object = done(resumed.expect("the server should resume"));
+    let resumed = done(resumed.expect("the server should resume"));
+    assert_eq!(resumed.attributes, object.attributes);
     assert_eq!(status(&object).await, "ACTIVE");
     cloud.delete("server", SERVER, &object).await;
 }
