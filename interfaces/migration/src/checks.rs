@@ -59,6 +59,31 @@ pub(crate) fn abandon_blockers(export: &Value) -> Vec<String> {
     blockers
 }
 
+/// Returns whether an action or status belongs to an action that applies no template. Such an action
+/// overwrites the status of a failed update.
+pub(crate) fn keeps_template(action: &str) -> bool {
+    ["CHECK", "SUSPEND", "RESUME", "SNAPSHOT"]
+        .iter()
+        .any(|prefix| action.starts_with(prefix))
+}
+
+/// Returns a blocker unless the events of the stack `id`, newest first, show that Heat has applied
+/// the template that it exports.
+pub(crate) fn unapplied_template(id: &str, listing: &Value) -> Option<String> {
+    let events = listing["events"].as_array().into_iter().flatten();
+    let last_change = events
+        .filter(|event| event["physical_resource_id"] == id)
+        .filter_map(|event| event["resource_status"].as_str())
+        .find(|status| !keeps_template(status))
+        .unwrap_or("unknown");
+    (!last_change.ends_with("_COMPLETE")).then(|| {
+        format!(
+            "the result of the stack's last change is {last_change}, so its objects may not match \
+             its template; first update the stack in Heat"
+        )
+    })
+}
+
 fn has_delete_hook(registry: &Value) -> bool {
     let is_delete = |hook: &Value| hook.as_str().is_some_and(|it| it.ends_with("-delete"));
     let mut fields = registry.as_object().into_iter().flatten();
@@ -192,4 +217,21 @@ pub(crate) fn remote_stacks(export: &Value) -> Vec<String> {
     let all = entries(export).into_iter();
     let remote = all.filter(|(_, it)| type_name(it) == "OS::Heat::Stack");
     remote.map(|(_, it)| physical_id(it).to_owned()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn check_does_not_hide_a_failed_update() {
+        for (update, is_blocked) in [("UPDATE_FAILED", true), ("UPDATE_COMPLETE", false)] {
+            let events = ["CHECK_COMPLETE", update, "CREATE_COMPLETE"]
+                .map(|status| json!({ "physical_resource_id": "s", "resource_status": status }));
+            let blocker = unapplied_template("s", &json!({ "events": events }));
+            assert_eq!(blocker.is_some(), is_blocked, "{update}");
+        }
+    }
 }

@@ -90,6 +90,12 @@ impl Migration<'_> {
         let mut plan = Plan::new(name, Progress::NotStarted);
         plan.blockers = checks::abandon_blockers(&backup.export);
         plan.blockers.extend(self.snapshot_blocker(name, id).await?);
+        if checks::keeps_template(backup.export["action"].as_str().unwrap_or_default()) {
+            let query = format!("events?resource_name={name}&sort_dir=desc");
+            let events = self.heat.part(name, id, &query).await?;
+            plan.blockers
+                .extend(checks::unapplied_template(id, &events));
+        }
         plan.warnings = checks::stale_endpoints(&backup.export, "Heat");
         software::add_outputs(&self.heat, &mut backup.export).await?;
         self.preview(&backup, &mut plan).await?;
