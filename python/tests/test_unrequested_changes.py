@@ -81,6 +81,91 @@ def test_item_that_becomes_a_call_beside_its_map_is_kept() -> None:
     assert run(lambda: (enrol.map(["bob"], group="club"), enrol("club", "ann"))) == []
 
 
+@anneal.step(undo=lambda name: JOURNAL.append(f"-{name}"), update=lambda name, size: JOURNAL.append(f"{name}={size}"))
+def disk(name: str, size: int) -> int:
+    JOURNAL.append(f"+{name}")
+    return size
+
+
+def test_item_that_moves_with_another_argument_is_updated() -> None:
+    run(lambda: (disk.map(["a", "b"], size=1), disk.map(["c"], size=2)))
+    assert run(lambda: (disk.map(["a"], size=1), disk.map(["b", "c"], size=2))) == ["b=2"]
+    assert run(lambda: (disk.map(["a", "c"], size=1), disk.map(["b"], size=2))) == ["c=1"]
+    assert run(lambda: (disk.map(["a"], size=1), disk.map(["b"], size=2), disk("c", 3))) == ["c=3"]
+    assert run(lambda: (disk.map(["a"], size=1), disk.map(["a", "b"], size=2), disk("c", 3))) == ["+a"]
+
+
+def test_item_that_moves_to_another_first_argument_is_a_new_step() -> None:
+    run(lambda: (disk.map([1, 2], name="a"), disk.map([3], name="b")))
+    assert sorted(run(lambda: (disk.map([1], name="a"), disk.map([2, 3], name="b")))) == ["+b", "-a"]
+
+
+def database(name: str, size: int = 1) -> str:
+    return name * size
+
+
+def renamed_database(title: str, size: int = 1) -> str:
+    return title * size
+
+
+def test_call_that_is_only_written_differently_is_not_undone() -> None:
+    define = anneal.step(name="shop::Database", undo=lambda result: JOURNAL.append(f"-{result}"))
+    old = define(database)
+    run(lambda: (old.named("main")("a"), old.map(["b"])))
+    with pytest.raises(anneal.AnnealError, match="same values"):
+        run(lambda: (old.named("main")("a", size=1), old.map(["b"])))
+    with pytest.raises(anneal.AnnealError, match="same values"):
+        run(lambda: old.map(["b", "c"], size=1))
+    assert run(lambda: (old.named("main")("a", size=2), old.map(["b"]))) == ["-a"]
+    new = define(renamed_database)
+    for block in (lambda: new.named("main")("a", size=2), lambda: new.map(["b"])):
+        with pytest.raises(anneal.AnnealError, match="same values"):
+            run(block)
+        assert JOURNAL == []
+
+
+def test_naming_a_call_repeats_and_undoes_no_step() -> None:
+    run(lambda: (enrol("party", enrol("club", "ann")), wait()))
+    with pytest.raises(anneal.AnnealError, match="repeats the step"):
+        run(lambda: (enrol.named("ann")("club", "ann"), wait()))
+    assert run(lambda: enrol("party", enrol.named("ann")("club", "ann"))) == []
+
+
+def test_rollback_keeps_an_object_that_the_step_refused_to_create() -> None:
+    @anneal.step(read=lambda name: name, undo=lambda name: JOURNAL.append(f"-{name}"))
+    def claim(name: str) -> str:
+        raise FileExistsError(name)
+
+    @anneal.step
+    def abort(name: str) -> None:
+        raise anneal.Fail(name)
+
+    with anneal.flow("job", on_failure="undo") as flow:
+        abort(claim("production"))
+    with pytest.raises(anneal.AnnealError):
+        flow.wait(TIMEOUT_SECONDS)
+    assert JOURNAL == []
+
+
+def test_step_that_is_declared_again_after_a_refused_undo_is_kept() -> None:
+    refusals = [PermissionError("protected")]
+
+    def drop(name: str) -> None:
+        if refusals:
+            raise refusals[0]
+        JOURNAL.append(f"-{name}")
+
+    @anneal.step(read=lambda name: name, undo=drop)
+    def vault(name: str) -> str:
+        return name
+
+    run(lambda: (prepare(), vault("a")))
+    with pytest.raises(anneal.StepFailed):
+        run(prepare)
+    refusals.clear()
+    assert run(lambda: (prepare(), vault("a"))) == []
+
+
 def test_items_of_renamed_step_are_replaced_in_order() -> None:
     run(lambda: enrol.map(["ann"], group="club"))
     assert run(lambda: register.map(["ann"], group="club")) == ["-ann", "+ann"]

@@ -427,6 +427,9 @@ fn decode_object(ctx: &CallContext, object: proto::Made) -> Result<ObjectState, 
             Failure::unknown_outcome(FailureClass::Permanent, message)
         })?,
     };
+    if let Some(progress) = ctx.progress.as_ref().filter(|_| object.may_be_adopted) {
+        progress.may_be_adopted();
+    }
     Ok(ObjectState {
         physical_id: if object.id.is_empty() {
             ctx.instance_id.clone()

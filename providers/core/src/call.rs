@@ -87,6 +87,10 @@ pub trait Progress: Send + Sync {
     /// Reports a warning for the operator. The call may still succeed.
     fn remark(&self, _remark: &str) {}
 
+    /// Reports that the object may have existed before its create, so that a rollback spares it.
+    #[doc(hidden)]
+    fn may_be_adopted(&self) {}
+
     /// Returns `true` if this call may destroy another resource's object as a side effect, such as
     /// a file inside a directory that is being deleted. The argument is the other resource's
     /// [`CallContext::instance_id`].

@@ -238,7 +238,7 @@ impl Executor {
             progress.take_physical_id().as_deref(),
         );
         adjust_result(&mut result);
-        if may_adopt {
+        if may_adopt || progress.is_adopted() {
             super::import::mark_as_adopted(&mut result);
         }
         if let ActionResult::NeedsReplace {

@@ -1,6 +1,7 @@
 //! Receives progress reports from a running provider call: the physical id, the waiting state and
 //! remarks for the user.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use anneal_provider_core::{ObjectClaim, Progress};
@@ -56,6 +57,7 @@ pub(super) struct CallProgress {
     assignment: AssignmentView,
     reported_id: Mutex<Option<String>>,
     remarks: Mutex<Vec<String>>,
+    is_adopted: AtomicBool,
     wait_tracker: Arc<WaitTracker>,
     scopes: Scopes,
     tagged: TaggedObjects,
@@ -74,10 +76,15 @@ impl CallProgress {
             assignment,
             reported_id: Mutex::default(),
             remarks: Mutex::default(),
+            is_adopted: AtomicBool::default(),
             wait_tracker,
             scopes,
             tagged,
         }
+    }
+
+    pub(super) fn is_adopted(&self) -> bool {
+        self.is_adopted.load(Ordering::Relaxed)
     }
 
     pub(super) fn take_physical_id(&self) -> Option<String> {
@@ -110,6 +117,10 @@ impl Progress for CallProgress {
 
     fn remark(&self, remark: &str) {
         lock(&self.remarks).push(remark.to_owned());
+    }
+
+    fn may_be_adopted(&self) {
+        self.is_adopted.store(true, Ordering::Relaxed);
     }
 
     fn is_disposable(&self, instance_id: &str) -> bool {

@@ -36,6 +36,10 @@ impl Progress for MaskingProgress {
         self.inner.remark(&masked(remark.to_owned(), &self.secrets));
     }
 
+    fn may_be_adopted(&self) {
+        self.inner.may_be_adopted();
+    }
+
     fn is_disposable(&self, instance_id: &str) -> bool {
         self.inner.is_disposable(instance_id)
     }

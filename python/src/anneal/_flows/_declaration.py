@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from anneal._calls import Call, results_in
 from anneal._errors import AnnealError
@@ -12,6 +13,10 @@ from anneal._stacks._template import OPEN, Resource, Template, is_internal
 from ._barriers import WAIT_TYPE, add_barriers
 from ._map_calls import MapCall
 from ._names import assign_names, changes_stored_call
+from ._rewrites import reject_renamed_calls, reject_rewritten_calls
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 # Metadata key that records which `flow.wait()` inside the `with` block submitted a step, counting from 1. The value is
 # `_END_OF_BLOCK` for a step that was submitted when the block ended.
@@ -26,6 +31,7 @@ class StoredFlow:
     template: Template = field(default_factory=Template)
     pending_undos: dict[str, Resource] = field(default_factory=dict)
     has_failed: bool = False
+    has_object: Callable[[str], bool] = field(default=lambda _: True)
 
     def step_types(self) -> set[str]:
         """Return the types of the stored steps that a program defines."""
@@ -58,13 +64,16 @@ class Declaration:
         self._wait_numbers += [wait] * (len(self.calls) - self.submitted)
         if is_open:
             self._reject_early_replacements(_map_template.reveal_items(previous), wait)
+            reject_renamed_calls(self._flow, self.calls, previous.resources)
+        reject_rewritten_calls(self._flow, self.calls[self.submitted :], previous.resources, stored.has_object)
         resources = {call.name: {"type": call.step.type, "properties": call.properties()} for call in self.calls}
         add_barriers(self.calls, resources)
         template = Template(description, resources, {name: (kind, text) for call in self.calls for name, kind, text in call.secrets()})
         _map_template.keep_items_hidden(template, previous)
         maps = self.maps
         for position, call in enumerate(maps):
-            _map_template.declare(template, call.name, call.item_call(), position=position, stage=call.stage)
+            first = next(iter(call.step.parameters))
+            _map_template.declare(template, call.name, call.item_call(), position=position, stage=call.stage, first_parameter=first)
         if any(self._wait_numbers):
             for declared, number in zip(self.calls, self._wait_numbers, strict=True):
                 if not declared.explicit_name and declared.step.type != WAIT_TYPE:

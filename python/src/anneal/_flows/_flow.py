@@ -225,7 +225,7 @@ class Flow:
             snapshot = stack.show() if is_dynamic else None
             has_failed = snapshot is not None and snapshot.status == "failed"
             template = stack.load(with_secrets=True) if is_dynamic else stack.load_for_matching()
-            self._stored = StoredFlow(template, stack.pending_undos(), has_failed)
+            self._stored = StoredFlow(template, stack.pending_undos(), has_failed, stack.has_object)
         except ClusterError as error:
             if error.reason != "stack_not_found":
                 raise

@@ -46,9 +46,11 @@ class MapCall(Call):
 
     def may_contain(self, call: Call) -> bool:
         """Return whether an ordinary call could also be an item of this map."""
-        if call.step.type != self.step.type:
-            return False
-        return self._literal_items is None or fingerprint(to_template(call.encoded.get(self.item_parameter))) in self._literal_items
+        return call.step.type == self.step.type and self.may_list(to_template(call.encoded.get(self.item_parameter)))
+
+    def may_list(self, expression: Any) -> bool:
+        """Return whether the list could contain the value of a template expression."""
+        return self._literal_items is None or fingerprint(expression) in self._literal_items
 
     @functools.cached_property
     def _literal_items(self) -> set[str] | None:

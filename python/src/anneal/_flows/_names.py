@@ -27,7 +27,7 @@ class _StoredCalls:
 
     def __init__(self, calls: Sequence[Call], previous: Mapping[str, Any], *, submitted: int, is_open: bool) -> None:
         steps = {name: call.step for call in calls for name in (call.step.type, *call.step.previous_names)}
-        mapped_types = {call.step.type for call in calls if isinstance(call, MapCall)}
+        map_calls = [call for call in calls if isinstance(call, MapCall)]
         self._repeats = _possible_repeats(calls, submitted)
         maps = collectors(previous)
         self.items = {item for collector in maps.values() for item in items_of(collector)}
@@ -46,7 +46,10 @@ class _StoredCalls:
             keys = _match_keys(steps[type_name], self.properties[name], item_parameter)
             # The program may still declare the map that owns this item. Index the item only by its exact arguments, so
             # that a different call cannot replace the item.
-            for key in keys[-1:] if name in self.items and (is_open or type_name in mapped_types) else keys:
+            owners = (call for call in map_calls if call.step.type == type_name)
+            if name in self.items and (is_open or any(_may_keep(owner, self.properties[name]) for owner in owners)):
+                keys = keys[-1:]
+            for key in keys:
                 self.by_key[key].append(name)
         self.names = {name for names in self.by_key.values() for name in names}
 
@@ -59,6 +62,12 @@ class _StoredCalls:
         # Among identical calls, only the first can have been given the short label.
         first = [call.short_label] if call.short_label in exact_matches and call.short_label not in self.items else []
         return [*first, *exact_matches, *(names[0] for names in prefix_matches if len(names) == 1)]
+
+
+def _may_keep(owner: MapCall, item: Mapping[str, Any]) -> bool:
+    """Return whether an ordinary call with the same first argument must leave a stored item to a map."""
+    is_identified_by_item = owner.item_parameter == next(iter(owner.step.parameters))
+    return not is_identified_by_item or owner.may_list(item.get(owner.item_parameter))
 
 
 def _possible_repeats(calls: Sequence[Call], submitted: int) -> set[Call]:

@@ -22,16 +22,18 @@ from anneal._errors import Fail
 from anneal._values._format import canonical, is_equivalent, plain, split_sequence, tag_of, without_layout
 from anneal._values._template import from_template, to_template
 
-from ._template import EXPANDER_PREFIX, SWEEP, Resource, Template, dependencies, is_held, is_internal, references, result_of
+from ._template import EXPANDER_PREFIX, OPEN, SWEEP, Resource, Template, dependencies, is_held, is_internal, references, result_of
 
 if TYPE_CHECKING:
-    from collections.abc import Container, Iterable, Mapping
+    from collections.abc import Callable, Container, Iterable, Mapping
 
 EXPAND_TYPE, COLLECT_TYPE, SWEEP_TYPE = "anneal::map::Expand", "anneal::map::Collect", "anneal::map::Sweep"
 # Every expansion submits the whole template, and the collector depends on every item.
 MAX_ITEMS = 10_000
 _MAX_LABEL_LENGTH = 100
 _SECRET_ITEM_PREFIX = "secret_item_"  # noqa: S105 - the name of a parameter
+# Metadata key of an expander: the shared argument that comes first, and therefore identifies the items' objects too.
+_FIRST_KEY = "anneal:first"
 _NAMESPACE = {"get_param": "OS::project_id"}
 
 
@@ -98,12 +100,14 @@ def _declared_collectors(template: Template) -> dict[str, Resource]:
     return {name: resource for name, resource in collectors(template.resources).items() if not is_held(resource)}
 
 
-def declare(template: Template, name: str, call: ItemCall, *, position: int, stage: int) -> None:
+def declare(template: Template, name: str, call: ItemCall, *, position: int, stage: int, first_parameter: str) -> None:
     """Replace the resource `name`, which passes the whole list to the step, with an unexpanded map."""
     original = template.resources[name]
     # A new nonce makes the expander run even if the list is unchanged, and invalidates its calls in flight.
     properties = {"namespace": _NAMESPACE, "nonce": secrets.token_hex(8), "items": original["properties"].get(call.parameter)}
     template.resources[EXPANDER_PREFIX + name] = {**original, "type": EXPAND_TYPE, "properties": properties}
+    if first_parameter != call.parameter:
+        template.resources[EXPANDER_PREFIX + name]["metadata"] = {_FIRST_KEY: first_parameter}
     template.resources[name] = {
         "type": COLLECT_TYPE,
         "properties": {
@@ -247,13 +251,25 @@ def _source_items(template: Template, name: str) -> list[str]:
     return next((items_of(other) for source, other in collectors(template.resources).items() if expression == result_of(source)), [])
 
 
+def _claim(template: Template, name: str) -> Callable[[Resource], bool]:
+    """Return a test of whether a step can be an item of the map `name`. Only a literal list is known before its expansion."""
+    call, items = ItemCall.of(template.resources[name]), template.resources[EXPANDER_PREFIX + name]["properties"].get("items")
+    if not isinstance(items, list) or any(references({"items": items}, "get_attr")):
+        return call.matches
+    listed = {canonical(plain(item)) for item in split_items(from_template(items))}
+    return lambda step: call.parameter in step["properties"] and call.matches(step) and canonical(plain(call.item(step))) in listed
+
+
 def _reusable_steps(template: Template, name: str, existing: Mapping[str, Resource]) -> list[str]:
     """Return the existing steps that a map may use as its items, best first."""
     collector = template.resources[name]
     call, former = ItemCall.of(collector), set(collector["properties"]["former"])
-    others = [other for other_name, other in _declared_collectors(template).items() if other_name != name]
-    other_calls = [ItemCall.of(other) for other in others]
-    stages = {item: other["properties"]["stage"] for other in others for item in items_of(other)}
+    others = {other_name: other for other_name, other in _declared_collectors(template).items() if other_name != name}
+    claims = [_claim(template, other_name) for other_name in others]
+    if first := (template.resources[EXPANDER_PREFIX + name].get("metadata") or {}).get(_FIRST_KEY):
+        # A map with another first argument manages other objects, so its items are never taken over.
+        claims += [other.matches for other in map(ItemCall.of, others.values()) if other.shared.get(first) != call.shared.get(first)]
+    stages = {item: other["properties"]["stage"] for other in others.values() for item in items_of(other)}
     own = set(items_of(collector))
     ranked: list[tuple[int, str]] = []
     for step, resource in existing.items():
@@ -262,11 +278,14 @@ def _reusable_steps(template: Template, name: str, existing: Mapping[str, Resour
             continue
         is_item = any(other.startswith(EXPANDER_PREFIX) for other in dependencies(resource))
         is_unused = step not in stages and (is_item or is_held(resource) or step not in template.resources)
+        is_released = is_unused and (step in former or SWEEP in dependencies(resource))
+        # Another map holds its old items until its own expansion, which may come later.
+        may_be_released = step in stages and OPEN not in template.resources
         if call.matches(resource):
             # A map that follows a wait repeats the calls of an earlier map on purpose.
             reasons = [step in own, step in former and is_unused, is_unused, stages.get(step) == collector["properties"]["stage"]]
             rank = reasons.index(True) if any(reasons) else None
-        elif is_unused and (step in former or SWEEP in dependencies(resource)) and not any(it.matches(resource) for it in other_calls):
+        elif (is_released or may_be_released) and not any(may_use(resource) for may_use in claims):
             # The shared arguments have changed. Replace the step, because a later undo could remove the new step's object.
             rank = 4 if step in former else 5
         else:

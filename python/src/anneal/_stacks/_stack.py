@@ -65,6 +65,11 @@ class StackClient:
                 raise
         return None
 
+    def has_object(self, name: str) -> bool:
+        """Return whether a resource may have an object."""
+        resource = self.resource(name)
+        return resource is not None and (resource.observed != "absent" or bool(resource.deposed))
+
     def resources(self, **filters: Any) -> Iterator[Any]:
         """Yield the matching resources, without attributes and dependencies."""
         return self._pages("/anneal.v1.Resources/List", api.ListResourcesRequest(stack=self.ref(), brief=True, **filters), "resources")

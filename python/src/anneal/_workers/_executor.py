@@ -98,8 +98,7 @@ class Executor:
                 changed = step.call(step.update, ctx, arguments, stored)
                 # If `update` returns None, keep the stored result, which `undo` needs to find the object.
                 answer.made.CopyFrom(self._encode(step, call, stored if changed is None else changed))
-            else:
-                # The arguments are unchanged and the object has drifted, so run the step again.
+            elif not self._keep_unchanged(step, ctx, call, answer):
                 answer.made.CopyFrom(self._encode(step, call, step.call(step.function, ctx, arguments)))
         except BaseException as error:  # noqa: BLE001 - any exception is reported as the step's failure
             failed = self._failed(step, ctx, call, error)
@@ -107,6 +106,15 @@ class Executor:
                 return failed
         self.errors.pop((call.stack, call.resource), None)
         return Outcome(answer, step)
+
+    def _keep_unchanged(self, step: Step[Any], ctx: Context, call: Any, answer: Any) -> bool:
+        """Return whether an update needs no work, because only the expression of an argument has changed."""
+        if not call.known.properties_json or json.loads(call.known.properties_json) != _parse_json(call.properties_json, {}):
+            return False
+        if step.read:
+            return self._read(step, ctx, call, answer) and answer.HasField("made") and not answer.made.differences
+        answer.made.CopyFrom(self._encode(step, call, stored_result(call)))
+        return True
 
     def _read_after_failure(self, step: Step[Any], ctx: Context, call: Any, failed: Outcome, answer: Any) -> bool:
         """Return whether `read` finds the object of a failed create. The cluster does not probe after a policy's last attempt."""
@@ -118,7 +126,7 @@ class Executor:
         probe.lost = CREATE
         with contextlib.suppress(Exception):
             if self._read(step, _cleanup_context(call, ctx), probe, answer) and answer.HasField("made"):
-                _log.warning("%s: `read` found the object, although the step raised %s", call.resource, failed.answer.failure.message)
+                _accept_found_object(call, failed.answer.failure, answer)
                 return True
         return False
 
@@ -132,7 +140,17 @@ class Executor:
             # Report no effect, to skip the probe. `read` cannot find the object without a result, and a probe that
             # finds no object gives the retry a new idempotency key, which could create a duplicate.
             failure.effect = EFFECT_NONE
+        if call.action == DELETE and step.read and not is_interrupted and self._still_exists(step, ctx, call):
+            # After an unknown effect, declaring the step again would finish the undo and run the step anew.
+            failure.effect = EFFECT_NONE
         return Outcome(work.Answer(failure=failure), step, is_interrupted)
+
+    def _still_exists(self, step: Step[Any], ctx: Context, call: Any) -> bool:
+        answer = work.Answer()
+        # If `read` fails, the cluster probes and reports that error.
+        with contextlib.suppress(Exception):
+            self._read(step, _cleanup_context(call, ctx), call, answer)
+        return bool(answer.HasField("made"))
 
     def _failure(self, step: Step[Any] | None, call: Any, error: BaseException, partial_result: Any = None) -> Any:
         if not self.is_shutting_down or isinstance(error, Pending):
@@ -187,7 +205,7 @@ class Executor:
         failure = outcome.answer.failure
         if answer.HasField("made"):
             self._permanent_failures.pop(_failure_key(call), None)
-            _log.warning("%s: `read` found the object, although the step raised %s", call.resource, failure.message)
+            _accept_found_object(call, failure, answer)
         elif getattr(failure, "class") == PERMANENT:
             self._permanent_failures[_failure_key(call)] = outcome
 
@@ -246,6 +264,12 @@ class Executor:
     def _report_difference(self, step: Step[Any], answer: Any) -> None:
         """Report a difference, so that the cluster runs the step again."""
         answer.made.differences.add(property=next(iter(step.parameters), "result"))
+
+
+def _accept_found_object(call: Any, failure: Any, answer: Any) -> None:
+    """Count a failed create as complete. A permanent error may have said that the object already existed."""
+    _log.warning("%s: `read` found the object, although the step raised %s", call.resource, failure.message)
+    answer.made.may_be_adopted = getattr(failure, "class") == PERMANENT
 
 
 def _parse_json(text: str, default: Any) -> Any:
