@@ -36,7 +36,6 @@ impl BuiltInProvisioners {
         transcript: &mut Transcript,
     ) -> Result<(), Failure> {
         let directory = own.directory.unwrap_or(Path::new("."));
-        check_files(ctx, provisioner, directory)?;
         match provisioner.type_name.as_str() {
             "local-exec" => {
                 let exec: LocalExec = provisioner.arguments.evaluate(own, transcript)?;
@@ -65,6 +64,10 @@ impl Provisioners for BuiltInProvisioners {
         let mut all_output = String::new();
         for provisioner in decode(request.provisioners, request.when)? {
             let name = &provisioner.type_name;
+            // `on_failure = continue` must not hide this error, or the command would never run.
+            let directory = request.directory.unwrap_or(Path::new("."));
+            check_files(ctx, &provisioner, directory)
+                .map_err(|failure| format!("provisioner \"{name}\" failed: {failure}"))?;
             let mut transcript = Transcript::start(ctx, name);
             let result = (self.run_one(ctx, &provisioner, &request, &mut transcript)).await;
             let failure = result.err().map(|failure| {

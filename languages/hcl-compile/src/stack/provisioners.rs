@@ -279,7 +279,8 @@ impl Compiler<'_> {
             object: own_object(&name, &unknown_object(&change.schema), &change.before),
         };
         let symbolic = &self.symbolic;
-        let site = symbolic.site(module)?.instance(&change.address.key, None);
+        let mut site = symbolic.site(module)?.instance(&change.address.key, None);
+        site.deleted = Some((name.clone(), change.before.clone()));
         let steps = symbolic.run(|| compile(symbolic, &site, &provisioned))?;
         let steps = encode(&steps, &mut BTreeSet::new())?.to_json();
         Ok(Some(json!({ "resource": name, "provisioners": steps })))

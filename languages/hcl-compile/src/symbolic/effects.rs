@@ -60,7 +60,10 @@ impl<'a> Symbolic<'a> {
             Err(obstacle) => return Ok(Term::blocked(obstacle)),
         };
         let mut read = |reference: &AttributeRef| {
-            let object = self.effects.planned.get(&reference.resource);
+            let object = match &site.deleted {
+                Some((name, object)) if name.as_str() == &*reference.resource => Some(object),
+                _ => self.planned_object(&reference.resource),
+            };
             let value = object.and_then(|object| object.get(&reference.attribute));
             let value = value.cloned().or_else(|| self.omitted_value(reference));
             let unknown = reference.unknown();

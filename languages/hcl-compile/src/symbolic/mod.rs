@@ -16,7 +16,7 @@ use anneal_hcl_config::address::{InstanceAddress, InstanceKey, ModuleInstance};
 use anneal_hcl_config::{Module, ModuleNode};
 use anneal_hcl_plan::{Context, Plan};
 use anneal_hcl_syntax::{Diagnostic, Expr};
-use anneal_hcl_value::Name;
+use anneal_hcl_value::{Name, Value};
 
 pub(crate) use self::effects::Effects;
 use self::names::Symbol;
@@ -73,6 +73,9 @@ pub(crate) struct Site<'a> {
     /// Identifies the current iteration of each enclosing loop, and each enclosing template call.
     /// Mixed into the random seed, so that `uuid()` returns a different result in each iteration.
     position: Vec<usize>,
+    /// The resource name and the value of the object that a destroy provisioner reads as `self`.
+    /// The planned object of that name is the successor, if there is one.
+    pub(crate) deleted: Option<(String, Value)>,
 }
 
 impl<'a> Site<'a> {
@@ -174,6 +177,7 @@ impl<'a> Symbolic<'a> {
             bindings: Vec::new(),
             level: 0,
             position: Vec::new(),
+            deleted: None,
         })
     }
 

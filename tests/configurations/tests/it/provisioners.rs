@@ -86,7 +86,10 @@ fn provisioner_does_not_run_with_the_outdated_content_of_a_file() {
         r#"
 resource "terraform_data" "a" {
   provisioner "local-exec" { command = "printf new > tag" }
-  provisioner "local-exec" { command = "echo ${file("tag")} >> log" }
+  provisioner "local-exec" {
+    command    = "echo ${file("tag")} >> log"
+    on_failure = continue
+  }
 }"#,
     );
     project.write("tag", "old");
@@ -94,6 +97,27 @@ resource "terraform_data" "a" {
     assert!(error.contains("tag has changed"), "{error}");
     project.apply();
     assert_eq!(project.read("log"), "new\n");
+}
+
+#[test]
+fn destroy_provisioner_reads_the_file_of_the_deleted_object() {
+    let project = Project::new(
+        r#"
+resource "terraform_data" "a" {
+  triggers_replace = { script = "one" }
+  provisioner "local-exec" {
+    when    = destroy
+    command = file(self.triggers_replace.script)
+  }
+}"#,
+    );
+    project.write("one", "echo 1 >> log");
+    project.write("two", "echo 2 >> log");
+    project.apply();
+    project.edit("\"one\"", "\"two\"");
+    project.apply();
+    project.destroy();
+    assert_eq!(project.read("log"), "1\n2\n");
 }
 
 #[test]
