@@ -8,7 +8,7 @@ use crate::command::{IdScope, ReportedScope, TypeTraits, Value};
 use crate::digest::{Digest, value_digest};
 use crate::id::InstanceId;
 use crate::level::Feature;
-use crate::row::{Action, ID_SUFFIX_SEPARATOR, ObservedState};
+use crate::row::{Action, ID_SUFFIX_SEPARATOR, InstanceRow, ObservedState};
 use crate::state::State;
 use crate::state::physical_ids::display_id;
 
@@ -155,13 +155,6 @@ impl Holders<'_> {
         let import = self.state.resource(row.resource).row.import.as_ref();
         let may_be_adopted = row.traits.outlives_engine && self.state.is_importing(id);
         let import = import.filter(|_| self.state.is_importing_by_id(id) || may_be_adopted);
-        let effect = row.effect.as_ref().filter(|_| row.traits.outlives_engine);
-        let is_untracked_create = row.observed == ObservedState::Unknown
-            && !row.seen_present
-            && row.physical_id.is_none()
-            && effect.is_some_and(|lost_effect| {
-                lost_effect.action == Action::Create && lost_effect.host.is_none()
-            });
         let display = display_id(self.state.type_name_of(id), physical_id);
         match import {
             // The imported id already has the suffix that Anneal adds to distinguish objects with
@@ -180,7 +173,7 @@ impl Holders<'_> {
                 let mut by_display_id = self.others_with_display_id(id, physical_id);
                 by_display_id.find(|holder| self.attributes_match(*holder, values))
             }),
-            None if is_untracked_create => self.other_holder_of_object(id, physical_id),
+            None if is_untracked_create(row) => self.other_holder_of_object(id, physical_id),
             None => self.other_holder(id, physical_id),
         }
     }
@@ -197,6 +190,16 @@ impl Holders<'_> {
             })
         })
     }
+}
+
+/// Returns whether no host has the response to a plugin's create, so that a probe can only search
+/// for an object that matches the definition.
+pub(crate) fn is_untracked_create(row: &InstanceRow) -> bool {
+    let effect = row.effect.as_ref().filter(|_| row.traits.outlives_engine);
+    row.observed == ObservedState::Unknown
+        && !row.seen_present
+        && row.physical_id.is_none()
+        && effect.is_some_and(|lost| lost.action == Action::Create && lost.host.is_none())
 }
 
 /// Returns the instance that owns `physical_id` in `traits.realm` (the provider's target, such

@@ -44,6 +44,7 @@ class User:
         self.has_drift = False  # An object may have changed since Anneal last read the object.
         self._deployment, self._server = deployment, server
         self._unfinished: list[Permit] = []
+        self._resolved: dict[str, str] = {}  # The id of the object that each owner was last resolved to.
         self._was_interrupted = False
 
     def record(self, entry: Entry) -> None:
@@ -111,6 +112,9 @@ class User:
             return None
         declaration = () if is_destroy else declaration
         permits = tuple(self.language.permits(output.json(), expand(declaration), self.cloud.objects()))
+        # A plan shows a resolved object as a create, and warns that the apply updates the object instead.
+        creates = [permit for permit in permits if permit.verb is Verb.CREATE and permit.owner in self._resolved]
+        permits += tuple(Permit(Verb.UPDATE, new.owner, new.settings, self._resolved[new.owner]) for new in creates)
         return Change(("apply", "../plan", "--yes"), declaration, permits, roll_back, "--target" in flags)
 
     def without_plan(self, declaration: Declaration, *, roll_back: bool) -> Change:
@@ -184,6 +188,8 @@ class User:
             ids = [
                 found.id for found in self.cloud.objects() if found.owner == owner_of(name) and found.id not in known
             ]
+            if ids:
+                self._resolved[owner_of(name)] = ids[-1]
             answer = f"--present={ids[-1]}" if ids else "--absent"
             self.run("resource", "resolve", STACK, name, "--instance", question["instance"], answer, WAIT)
 

@@ -29,6 +29,14 @@ pub struct Policy {
     signals: Vec<SignalRow>,
 }
 
+impl Policy {
+    /// Returns whether the resource `name` is inside the policy's group.
+    pub fn scales(&self, name: &str) -> bool {
+        name.strip_prefix(&*self.group)
+            .is_some_and(|rest| rest.starts_with('/'))
+    }
+}
+
 /// Reads the resource `name` as a scaling policy. Returns `None` if it is not a policy, or cannot
 /// act on signals now.
 pub fn policy(

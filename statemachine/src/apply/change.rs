@@ -179,7 +179,7 @@ impl ApplyContext<'_> {
             self.end_action(id, StackActionResult::Complete);
         }
         self.emit(Some(id), EventKind::Unchanged, Message::Unchanged);
-        self.schedule_marked_replacements(id, consent);
+        self.schedule_marked_replacements(id, &difference);
         self.clear_failures(id);
         self.resubmit_resources(id, consent.scope());
         self.apply_plan(id, consent);
@@ -234,9 +234,15 @@ impl ApplyContext<'_> {
             return Ok(true);
         }
         let (empty, declared) = (Difference::default(), DeclaredCounts::default());
+        // A destroy plan may have removed all resources already, in an order that their stored
+        // dependencies do not imply.
+        let is_emptied = !abandon && self.state.stack(id).declared == declared;
+        let plan = row.consent.plan.as_ref();
+        let plan = plan.filter(|plan| is_emptied && plan.skipped.is_empty());
+        let order = plan.map(|plan| plan.order.clone()).unwrap_or_default();
         let revision = self.revise(id, &empty, RevisionCause::Declared, declared);
         if self.state.has(Feature::Permits) && self.state.stack(id).row.is_configuration() {
-            self.set_plan(id, &[], &[]);
+            self.set_plan(id, &order, &[]);
         }
         let row = self.edit_stack(id);
         row.deleting = true;

@@ -120,7 +120,9 @@ impl ApplyContext<'_> {
         }
         let is_changed =
             resource.definition() != before.as_ref().and_then(|before| before.definition);
-        let reveals_changes = ignores_less(before.as_ref(), resource.row.desired.as_ref());
+        // A rollback has nothing to undo in an object whose definition has stayed the same.
+        let reveals_changes = (is_changed || consent != ConsentScope::Rollback)
+            && ignores_less(before.as_ref(), resource.row.desired.as_ref());
         // Clone the resource's own `Arc<str>`, so that the undo record shares that allocation.
         let name = resource.row.name.clone();
         self.record_undo(stack, name, before, revision);

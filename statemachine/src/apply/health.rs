@@ -3,12 +3,14 @@
 //!
 //! A marked object is replaced. If the stack repairs drift and the request does not ask for a
 //! delay, the replacement starts immediately. In all other cases, the replacement waits for the
-//! stack's next change. Marking a nested template or a group marks every object inside it.
+//! stack's next update. Marking a nested template or a group marks every object inside it.
 
 use std::collections::BTreeSet;
 
 use crate::apply::planned::has_successor;
-use crate::command::{Consent, ConsentScope, DriftPolicy, ReplacementPolicy, StackAction};
+use crate::command::{
+    Consent, ConsentScope, Difference, DriftPolicy, ReplacementPolicy, StackAction,
+};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
@@ -166,12 +168,13 @@ impl ApplyContext<'_> {
         self.track_drift(id, true);
     }
 
-    /// Schedules the replacement of the stack's instances that are marked unhealthy. Called on
-    /// every change to the stack.
+    /// Schedules the replacement of the marked instances that `difference` covers. Call this method
+    /// before applying the difference.
     ///
     /// Does nothing for a plan with explicit actions, because such a plan has its own list of
     /// replacements.
-    pub(crate) fn schedule_marked_replacements(&mut self, stack: StackId, consent: &Consent) {
+    pub(crate) fn schedule_marked_replacements(&mut self, stack: StackId, difference: &Difference) {
+        let consent = &difference.consent;
         if self.action == StackAction::Delete || consent.is_configuration() {
             return;
         }
@@ -180,7 +183,18 @@ impl ApplyContext<'_> {
             let row = &self.state.instance(*id).row;
             row.drift == Some(ReportedDrift::Marked) && row.is_present()
         };
-        let marked: Vec<InstanceId> = drifted.filter(is_marked).collect();
+        let mut marked: Vec<InstanceId> = drifted.filter(is_marked).collect();
+        let is_update = difference.is_user_submission()
+            && !matches!(consent, Consent::Rollback | Consent::Withheld);
+        if !marked.is_empty() && !is_update && self.state.has(Feature::Permits) {
+            // As in Heat, scaling is an update of the group, but not of the rest of the stack.
+            let groups = scaled_groups(self.state, stack, difference);
+            marked.retain(|id| {
+                let owner = self.state.instance(*id).row.resource;
+                let name = &self.state.resource(owner).row.name;
+                (name.match_indices('/')).any(|(end, _)| groups.contains(&name[..end]))
+            });
+        }
         for id in marked {
             // Replacing this object may require replacing its dependents. Record the user's
             // submission as the cause, so that those replacements count as approved too.
@@ -233,6 +247,24 @@ impl ApplyContext<'_> {
         }
         true
     }
+}
+
+/// Returns the paths of the groups in which a scaling signal adds or removes members.
+fn scaled_groups<'d>(
+    state: &State,
+    stack: StackId,
+    difference: &'d Difference,
+) -> BTreeSet<&'d str> {
+    if difference.consent != Consent::Removals {
+        return BTreeSet::new();
+    }
+    let names = &state.stack(stack).names;
+    let declared = difference.set.iter().map(|resource| &resource.name);
+    declared
+        .filter(|name| names.get(*name).is_none())
+        .chain(&difference.remove)
+        .filter_map(|name| Some(name.rsplit_once('/')?.0))
+        .collect()
 }
 
 /// Validates a request to mark resource `name` as healthy or unhealthy, and returns the

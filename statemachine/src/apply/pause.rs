@@ -4,6 +4,7 @@
 use crate::command::ExistingObject;
 use crate::context::ApplyContext;
 use crate::id::{EngineRef, InstanceId, ResourceId, StackId};
+use crate::level::Feature;
 use crate::outcome::Outcome;
 use crate::permit::live_grant;
 use crate::row::Deadline;
@@ -52,6 +53,15 @@ impl ApplyContext<'_> {
         }
         self.unpin_all_calls();
         self.adopt_leftover_objects();
+        if self.state.has(Feature::Permits) {
+            // An unfinished change may have succeeded since, and its objects may be in use.
+            let stacks = self.state.stacks.iter();
+            let unfinished = stacks.filter(|(_, stack)| !stack.converged);
+            let unfinished: Vec<StackId> = unfinished.map(|(id, _)| *id).collect();
+            for id in unfinished {
+                self.keep_objects_from_rollback(id);
+            }
+        }
         self.discard_reviews();
         self.discard_scans();
         let index = self.index;

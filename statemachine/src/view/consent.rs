@@ -1,11 +1,11 @@
 //! Queries about stateful objects and about actions that are waiting for an operator's approval.
 
 use crate::StateMachine;
-use crate::id::{InstanceId, ResourceId, StackId};
+use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::HoldReason;
-use crate::permit::{Permit, allows, is_stateful, live_grant};
+use crate::permit::{Permit, allows, includes_successor, is_stateful, live_grant};
 use crate::row::{ActionSet, GrantSource};
 use crate::rules::hold::hold_reason;
 
@@ -25,6 +25,31 @@ impl StateMachine {
         live_grant(&self.state, row.resource).is_some_and(|grant| {
             grant.source() != GrantSource::Submission && grant.allows(ActionSet::REPLACE)
         })
+    }
+
+    /// Returns whether a plan permits replacing the instance. An instance that waits for a signal
+    /// has already been created or updated.
+    pub fn is_replacement_planned(&self, id: InstanceId) -> bool {
+        let row = &self.state.instance(id).row;
+        row.signal_wait.is_none()
+            && live_grant(&self.state, row.resource).is_some_and(|grant| {
+                grant.source() == GrantSource::Plan && grant.allows(ActionSet::REPLACE)
+            })
+    }
+
+    /// Returns the names of the resources whose stateful objects an unfinished change may still
+    /// delete or replace.
+    pub fn endangered_resources(&self, stack: StackId) -> impl Iterator<Item = &Text> {
+        let state = &self.state;
+        let has_data = |id| state.instance(id).row.seen_present && includes_successor(state, id);
+        let stack = state.stacks.get(&stack).into_iter();
+        let resources = stack.flat_map(|stack| stack.names.values().copied());
+        resources
+            .filter(move |id| {
+                (allows(state, *id, ActionSet::REPLACE) || allows(state, *id, ActionSet::DELETE))
+                    && state.instances_of(*id).any(has_data)
+            })
+            .map(|id| &state.resource(id).row.name)
     }
 
     /// Returns whether a replacement of the resource's object may be permitted only if a user's

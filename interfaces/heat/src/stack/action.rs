@@ -42,7 +42,10 @@ pub(crate) async fn run_action(call: Call) -> ApiResult {
     let mut stacks = call.member.stacks();
     let result = match action.as_str() {
         "suspend" => stacks.suspend(verb).await,
-        "resume" => stacks.resume(verb).await,
+        "resume" => {
+            ensure_resumable(&stack)?;
+            stacks.resume(verb).await
+        }
         "check" => stacks.begin_check(verb).await,
         "cancel_update" | "cancel_without_rollback" => {
             let rolls_back = action == "cancel_update";
@@ -56,6 +59,16 @@ pub(crate) async fn run_action(call: Call) -> ApiResult {
     };
     result.map_err(ApiError::for_stack(&stack.name))?;
     empty_response(StatusCode::OK)
+}
+
+/// In Heat, resuming only undoes a suspension. Here it would also continue a cancelled change.
+fn ensure_resumable(stack: &HeatStack) -> Result<(), ApiError> {
+    if stack.status != "paused" || matches!(&*stack.state.action, "CREATE" | "SUSPEND" | "RESUME") {
+        return Ok(());
+    }
+    let text =
+        "Resuming a stack whose update was cancelled is not supported. Update the stack first.";
+    Err(ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text))
 }
 
 /// Checks that the stack has an action in progress that can be cancelled. Only an update can be

@@ -54,12 +54,14 @@ pub(crate) fn check_removals(
     }
 }
 
-/// Rejects an automatic rollback that would delete a protected object. From feature level 3, the
-/// rollback may proceed, because the state machine holds such a deletion.
+/// Rejects an automatic rollback that would delete a protected object or, if the rollback
+/// `undoes_earlier_changes`, any stateful object. From feature level 3, the rollback may proceed,
+/// because the state machine holds such a deletion.
 pub(crate) fn check_automatic_rollback(
     replica: &Replica,
     current: &CurrentStack,
     difference: &Difference,
+    undoes_earlier_changes: bool,
 ) -> Result<(), Rejection> {
     if replica.read(StateMachine::feature_level) >= Feature::Permits.since() {
         return Ok(());
@@ -67,8 +69,14 @@ pub(crate) fn check_automatic_rollback(
     let names = deleted_resources(replica, current, difference, |state, id| {
         let policy =
             (state.instance(id)).and_then(|instance| state.resource(instance.row.resource)?.policy);
-        policy.is_some_and(|policy| policy.protect)
-            || (current.options.protect && state.is_stateful(id))
+        // A run of a Python flow consists of several changes, which are undone together.
+        let is_step = (state.instance(id))
+            .and_then(|instance| state.definition(instance.row.definition))
+            .is_some_and(|(type_name, _)| {
+                (state.declared_types()).contains_key(state.offer_for(current.id, type_name))
+            });
+        let is_guarded = current.options.protect || (undoes_earlier_changes && !is_step);
+        policy.is_some_and(|policy| policy.protect) || (is_guarded && state.is_stateful(id))
     });
     names.first().map_or(Ok(()), |name| {
         let name = name.as_str().into();

@@ -79,7 +79,7 @@ impl Submitter {
                 let cancelled = self.change(&context, cancel).await;
                 cancelled.map_err(|error| error.to_string())?;
                 Err(format!(
-                    "paused the stack, because its rollback would delete the protected resource \
+                    "paused the stack, because its rollback would delete the object of resource \
                      {name}; apply a corrected template"
                 ))
             }

@@ -164,6 +164,13 @@ fn next_expansion(
     let Some(accepted) = scaling::accept(&policies, &before, &activity, revision)? else {
         return Ok(None);
     };
+    // Scaling restarts a halted stack, which must not destroy data outside the scaled groups.
+    let is_outside = |name: &Text| !policies.iter().any(|policy| policy.scales(name));
+    if current.stop.is_some()
+        && replica.read(|state| state.endangered_resources(current.id).any(is_outside))
+    {
+        return Ok(None);
+    }
     let cause = format!("scaling policy {}", accepted.policies.join(", "));
     let prepared = recompile(compiler, replica, current.clone(), accepted.scaled, header);
     match prepared.and_then(|prepared| check_unprotected(replica, current, prepared)) {

@@ -127,7 +127,10 @@ impl Submitter {
                 check_protection_stays(replica, &current, &difference, to)?;
             }
             if has_failed {
-                check_automatic_rollback(replica, &current, &difference)?;
+                let first = rollback_target(replica, &current, Some(Revision(1)));
+                let is_first = first.is_ok_and(|first| first == current.revision);
+                let undoes_earlier_changes = to == Revision(0) && !is_first;
+                check_automatic_rollback(replica, &current, &difference, undoes_earlier_changes)?;
             }
             // A manual rollback must not remove protected data. A rollback to revision 0 needs no
             // check here, because the state machine checks it like a deletion of the stack.

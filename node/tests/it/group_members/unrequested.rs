@@ -119,6 +119,32 @@ async fn renaming_a_group_does_not_revive_an_ignored_signal() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn signal_and_suspension_do_not_restart_a_halted_replacement() {
+    let with_database = |fails: bool| {
+        format!(
+            "{}  gate: {{ type: OS::Heat::TestResource, properties: {{ fail: {fails} }} }}
+  db:
+    type: OS::Heat::TestResource
+    stateful: true
+    depends_on: gate
+    properties: {{ value: 'is {fails}', update_replace: true }}
+",
+            scaling_group(1)
+        )
+    };
+    let stack = Fixture::with(&with_database(false)).await;
+    let mut update = stack.submission(&with_database(true));
+    update.options.on_failure = v1::OnFailure::Halt.into();
+    stack.0.client.submit(&update).await.unwrap();
+    stack.wait_for(2, "failed").await;
+    stack.signal("more").await;
+    stack.flush_signals().await;
+    let suspended = stack.0.client.suspend(&id(), &StackName::new(STACK)).await;
+    assert!(suspended.is_err_and(|error| error.to_string().contains("object of db")));
+    stack.wait_for(2, "failed").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn suspended_stack_ignores_signals() {
     let stack = Fixture::with(&scaling_group(2)).await;
     let (client, name) = (&stack.0.client, StackName::new(STACK));

@@ -95,6 +95,22 @@ async fn automatic_rollback_pauses_instead_of_deleting_a_protected_object() {
     let effects = fixture.cloud.take_effects();
     assert!(!effects.contains(&"delete database".into()), "{effects:?}");
     fixture.converge(&submission(&corrected)).await;
+
+    // A stack that never converged would also lose the objects of its earlier change.
+    failing["database"] = object(json!({"size": 2}));
+    for (on_failure, status) in [
+        (v1::OnFailure::Continue, "failed"),
+        (v1::OnFailure::Rollback, "paused"),
+    ] {
+        let mut change = submission(&failing);
+        change.stack = StackName::new("unfinished");
+        change.options.set_on_failure(on_failure);
+        client.submit(&change).await.unwrap();
+        eventually_async(status, async || {
+            client.stack_status(&change.stack).await.unwrap().status == status
+        })
+        .await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

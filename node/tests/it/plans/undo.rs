@@ -45,7 +45,35 @@ async fn paused_deletion_survives_unrelated_requests_and_is_rolled_back() {
     let reply = client.rollback(&id(), &stack, None, None).await.unwrap();
     assert!(reply.changed);
     assert!(matches!(outcome(&fixture, reply).await, Ended::Reached(_)));
+
+    // A replacement that has not begun is covered too.
+    let moved = |zone| json!({"net": net, "disk": object(json!({"size": 1, "zone": zone}))});
+    client.pause_cluster(&id()).await.unwrap();
+    client.submit(&submission(&moved("b"))).await.unwrap();
+    client.pause(&id(), &stack).await.unwrap();
+    let (_, message) = rejection(client.suspend(&id(), &stack).await);
+    assert!(message.contains("stateful object of disk"), "{message}");
+    let plan = fixture.plan(&moved("c")).await;
+    fixture.submit(&plan).await.unwrap();
+    client.pause(&id(), &stack).await.unwrap();
+    let (_, message) = rejection(client.submit(&patch).await);
+    assert!(message.contains("stateful object of disk"), "{message}");
     assert_eq!(fixture.cloud.take_effects(), [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rollback_without_a_plan_does_not_make_an_object_stateless() {
+    let mut scratch = object(json!({"zone": "a"}));
+    scratch["stateful"] = false.into();
+    let fixture = Fixture::with(&json!({"disk": scratch})).await;
+    let durable = json!({"disk": object(json!({"zone": "b"}))});
+    fixture.converge(&submission(&durable)).await;
+    let (client, stack) = (&fixture.server.client, StackName::new(STACK));
+    let (_, message) = rejection(client.rollback(&id(), &stack, Some(1), None).await);
+    assert!(
+        message.contains("`stateful` from resource disk"),
+        "{message}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -95,7 +95,7 @@ impl ApplyContext<'_> {
         }
         self.start_timeout(id);
         self.wake_drifted(id);
-        self.schedule_marked_replacements(id, &difference.consent);
+        self.schedule_marked_replacements(id, difference);
         self.begin_action(id, self.action);
         let author = self.author.clone();
         let message = match cause {

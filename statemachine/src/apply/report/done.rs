@@ -4,6 +4,7 @@ use crate::command::{ErrorClass, Hook, ReportedObject, Value};
 use crate::context::ApplyContext;
 use crate::digest::fingerprint;
 use crate::event::EventKind;
+use crate::holder::is_untracked_create;
 use crate::hook;
 use crate::id::{InstanceId, RetrySubject, Token};
 use crate::level::Feature;
@@ -197,6 +198,14 @@ impl ApplyContext<'_> {
             physical_id: physical_id.into(),
             instance: holder.0,
         };
+        if self.state.has(Feature::Permits)
+            && is_untracked_create(&self.state.instance(id).row)
+            && !self.state.is_importing_by_id(id)
+        {
+            // Names need not be unique, so the lost call may have created a second object.
+            self.await_resolution(id, message);
+            return true;
+        }
         self.emit_instance(id, EventKind::Forgotten, message.clone());
         self.replace_physical_id(id, None);
         self.forget(Permit::to_forget(

@@ -183,12 +183,17 @@ impl ApplyContext<'_> {
             });
             return;
         }
+        self.await_resolution(id, Message::external(message));
+    }
+
+    /// Keeps the instance `Unknown` until an operator runs `resolve`.
+    pub(super) fn await_resolution(&mut self, id: InstanceId, reason: Message) {
         self.edit(id, |row| {
             row.assignment = None;
             row.on_hold = true;
         });
         self.wake_unknown_requirers(id);
-        self.emit_instance(id, EventKind::OnHold, Message::external(message));
+        self.emit_instance(id, EventKind::OnHold, reason);
     }
 }
 

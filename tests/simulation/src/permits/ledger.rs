@@ -324,13 +324,16 @@ impl Ledger {
                 }
             }
         }
-        // The stack's next change replaces the objects that an operator has marked.
+        if is_rollback || difference.automatic {
+            return;
+        }
+        // The stack's next update replaces the objects that an operator has marked.
         for id in entry.before.instances_of_stack(self.stack) {
             let row = entry.before.instances[&id];
             let name = &entry.before.resources[&row.resource].name;
             if row.drift == Some(ReportedDrift::Marked) {
                 self.repair(name, CREATE | REPLACE, index);
-                if difference.consent == Consent::Submission && !is_rollback {
+                if difference.consent == Consent::Submission {
                     self.submit([name.clone()].into(), entry.after, index);
                 }
             }
