@@ -501,10 +501,7 @@ impl Flow<'_> {
         };
         let record = record.unwrap_or_else(|| self.incomplete_record());
         let Some(aim) = aim else {
-            let mut differences = self.drifted(&object, &record);
-            // An update leaves a failed object alone, unless its creation never completed.
-            let status = self.descriptor().status.filter(|_| record.whole);
-            differences.extend(status.and_then(|status| status.as_drift(&object)));
+            let differences = self.drifted(&object, &record);
             return Ok(Observed::present(
                 self.build_result_with(&object, record).await?,
                 differences,

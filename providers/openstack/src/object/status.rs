@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use anneal_provider_core::{Failure, FailureClass, PropertyDifference, PropertyPath};
+use anneal_provider_core::{Failure, FailureClass};
 use serde_json::{Value, json};
 
 use crate::cloud::exchange::ServiceRequest;
@@ -58,15 +58,6 @@ impl Status {
         } else {
             Stage::InProgress
         }
-    }
-
-    /// Describes the status of a failed object for a drift check.
-    pub(crate) fn as_drift(&self, object: &Value) -> Option<PropertyDifference> {
-        (self.stage(object) == Stage::Failed).then(|| PropertyDifference {
-            path: PropertyPath::property(self.field),
-            desired: json!(self.ready.first()),
-            found: object[self.field].clone(),
-        })
     }
 
     /// Polls until the object is ready, and returns the ready object.

@@ -78,7 +78,7 @@ async fn zone_with_the_same_name_is_not_taken_over() {
 }
 
 #[tokio::test]
-async fn zone_in_error_has_drifted_and_accepts_an_update() {
+async fn zone_in_error_accepts_an_update() {
     let Some(cloud) = cloud_with(ZONE).await else {
         return;
     };
@@ -87,9 +87,8 @@ async fn zone_in_error_has_drifted_and_accepts_an_update() {
     cloud.fault(
         Fault::on("dns", "GET", &zone.id())
             .responds(200, failed)
-            .times(2),
+            .times(1),
     );
-    assert_eq!(zone.drift().await.len(), 1);
     zone.declared["ttl"] = 600.into();
     zone.update().await;
     assert_eq!(zone.attribute("show").await["ttl"], 600);
