@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider_core::{Failure, Values};
+use anneal_provider_core::{Failure, ObjectClaim, Values};
 use async_trait::async_trait;
 use http::StatusCode;
 use serde_json::{Map, Value, json};
@@ -191,11 +191,12 @@ impl ResourceType for SecurityGroup {
 }
 
 /// Returns the IDs of the group's rules that match `declared`, skipping rules owned by other
-/// resources in this cluster.
+/// resources in this cluster. A tag proves no ownership, because the rules of an abandoned group keep
+/// the tag of its former instance.
 fn matching_rules(call: &Call<'_>, group: &Value, declared: &[Value]) -> Vec<Value> {
     let is_unclaimed = |rule: &Value| {
-        let owner = TagLocation::Description.instance_on(rule);
-        owner.is_none_or(|owner| call.ctx.is_of_another_cluster(owner))
+        let claim = |id| call.ctx.claim_on("OS::Neutron::SecurityGroupRule", id);
+        !is_own(call, rule) && rule["id"].as_str().map(claim) == Some(ObjectClaim::Unclaimed)
     };
     let mut rules = rules_of(group);
     rules.retain(|rule| is_unclaimed(rule) && declared.iter().any(|it| is_same(it, rule)));

@@ -129,7 +129,7 @@ async fn imported_rules_are_recognized_in_the_form_that_neutron_stores() {
         json!({ "rules": [ssh, wide, ping] }),
     )
     .await;
-    let mut group = original.in_new_cluster();
+    let mut group = original.in_new_stack();
     group.import(&original.id()).await;
     assert_eq!(group.drift().await, [""; 0]);
     group.declared = json!({ "rules": [ssh] });

@@ -50,6 +50,13 @@ impl<'a> Resource<'a> {
         }
     }
 
+    /// Like [`Self::in_new_cluster`], for another instance in the same cluster.
+    pub(crate) fn in_new_stack(&self) -> Self {
+        let mut successor = self.in_new_cluster();
+        successor.ctx.instance_id = format!("{}2", self.ctx.instance_id);
+        successor
+    }
+
     pub(crate) fn renamed(mut self, name: &str) -> Self {
         self.ctx.resource = name.into();
         self
