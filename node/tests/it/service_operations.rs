@@ -371,9 +371,11 @@ async fn unhealthy_resource_is_replaced_and_check_is_recorded() {
     };
     assert_eq!(check().await.action_status, "complete");
     // A drift check that the client waits for must also update the stack's `action_status`. Delete
-    // the file, so that the check finds drift.
+    // the file, so that the check finds drift. The pause keeps the repair from overtaking the check.
+    world.client.pause_cluster(&id()).await.unwrap();
     std::fs::remove_file(&path).unwrap();
     let reply = world.client.check(&id(), &web()).await.unwrap();
+    world.client.resume_cluster(&id()).await.unwrap();
     assert_eq!(reply.drifts.len(), 1);
     until(&world, "healed", |stack| {
         stack.status == "converged" && stack.action_status == "complete"

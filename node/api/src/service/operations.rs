@@ -66,7 +66,11 @@ pub(super) async fn mark_health(api: &Api, message: v1::MarkHealthRequest) -> Ch
     }
     let reason = validate_label("the reason", &message.reason)?;
     api.submitter.linearize().await.map_err(to_status)?;
-    api.refuse_stopped_deletion((&target.namespace, &target.name), Restart::OpensGate)?;
+    api.refuse_stopped_deletion(
+        target.request,
+        (&target.namespace, &target.name),
+        Restart::OpensGate,
+    )?;
     let nested = api
         .replica
         .read(|state| nested_mark::check(state, &target, &message.name));

@@ -296,7 +296,7 @@ impl Api {
             Some((row.namespace.clone(), row.name.clone()))
         });
         if let Some((namespace, name)) = stack {
-            self.refuse_stopped_deletion((&namespace, &name), Restart::Unblocks)?;
+            self.refuse_stopped_deletion(request, (&namespace, &name), Restart::Unblocks)?;
         }
         let signal = CommandKind::Signal {
             request,

@@ -35,8 +35,25 @@ pub(super) enum Restart {
 
 impl Api {
     /// Rejects a request that is unrelated to a stopped change, if the request would let that change
-    /// go on to delete or replace a stateful object.
+    /// go on to delete or replace a stateful object. The retry of a committed `request` passes, so that
+    /// the client receives the original response.
     pub(super) fn refuse_stopped_deletion(
+        &self,
+        request: RequestId,
+        stack: (&str, &str),
+        restart: Restart,
+    ) -> Result<(), Status> {
+        let result = self.check_restart(stack, restart);
+        if self
+            .replica
+            .read(|state| state.request_outcome(request).is_some())
+        {
+            return Ok(());
+        }
+        result
+    }
+
+    fn check_restart(
         &self,
         (namespace, name): (&str, &str),
         restart: Restart,
@@ -91,7 +108,11 @@ impl Api {
         target: &ChangeContext,
         command: impl FnOnce(RequestId, StackId) -> CommandKind,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        self.refuse_stopped_deletion((&target.namespace, &target.name), Restart::Unblocks)?;
+        self.refuse_stopped_deletion(
+            target.request,
+            (&target.namespace, &target.name),
+            Restart::Unblocks,
+        )?;
         self.start_work(self.submitter.commit_stack_command(target, command).await)
     }
 
@@ -103,7 +124,7 @@ impl Api {
         outcome: Result<SubmitOutcome, SubmitError>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         if outcome.as_ref().is_ok_and(|outcome| !outcome.changed) {
-            self.refuse_stopped_deletion((&target.namespace, &target.name), Restart::OpensGate)?;
+            self.check_restart((&target.namespace, &target.name), Restart::OpensGate)?;
         }
         self.start_work(outcome)
     }

@@ -389,7 +389,11 @@ impl Stacks for Api {
         );
         let target = parse_verb_target(&message)?;
         self.check_unplanned(&target, Unplanned::Suspend).await?;
-        self.refuse_stopped_deletion((&target.namespace, &target.name), Restart::Suspends)?;
+        self.refuse_stopped_deletion(
+            target.request,
+            (&target.namespace, &target.name),
+            Restart::Suspends,
+        )?;
         let outcome = self.submitter.suspend(&target, true).await;
         self.start_work(outcome)
     }

@@ -71,7 +71,12 @@ impl Api {
         self.require_lasting_credentials(header)?;
         // A patch names only what it changes, and so does not confirm an earlier removal.
         if header.verb() == v1::Verb::Patch && header.plan_id.is_none() {
-            self.refuse_stopped_deletion((&header.namespace, &header.name), Restart::EndsPause)?;
+            let request = received.request_id().map_err(to_status)?;
+            self.refuse_stopped_deletion(
+                request,
+                (&header.namespace, &header.name),
+                Restart::EndsPause,
+            )?;
         }
         let mut submitter = if received.is_planned() {
             self.planning_submitter().await?

@@ -139,6 +139,9 @@ impl Planner<'_> {
             let Some(resource) = id.and_then(|id| state.resource(id)) else {
                 return Vec::new();
             };
+            let keeps_tainted = state
+                .stack(stack)
+                .is_some_and(|stack| stack.row.is_configuration());
             let all = resource
                 .current
                 .into_iter()
@@ -150,7 +153,7 @@ impl Planner<'_> {
                     is_exempt: instance.row.tainted || instance.row.consent.failed_create,
                     is_held: state.hold_reason(instance.id).is_some(),
                     is_being_deleted: instance.row.delete_begun,
-                    can_be_retained: !instance.row.tainted,
+                    can_be_retained: keeps_tainted || !instance.row.tainted,
                 })
                 .collect()
         })

@@ -210,6 +210,9 @@ impl Submitter {
             let before = self.replica.stack(&context.namespace, &context.name);
             match self.attempt(context, &received).await {
                 Err(error) if !is_pinned && error.is_conflict() => {}
+                // The stack's deletion has just finished, so `up` must create the stack instead.
+                Err(SubmitError::Rejected(Rejection::StackNotFound { .. }))
+                    if !is_pinned && before.is_some() => {}
                 Err(error) if is_linearized || matches!(error, SubmitError::Unavailable(_)) => {
                     return Err(error);
                 }

@@ -20,6 +20,8 @@ async fn paused_deletion_survives_unrelated_requests_and_is_rolled_back() {
     let net = object(json!({}));
     let fixture = Fixture::with(&json!({"net": net, "disk": object(json!({"size": 1}))})).await;
     let (client, stack) = (&fixture.server.client, StackName::new(STACK));
+    let earlier = Submission::patch(stack.clone(), "patch.yaml", "outputs: {two: {value: 2}}");
+    fixture.converge(&earlier).await;
     client.pause_cluster(&id()).await.unwrap();
     let mistake = submission(&json!({"net": net}));
     client.submit(&mistake).await.unwrap();
@@ -34,6 +36,8 @@ async fn paused_deletion_survives_unrelated_requests_and_is_rolled_back() {
         assert!(message.contains("stateful object of disk"), "{message}");
         assert!(message.contains("`anneal stack rollback"), "{message}");
     }
+    // The retry of a committed patch receives the original response.
+    assert_eq!(client.submit(&earlier).await.unwrap().revision, 2);
     // A mark does not end the pause, and so is harmless.
     let resource = ResourceName {
         stack: stack.clone(),
