@@ -1,5 +1,6 @@
 """Edits and races in which a dynamic flow could undo or repeat a step that the program still declares."""
 
+import dataclasses
 from collections.abc import Callable
 from typing import Any
 
@@ -95,6 +96,19 @@ def test_item_that_moves_with_another_argument_is_updated() -> None:
     assert run(lambda: (disk.map(["a"], size=1), disk.map(["a", "b"], size=2), disk("c", 3))) == ["+a"]
 
 
+@pytest.mark.parametrize("end", [tuple, wait])
+def test_item_that_moves_between_computed_maps_is_updated(end: Any) -> None:
+    def block(small: str, large: str, extra: Callable[[], object] = tuple) -> list[str]:
+        return sorted(run(lambda: (disk.map(roster("s", small), size=1), disk.map(roster("l", large), size=2), extra(), end())))
+
+    block("a b", "c")
+    assert block("a c", "b") == ["b=2", "c=1"]
+    assert block("a c", "a b") == ["+a"]
+    with pytest.raises(anneal.AnnealError, match="same object"):
+        block("a", "a b", lambda: disk("c", 3))
+    assert block("a", "a b", lambda: disk.named("disk(c)")("c", 3)) == ["c=3"]
+
+
 def test_item_that_moves_to_another_first_argument_is_a_new_step() -> None:
     run(lambda: (disk.map([1, 2], name="a"), disk.map([3], name="b")))
     assert sorted(run(lambda: (disk.map([1], name="a"), disk.map([2, 3], name="b")))) == ["+b", "-a"]
@@ -122,6 +136,24 @@ def test_call_that_is_only_written_differently_is_not_undone() -> None:
         with pytest.raises(anneal.AnnealError, match="same values"):
             run(block)
         assert JOURNAL == []
+
+
+def pay(order: Any) -> None:
+    JOURNAL.append(f"+{order.total}")
+
+
+def orders(totals: list[int]) -> Any:
+    return list(map(pay.__annotations__["order"], totals))
+
+
+def test_new_field_with_a_default_repeats_no_step() -> None:
+    def release(fields: list[Any], totals: list[int]) -> list[str]:
+        order = pay.__annotations__["order"] = dataclasses.make_dataclass("Order", ["total", *fields])
+        step, source = anneal.step(pay), anneal.step(orders)
+        return run(lambda: (step(order(1)), step.map([order(2)]), step.map(source.named("orders")(totals))))
+
+    release([], [3])
+    assert release([("currency", str, "EUR")], [4, 3]) == ["+4"]
 
 
 def test_naming_a_call_repeats_and_undoes_no_step() -> None:
@@ -166,11 +198,27 @@ def test_step_that_is_declared_again_after_a_refused_undo_is_kept() -> None:
     assert run(lambda: (prepare(), vault("a"))) == []
 
 
-def test_items_of_renamed_step_are_replaced_in_order() -> None:
-    run(lambda: enrol.map(["ann"], group="club"))
-    assert run(lambda: register.map(["ann"], group="club")) == ["-ann", "+ann"]
+def test_renamed_step_keeps_its_objects(monkeypatch: pytest.MonkeyPatch) -> None:
+    run(lambda: (enrol.map(["ann"], group="club"), enrol("team", "cy")))
+    assert run(lambda: (register.map(["ann", "bob"], group="club"), register("team", "cy"))) == ["+bob"]
+    monkeypatch.setattr(register, "previous_names", ())
+    with pytest.raises(anneal.AnnealError, match="previous_names"):
+        run(lambda: register("team", "cy"))
+
+
+def test_edited_settings_replace_an_object_in_order_but_a_rotated_secret_does_not() -> None:
+    @anneal.step(undo=lambda: JOURNAL.append("-"), secret="token")
+    def bucket(settings: dict[str, Any], token: str) -> None:
+        assert token
+        JOURNAL.append(f"+{settings['size']}")
+
+    run(lambda: bucket({"title": "a", "size": 1}, "first"))
+    names = list(anneal.attach("job").results())
+    assert run(lambda: bucket({"title": "a", "size": 2}, "first")) == ["-", "+2"]
     # Only the shared name guarantees this order.
-    assert "enrol(ann)" in anneal.attach("job").results()
+    assert list(anneal.attach("job").results()) == names
+    with pytest.raises(anneal.AnnealError, match="secret argument has changed"):
+        run(lambda: bucket({"title": "a", "size": 2}, "second"))
 
 
 @pytest.mark.parametrize("stop", [lambda: anneal.attach("job").cancel(), lambda: anneal.flow("job").undo()])
@@ -211,6 +259,11 @@ def test_caught_failure_does_not_repeat_rolled_back_run() -> None:
 def roster(group: str, users: str) -> list[str]:
     assert group
     return users.split()
+
+
+def test_edited_lookup_with_the_same_result_keeps_the_object() -> None:
+    run(lambda: enrol(roster("main", "club")[0], "ann"))
+    assert run(lambda: enrol(roster("primary", "club")[0], "ann")) == []
 
 
 def enrol_literal(users: str) -> None:

@@ -8,9 +8,9 @@ import pytest
 from support import TIMEOUT_SECONDS, Sandbox, wait_until
 
 import anneal
-from anneal._wire import work
+from anneal._wire import api, work
 from anneal._workers._executor import Executor
-from anneal._workers._failures import CREATE, READ, _message
+from anneal._workers._failures import CREATE, DELETE, EFFECT_UNKNOWN, READ, UPDATE, _message
 from anneal._workers._outcomes import Outcome, OutcomeCache
 
 
@@ -28,7 +28,7 @@ def run_flow(name: str, step: Any, *arguments: Any) -> Any:
 
 
 def execute(executor: Executor, **fields: Any) -> Any:
-    call = work.Call(properties_json="{}", **fields)
+    call = work.Call(**{"properties_json": "{}", **fields})
     return executor.execute(call, anneal.Context(call, lambda _: None))
 
 
@@ -65,8 +65,47 @@ def test_cached_failure_applies_only_to_its_definition(*, is_redefined: bool) ->
     assert execute(executor, action=CREATE, key="second").HasField("made") == is_redefined
 
 
+def test_undo_receives_the_default_with_which_the_step_ran() -> None:
+    source, undone = "@anneal.step(undo=lambda server: undone.append(server))\ndef cell(server=default): pass", []
+    made = execute(Executor(None, lambda _: run_cell(source, default="staging")), action=CREATE).made
+    executor = Executor(None, lambda _: run_cell(source, default="prod", undone=undone))
+    execute(executor, action=DELETE, known={"attributes_json": made.attributes_json})
+    assert undone == ["staging"]
+
+
+def test_empty_search_does_not_overrule_an_exception() -> None:
+    step = run_cell("@anneal.step(read=lambda: [])\ndef cell(): raise ValueError")
+    executor = Executor(None, lambda _: step)
+    execute(executor, action=CREATE)
+    assert execute(executor, action=READ, lost=CREATE).HasField("absent")
+
+
+@pytest.mark.parametrize(
+    ("phase", "undo", "expected"), [("unwanted", None, "absent"), ("unwanted", lambda: None, "failure"), ("failed", None, "made")]
+)
+def test_rollback_does_not_repeat_a_step_that_timed_out(phase: str, undo: Any, expected: str) -> None:
+    step = run_cell("@anneal.step(undo=undo, retry=anneal.RetryPolicy(attempts=1))\ndef cell(): pass", undo=undo)
+    cluster = type("Cluster", (), {"namespace": "default", "call": lambda *_: api.Resource(instance=1, phase=phase)})()
+    assert execute(Executor(cluster, lambda _: step), action=READ, lost=CREATE, instance="a-1").WhichOneof("answer") == expected
+
+
+def test_lost_reply_is_recovered_like_a_crash() -> None:
+    step = run_cell("@anneal.step(undo=lambda: None, lost='undo')\ndef cell(): raise TimeoutError")
+    assert execute(Executor(None, lambda _: step), action=CREATE).failure.effect == EFFECT_UNKNOWN
+
+
+def test_unconfirmed_update_keeps_its_result_and_its_key() -> None:
+    keys: list[str] = []
+    step = run_cell("@anneal.step(read=lambda name: name, update=lambda ctx: keys.append(ctx.key))\ndef cell(name): pass", keys=keys)
+    known = {"attributes_json": '{"result": "mine"}', "properties_json": '{"name": "mine"}'}
+    for fields in ({"action": READ, "lost": UPDATE, "key": "first"}, {"action": UPDATE, "key": "second"}):
+        answer = execute(Executor(None, lambda _: step), properties_json='{"name": "theirs"}', known=known, **fields)
+        known["attributes_json"] = answer.made.attributes_json
+    assert (keys, known["attributes_json"]) == (["first"], '{"result": "mine"}')
+
+
 def test_lost_call_that_is_pending_is_not_reported_as_absent() -> None:
-    step = run_cell("@anneal.step\ndef cell(): raise anneal.Pending('not yet')")
+    step = run_cell("@anneal.step(undo=lambda: None)\ndef cell(): raise anneal.Pending('not yet')")
     assert execute(Executor(None, lambda _: step), action=READ, lost=CREATE, key="lost").failure.pending
 
 

@@ -43,6 +43,8 @@ class Call:
     def __init__(self, step: Step[Any], explicit_name: str | None, arguments: dict[str, Any]) -> None:
         """Record the step, the name set with `Step.named` (if any) and the arguments, or raise `TypeError`."""
         self.step = step
+        self.type = step.type
+        """The resource type, which is a previous name of the step if the flow was stored under that name."""
         self.explicit_name = explicit_name
         self.encoded = {name: _encode_argument(self, name, value) for name, value in arguments.items()}
         """The stored form of each argument, with `Result` objects in place of references."""

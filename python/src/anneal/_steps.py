@@ -359,8 +359,7 @@ def step(function: Callable[..., Any] | None = None, /, *, name: str | None = No
         overlaps: Whether a replacement may be created before the old object is undone.
         stateful: Whether undoing the step could lose data. If False, Anneal may undo or replace the step without the
             operator's consent, for example to repair drift.
-        previous_names: Earlier type names of the step, under which objects may still need to be undone. Alias:
-            `former`.
+        previous_names: Earlier type names of the step, which existing flows keep using. Alias: `former`.
     """
     if function is not None:
         return Step(function, name, options)

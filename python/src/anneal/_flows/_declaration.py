@@ -13,7 +13,8 @@ from anneal._stacks._template import OPEN, Resource, Template, is_internal
 from ._barriers import WAIT_TYPE, add_barriers
 from ._map_calls import MapCall
 from ._names import assign_names, changes_stored_call
-from ._rewrites import reject_renamed_calls, reject_rewritten_calls
+from ._renamed_steps import keep_stored_types, record_current_names
+from ._rewrites import reject_possible_items, reject_renamed_calls, reject_rewritten_calls, reject_rotated_secrets
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -59,6 +60,7 @@ class Declaration:
         self._check_explicit_names()
         previous = stored.template
         assign_names(self.calls, stored.pending_undos | _map_template.reveal_items(previous), submitted=self.submitted, is_open=is_open)
+        keep_stored_types(self._flow, self.calls, stored.pending_undos | previous.resources)
         del self._wait_numbers[self.submitted :]
         wait = max(self._wait_numbers, default=0) + 1 if is_open else _END_OF_BLOCK
         self._wait_numbers += [wait] * (len(self.calls) - self.submitted)
@@ -66,7 +68,9 @@ class Declaration:
             self._reject_early_replacements(_map_template.reveal_items(previous), wait)
             reject_renamed_calls(self._flow, self.calls, previous.resources)
         reject_rewritten_calls(self._flow, self.calls[self.submitted :], previous.resources, stored.has_object)
-        resources = {call.name: {"type": call.step.type, "properties": call.properties()} for call in self.calls}
+        reject_rotated_secrets(self._flow, self.calls[self.submitted :], previous, stored.has_object)
+        reject_possible_items(self._flow, self.calls[self.submitted :], previous.resources)
+        resources = {call.name: {"type": call.type, "properties": call.properties()} for call in self.calls}
         add_barriers(self.calls, resources)
         template = Template(description, resources, {name: (kind, text) for call in self.calls for name, kind, text in call.secrets()})
         _map_template.keep_items_hidden(template, previous)
@@ -78,6 +82,7 @@ class Declaration:
             for declared, number in zip(self.calls, self._wait_numbers, strict=True):
                 if not declared.explicit_name and declared.step.type != WAIT_TYPE:
                     resources[declared.name]["metadata"] = {_WAIT_KEY: number}
+        record_current_names(self.calls, resources)
         if maps:
             _map_template.keep_expansions(template, previous, expands_again=stored.has_failed)
         if is_open:

@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 from anneal._calls import Call, Result, fingerprint, results_in, to_template, unwrap
 from anneal._stacks._map_template import MAX_ITEMS, ItemCall
+from anneal._values._template import from_template
+from anneal._values._upgrade import stored_forms
 
 if TYPE_CHECKING:
     from anneal._steps import Step
@@ -52,16 +54,30 @@ class MapCall(Call):
         """Return whether the list could contain the value of a template expression."""
         return self._literal_items is None or fingerprint(expression) in self._literal_items
 
+    @property
+    def is_computed(self) -> bool:
+        """Whether the list depends on the result of a step."""
+        return self._literal_items is None
+
     @functools.cached_property
     def _literal_items(self) -> set[str] | None:
         """The fingerprints of the items, or None if the list depends on the result of a step."""
         items = self.encoded[self.item_parameter]
         return {fingerprint(to_template(item)) for item in items} if next(results_in(items), None) is None else None
 
+    def _property(self, name: str) -> Any:
+        """Keep the stored form of literal items, because the worker that expands the map may lack their classes."""
+        stored = (self.previous or {}).get(name)
+        if name == self.item_parameter and isinstance(stored, list) and not self.is_computed:
+            items = stored_forms(self.encoded[name], from_template(stored), functools.partial(self.step.decode_argument, name))
+            if items != self.encoded[name]:
+                return to_template(items)
+        return super()._property(name)
+
     def item_call(self) -> ItemCall:
         """Return the call for each item. Names must have been assigned."""
         shared = {name: value for name, value in self.properties().items() if name != self.item_parameter}
-        return ItemCall(self.step.type, self.step.function.__name__, self.item_parameter, shared)
+        return ItemCall(self.type, self.step.function.__name__, self.item_parameter, shared)
 
 
 def _checked_items(items: Any, where: str) -> Any:

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import functools
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Any
 
 from anneal._calls import Call, fingerprint, results_in, to_template
 from anneal._errors import AnnealError
 from anneal._stacks._map_template import COLLECT_TYPE, ItemCall, collectors, items_of
-from anneal._stacks._template import EXPANDER_PREFIX
+from anneal._stacks._template import EXPANDER_PREFIX, references
+from anneal._values._format import plain
+from anneal._values._template import from_template
+from anneal._values._upgrade import upgrade
 
 from ._barriers import WAIT_TYPE
 from ._map_calls import MapCall
@@ -18,6 +22,7 @@ if TYPE_CHECKING:
 
     from anneal._steps import Step
 
+_NAME_FIELDS = ("id", "name")
 MatchKey = tuple[str, ...]
 KeyedCall = tuple[Call, list[MatchKey]]
 
@@ -33,6 +38,7 @@ class _StoredCalls:
         self.items = {item for collector in maps.values() for item in items_of(collector)}
         self.by_key: dict[MatchKey, list[str]] = defaultdict(list)
         self.properties = {name: resource.get("properties") or {} for name, resource in previous.items()}
+        by_upgraded_key: dict[MatchKey, list[str]] = defaultdict(list)
         names = previous.keys() - {call.explicit_name for call in calls}
         # Sort by length first, so that among identical calls number 10 follows number 9.
         for name in sorted(names, key=lambda name: (name in self.items, len(name), name)):
@@ -43,7 +49,8 @@ class _StoredCalls:
                 self.properties[name] = {item_parameter: self.properties.get(EXPANDER_PREFIX + name, {}).get("items"), **item_call.shared}
             if type_name not in steps:
                 continue
-            keys = _match_keys(steps[type_name], self.properties[name], item_parameter)
+            step, properties = steps[type_name], self.properties[name]
+            keys = _match_keys(step, properties, item_parameter)
             # The program may still declare the map that owns this item. Index the item only by its exact arguments, so
             # that a different call cannot replace the item.
             owners = (call for call in map_calls if call.step.type == type_name)
@@ -51,6 +58,10 @@ class _StoredCalls:
                 keys = keys[-1:]
             for key in keys:
                 self.by_key[key].append(name)
+            if upgraded := _upgraded_arguments(step, properties):
+                for key in _match_keys(step, properties | upgraded, item_parameter)[-len(keys) :]:
+                    by_upgraded_key[key].append(name)
+        self.by_key = by_upgraded_key | self.by_key
         self.names = {name for names in self.by_key.values() for name in names}
 
     def candidates(self, call: Call, unique_depth: int) -> list[str]:
@@ -62,6 +73,13 @@ class _StoredCalls:
         # Among identical calls, only the first can have been given the short label.
         first = [call.short_label] if call.short_label in exact_matches and call.short_label not in self.items else []
         return [*first, *exact_matches, *(names[0] for names in prefix_matches if len(names) == 1)]
+
+
+def _upgraded_arguments(step: Step[Any], properties: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the stored arguments that the program would now write differently."""
+    stored = {name: from_template(expression) for name, expression in properties.items()}
+    upgraded = {name: upgrade(data, functools.partial(step.decode_argument, name)) for name, data in stored.items()}
+    return {name: to_template(data) for name, data in upgraded.items() if data != stored[name]}
 
 
 def _may_keep(owner: MapCall, item: Mapping[str, Any]) -> bool:
@@ -111,7 +129,9 @@ def assign_names(calls: Sequence[Call], previous: Mapping[str, Any], *, submitte
                 taken.add(name)
             else:
                 new.append(call)
-        for call in new:
+        if not is_open:
+            _match_edited_calls(new, {name: previous[name] for name in stored.names - stored.items - taken} if new else {}, taken)
+        for call in (call for call in new if call.name.startswith("/")):
             is_unique = label_counts[call.short_label] == 1 and not (is_open and call.short_label in stored.names)
             number, name = 1, (label := call.short_label if is_unique else call.label(None))
             # A previously used name may belong to a call in a later layer, or to a call that is not declared yet.
@@ -122,6 +142,43 @@ def assign_names(calls: Sequence[Call], previous: Mapping[str, Any], *, submitte
             taken.add(name)
     for call in calls:
         call.previous = stored.properties.get(call.name)
+
+
+def _match_edited_calls(calls: Sequence[Call], unclaimed: Mapping[str, Any], taken: set[str]) -> None:
+    """Give a new call the name of the removed call that may have the same object.
+
+    Under two names, the undo could follow the new call. Under one name, the undo comes first, and only if a value has changed.
+    """
+    calls = [call for call in calls if call.step.undo and not call.item_parameter]
+    steps = {name: call.step for call in calls for name in (call.step.type, *call.step.previous_names)}
+    new: dict[MatchKey, list[Call]] = defaultdict(list)
+    old: dict[MatchKey, list[str]] = defaultdict(list)
+    for call in calls:
+        has_lookup = any(not used.call.step.undo for used in results_in(call.encoded))
+        for key in _loose_keys(call.step, call.properties(), ignores_references=has_lookup):
+            new[key].append(call)
+    for name, resource in unclaimed.items():
+        if step := steps.get(resource["type"]):
+            properties = resource.get("properties") or {}
+            for key in _loose_keys(step, properties, ignores_references=not taken.issuperset(references(properties, "get_attr"))):
+                old[key].append(name)
+    for key in sorted(new, key=lambda key: key[1] not in _NAME_FIELDS):
+        if len(new[key]) == len(old[key]) == 1 and new[key][0].name.startswith("/") and old[key][0] not in taken:
+            new[key][0].name = old[key][0]
+            taken.add(old[key][0])
+
+
+def _loose_keys(step: Step[Any], properties: Mapping[str, Any], *, ignores_references: bool) -> list[MatchKey]:
+    """Return a key for each string in a first argument that has fields, and a key for the literal arguments."""
+    first = plain(from_template(properties.get(next((name for name in step.parameters if name not in step.secret), ""))))
+    fields = first.items() if isinstance(first, dict) else ()
+    keys: list[MatchKey] = [(step.type, field, value) for field, value in fields if isinstance(value, str)]
+    if step.update:
+        # A wrong match would update another object.
+        names = [f"{field}={value}" for field, value in fields if field in _NAME_FIELDS and value]
+        return [(step.type, *sorted(names))] if names else []
+    literals = {name: value for name, value in properties.items() if not any(references({name: value}, "get_attr"))}
+    return [*keys, _match_keys(step, literals, None)[-1]] if ignores_references else keys
 
 
 def changes_stored_call(call: Call, stored: dict[str, Any]) -> bool:

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import json
 from typing import TYPE_CHECKING, Any
 
 from anneal._calls import Call, fingerprint, to_template
 from anneal._errors import AnnealError
+from anneal._stacks._map_template import collectors, items_of
 from anneal._values._encode import encode
 
+from ._map_calls import MapCall
 from ._names import changes_stored_call
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
+    from anneal._stacks._template import Template
     from anneal._steps import Step
 
 
@@ -32,6 +36,30 @@ def reject_rewritten_calls(flow: str, calls: Sequence[Call], previous: Mapping[s
                 f"differently ({arguments}). To keep the object, revert that edit. To replace the object, revert the edit and run "
                 "the flow once without the call"
             )
+
+
+def guards_secrets(step: Step[Any]) -> bool:
+    """Return whether a changed secret would undo a stateful step."""
+    return bool(step.secret and step.undo and step.stateful and not step.update)
+
+
+def reject_rotated_secrets(flow: str, calls: Sequence[Call], previous: Template, has_object: Callable[[str], bool]) -> None:
+    """Raise `AnnealError` if a stateful step would be replaced only for a secret, which can change without any edit."""
+    for call in calls:
+        stored = previous.resources.get(call.name)
+        if not (stored and guards_secrets(call.step)) or changes_stored_call(call, stored):
+            continue
+        pairs = [(previous.secrets[name], (kind, text)) for name, kind, text in call.secrets() if name in previous.secrets]
+        is_rotated = any(_secret_value(*old) != _secret_value(*new) for old, new in pairs)
+        if is_rotated and any(map(has_object, items_of(stored) if call.item_parameter else [call.name])):
+            raise AnnealError(
+                f"flow {flow}: {call.name} would be undone and run again, because a secret argument has changed. To keep the object, "
+                "give the step an `update` function. To replace the object, run the flow once with `stateful=False` on the step"
+            )
+
+
+def _secret_value(kind: str, text: str) -> Any:
+    return text if kind == "string" else json.loads(text)
 
 
 def _is_rewritten(call: Call, previous: Mapping[str, Any]) -> bool:
@@ -66,6 +94,24 @@ def reject_renamed_calls(flow: str, calls: Sequence[Call], previous: Mapping[str
                     f"To keep that step, call {call.step.function.__name__}.named({name!r})(…). To add a second step, first run "
                     "the flow with the new call after the last wait"
                 )
+
+
+def reject_possible_items(flow: str, calls: Sequence[Call], previous: Mapping[str, Any]) -> None:
+    """Raise `AnnealError` if a new call has the first argument of an item that a computed map may drop."""
+    maps = [call for call in calls if isinstance(call, MapCall) and call.is_computed and call.step.undo and call.step.stateful]
+    parameters = {call.type: call.item_parameter for call in maps if call.item_parameter == next(iter(call.step.parameters))}
+    new = [call for call in calls if call.type in parameters and not (call.item_parameter or call.explicit_name or call.name in previous)]
+    if not new:
+        return
+    items = {item for collector in collectors(previous).values() for item in items_of(collector)} - {call.name for call in calls}
+    by_argument = {(call.type, fingerprint(call.properties().get(parameters[call.type]))): call for call in new}
+    for name in sorted(items):
+        type_name, properties = previous[name]["type"], previous[name]["properties"]
+        if call := by_argument.get((type_name, fingerprint(properties.get(parameters.get(type_name))))):
+            raise AnnealError(
+                f"flow {flow}: {call.label(None)} may have the same object as the item {name}, which is undone if its map drops the "
+                f"item. To take over that step, call {call.step.function.__name__}.named({name!r})(…). To add a step, pass a new name"
+            )
 
 
 def _without_defaults(step: Step[Any], properties: Mapping[str, Any]) -> dict[str, str]:

@@ -22,7 +22,7 @@ from anneal._errors import Fail
 from anneal._values._format import canonical, is_equivalent, plain, split_sequence, tag_of, without_layout
 from anneal._values._template import from_template, to_template
 
-from ._template import EXPANDER_PREFIX, OPEN, SWEEP, Resource, Template, dependencies, is_held, is_internal, references, result_of
+from ._template import EXPANDER_PREFIX, SWEEP, Resource, Template, dependencies, is_held, is_internal, references, result_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterable, Mapping
@@ -96,7 +96,18 @@ def step_types(resources: Mapping[str, Resource]) -> set[str]:
     return {ItemCall.of(step).type if step.get("type") == COLLECT_TYPE else str(step.get("type")) for step in steps}
 
 
-def _declared_collectors(template: Template) -> dict[str, Resource]:
+def list_of(template: Template, name: str) -> Any:
+    """Return the expression for the list of the map `name`."""
+    return template.resources[EXPANDER_PREFIX + name]["properties"].get("items")
+
+
+def first_parameter_of(template: Template, name: str) -> str:
+    """Return the step's first parameter, or an empty string if that parameter receives the items of the map `name`."""
+    return str((template.resources[EXPANDER_PREFIX + name].get("metadata") or {}).get(_FIRST_KEY, ""))
+
+
+def declared_collectors(template: Template) -> dict[str, Resource]:
+    """Return the collectors of the maps that the current run has declared."""
     return {name: resource for name, resource in collectors(template.resources).items() if not is_held(resource)}
 
 
@@ -145,7 +156,7 @@ def keep_expansions(template: Template, previous: Template, *, expands_again: bo
 def _link_items(template: Template) -> set[str]:
     """Make each item wait for the expander of the first map that contains the item, and return all items."""
     linked: set[str] = set()
-    for name, collector in _declared_collectors(template).items():
+    for name, collector in declared_collectors(template).items():
         items = set(items_of(collector)) - linked
         for item in items:
             # Keep only the dependencies on items of earlier maps, which prevents dependency cycles.
@@ -155,8 +166,10 @@ def _link_items(template: Template) -> set[str]:
     return linked
 
 
-def expand(template: Template, name: str, items: list[Any], pending_undos: Mapping[str, Resource]) -> list[str]:
-    """Expand the map `name` into a step for each distinct value in `items`.
+def expand(
+    template: Template, name: str, items: list[Any], pending_undos: Mapping[str, Resource], lists: Mapping[str, list[Any]]
+) -> list[str]:
+    """Expand the map `name` into a step for each distinct value in `items`. `lists` holds known items of other maps.
 
     Return the names of the map's previous and new steps that no declared map uses.
     """
@@ -164,7 +177,7 @@ def expand(template: Template, name: str, items: list[Any], pending_undos: Mappi
     call = ItemCall.of(collector)
     existing = {**pending_undos, **reveal_items(template)}
     secret_strings = _secret_strings(template)
-    reusable = _reusable_steps(template, name, existing)
+    reusable = _reusable_steps(template, name, existing, lists)
     sources = _source_items(template, name)
     keys = [canonical(without_layout(item)) for item in items]
     names = _match_items(call, dict(zip(keys, items, strict=True)), reusable, existing)
@@ -186,7 +199,7 @@ def expand(template: Template, name: str, items: list[Any], pending_undos: Mappi
         resource = {"type": call.type, "properties": properties, "depends_on": sources[position : position + 1]}
         existing[names[key]] = template.resources[names[key]] = resource
     results = [result_of(names[key]) for key in keys]
-    changes = {"results": results, "former": [], "expanded": digest(items)}
+    changes = {"results": results, "former": []}
     template.resources[name] = {**collector, "properties": collector["properties"] | changes}
     return sorted({*items_of(collector), *names.values()} - _link_items(template))
 
@@ -247,30 +260,35 @@ def _match_items(call: ItemCall, items: dict[str, Any], reusable: list[str], exi
 
 def _source_items(template: Template, name: str) -> list[str]:
     """Return the items of the map that produced this map's list, if any. They must be undone after this map's items."""
-    expression = template.resources[EXPANDER_PREFIX + name]["properties"].get("items")
+    expression = list_of(template, name)
     return next((items_of(other) for source, other in collectors(template.resources).items() if expression == result_of(source)), [])
 
 
-def _claim(template: Template, name: str) -> Callable[[Resource], bool]:
-    """Return a test of whether a step can be an item of the map `name`. Only a literal list is known before its expansion."""
-    call, items = ItemCall.of(template.resources[name]), template.resources[EXPANDER_PREFIX + name]["properties"].get("items")
-    if not isinstance(items, list) or any(references({"items": items}, "get_attr")):
-        return call.matches
-    listed = {canonical(plain(item)) for item in split_items(from_template(items))}
+def _claim(template: Template, name: str, items: list[Any] | None) -> Callable[[Resource], bool]:
+    """Return a test of whether a step can be an item of the map `name`. Without `items`, only a literal list is known."""
+    call, expression = ItemCall.of(template.resources[name]), list_of(template, name)
+    if items is None:
+        if not isinstance(expression, list) or any(references({"items": expression}, "get_attr")):
+            return call.matches
+        items = split_items(from_template(expression))
+    listed = {canonical(plain(item)) for item in items}
     return lambda step: call.parameter in step["properties"] and call.matches(step) and canonical(plain(call.item(step))) in listed
 
 
-def _reusable_steps(template: Template, name: str, existing: Mapping[str, Resource]) -> list[str]:
+def _reusable_steps(template: Template, name: str, existing: Mapping[str, Resource], lists: Mapping[str, list[Any]]) -> list[str]:
     """Return the existing steps that a map may use as its items, best first."""
     collector = template.resources[name]
     call, former = ItemCall.of(collector), set(collector["properties"]["former"])
-    others = {other_name: other for other_name, other in _declared_collectors(template).items() if other_name != name}
-    claims = [_claim(template, other_name) for other_name in others]
-    if first := (template.resources[EXPANDER_PREFIX + name].get("metadata") or {}).get(_FIRST_KEY):
+    others = {other_name: other for other_name, other in declared_collectors(template).items() if other_name != name}
+    claims = [_claim(template, other_name, lists.get(other_name)) for other_name in others]
+    if first := first_parameter_of(template, name):
         # A map with another first argument manages other objects, so its items are never taken over.
         claims += [other.matches for other in map(ItemCall.of, others.values()) if other.shared.get(first) != call.shared.get(first)]
     stages = {item: other["properties"]["stage"] for other in others.values() for item in items_of(other)}
     own = set(items_of(collector))
+    # An open flow may still declare the maps that it holds.
+    reserved = {item for other in collectors(template.resources).values() if is_held(other) for item in items_of(other)}
+    expanders = {EXPANDER_PREFIX + other_name for other_name in others}
     ranked: list[tuple[int, str]] = []
     for step, resource in existing.items():
         # A former item has another type if the step was renamed.
@@ -280,7 +298,7 @@ def _reusable_steps(template: Template, name: str, existing: Mapping[str, Resour
         is_unused = step not in stages and (is_item or is_held(resource) or step not in template.resources)
         is_released = is_unused and (step in former or SWEEP in dependencies(resource))
         # Another map holds its old items until its own expansion, which may come later.
-        may_be_released = step in stages and OPEN not in template.resources
+        may_be_released = step not in reserved and (step in stages or (is_held(resource) and bool(expanders & {*dependencies(resource)})))
         if call.matches(resource):
             # A map that follows a wait repeats the calls of an earlier map on purpose.
             reasons = [step in own, step in former and is_unused, is_unused, stages.get(step) == collector["properties"]["stage"]]
@@ -313,7 +331,7 @@ def hold_until_expanded(template: Template, names: Iterable[str]) -> None:
     template.resources[SWEEP] = {
         "type": SWEEP_TYPE,
         "properties": {"namespace": _NAMESPACE, "nonce": secrets.token_hex(8)},
-        "depends_on": [EXPANDER_PREFIX + name for name in _declared_collectors(template)],
+        "depends_on": [EXPANDER_PREFIX + name for name in declared_collectors(template)],
     }
 
 

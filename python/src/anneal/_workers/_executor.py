@@ -11,12 +11,14 @@ from typing import TYPE_CHECKING, Any
 
 from anneal._bounded import BoundedDict
 from anneal._context import Context
-from anneal._errors import Fail, Pending
+from anneal._errors import ClusterError, Fail, Pending, Retry
 from anneal._loop import Interrupted, TimedOut
 from anneal._stacks._released_indexes import plain_index_paths
+from anneal._stacks._stack import StackClient
 from anneal._wire import work
 
 from . import _maps
+from ._call_state import arguments_of, store, update_key
 from ._failures import CREATE, DELETE, EFFECT_NONE, EFFECT_UNKNOWN, PERMANENT, READ, UPDATE, to_failure
 from ._flow_hints import used_paths
 from ._outcomes import Outcome, OutcomeCache
@@ -46,7 +48,7 @@ class Executor:
         self._find_step = find_step
         self._outcomes = OutcomeCache()
         self._undone_keys: BoundedDict[str, None] = BoundedDict(_MAX_PROBE_RECORDS)
-        # Permanent create failures for which `read` found no object, by instance and arguments. The cluster retries a create
+        # Permanent failures that `read` did not overrule, by instance and arguments. The cluster retries a create or an update
         # after such a probe, and receives the stored failure without the step running again, unless the step was redefined.
         self._permanent_failures: BoundedDict[tuple[str, bytes], Outcome] = BoundedDict(_MAX_PROBE_RECORDS)
 
@@ -58,7 +60,7 @@ class Executor:
         try:
             step = self._find_step(call.type)
             self._dispatch(step, ctx, call, answer)
-            _store_key(call, answer)
+            store(step, call, answer)
         except BaseException as error:  # noqa: BLE001 - any exception is reported as the step's failure
             answer.failure.CopyFrom(self._failure(step, call, error))
         return answer
@@ -67,7 +69,7 @@ class Executor:
         if call.action == READ:
             self._probe(step, ctx, call, answer)
             return
-        failed = self._permanent_failures.pop(_failure_key(call), None) if call.action == CREATE and self._permanent_failures else None
+        failed = self._permanent_failures.pop(_failure_key(call), None) if call.action != DELETE and self._permanent_failures else None
         if failed and failed.definition is step:
             answer.MergeFrom(failed.answer)
             answer.failure.effect = EFFECT_NONE
@@ -81,8 +83,8 @@ class Executor:
         """Run a create, update or delete call and return its outcome."""
         answer = work.Answer()
         arguments, previous_arguments, stored = (
-            _parse_json(call.properties_json, {}),
-            _parse_json(call.known.properties_json, {}),
+            arguments_of(step, call, call.properties_json),
+            arguments_of(step, call, call.known.properties_json),
             stored_result(call),
         )
         try:
@@ -94,7 +96,7 @@ class Executor:
                 answer.absent.SetInParent()
             elif step.update:
                 # An update has its own idempotency key.
-                ctx.key = call.key
+                ctx.key = update_key(call)
                 changed = step.call(step.update, ctx, arguments, stored)
                 # If `update` returns None, keep the stored result, which `undo` needs to find the object.
                 answer.made.CopyFrom(self._encode(step, call, stored if changed is None else changed))
@@ -125,7 +127,7 @@ class Executor:
         probe.CopyFrom(call)
         probe.lost = CREATE
         with contextlib.suppress(Exception):
-            if self._read(step, _cleanup_context(call, ctx), probe, answer) and answer.HasField("made"):
+            if self._read(step, _cleanup_context(call, ctx), probe, answer, has_failed=True) and answer.HasField("made"):
                 _accept_found_object(call, failed.answer.failure, answer)
                 return True
         return False
@@ -189,32 +191,53 @@ class Executor:
             return
         if step.read and self._read(step, ctx, call, answer):
             return
-        if call.lost == CREATE and step.lost == "ask":
+        # A repeated create of a removed step only recovers the result for `undo`.
+        is_unrepeatable = not step.undo or (step.retry_policy is not None and step.retry_policy.attempts == 1)
+        skips_repeat = call.lost == CREATE and step.lost == "again" and is_unrepeatable and self._is_removed(call)
+        if skips_repeat and not step.undo:
+            answer.absent.SetInParent()
+        elif skips_repeat or (call.lost == CREATE and step.lost == "ask"):
             answer.failure.cannot_tell = True
             answer.failure.message = "cannot determine whether the step ran: an operator must decide"
-            return
-        self._repeat_lost_call(step, ctx, call, answer)
+        else:
+            self._repeat_lost_call(step, ctx, call, answer)
+
+    def _is_removed(self, call: Any) -> bool:
+        """Return whether a call's step is being rolled back or undone. Only the flows of the worker's own namespace are found."""
+        try:
+            resource = StackClient(self._cluster, call.stack).resource(call.resource)
+        except ClusterError as error:
+            if error.reason == "stack_not_found":
+                return False
+            raise Retry(f"cannot check whether the step is still declared: {error}") from error
+        return resource is not None and call.instance.endswith(f"-{resource.instance}") and resource.phase == "unwanted"
 
     def _probe_after_failure(self, outcome: Outcome, step: Step[Any], ctx: Context, call: Any, answer: Any) -> None:
         """Probe the object of a call that raised an exception in this worker."""
-        if not self._read(step, ctx, call, answer):
+        if not self._read(step, ctx, call, answer, has_failed=True):
             # The step recorded no partial result, so assume that the object is absent.
             answer.absent.SetInParent()
-        if call.lost != CREATE:
+        # An object that has vanished during an update is created again, whatever the update raised.
+        if call.lost != CREATE and not answer.made.differences:
             return
         failure = outcome.answer.failure
-        if answer.HasField("made"):
+        if call.lost == CREATE and answer.HasField("made"):
             self._permanent_failures.pop(_failure_key(call), None)
             _accept_found_object(call, failure, answer)
         elif getattr(failure, "class") == PERMANENT:
             self._permanent_failures[_failure_key(call)] = outcome
 
-    def _read(self, step: Step[Any], ctx: Context, call: Any, answer: Any) -> bool:
+    def _read(self, step: Step[Any], ctx: Context, call: Any, answer: Any, *, has_failed: bool = False) -> bool:
         """Fill in the response from the step's `read` function, and return whether `read` was conclusive."""
         assert step.read  # noqa: S101 - checked by the callers
         stored = stored_result(call)
         is_result_lost = call.lost == CREATE and stored is None
-        arguments = _parse_json(call.properties_json, {}) or _parse_json(call.known.properties_json, {})
+        if call.lost == UPDATE and self._is_unmoved(step, ctx, call):
+            # The new arguments may name another object, and `read` may lack parts of the result, such as a password.
+            answer.made.CopyFrom(self._encode(step, call, stored))
+            self._report_difference(step, answer)
+            return True
+        arguments = arguments_of(step, call, call.properties_json or call.known.properties_json)
         try:
             found = step.call(step.read, ctx, arguments, stored)
         except (TypeError, AttributeError):
@@ -222,7 +245,9 @@ class Executor:
             if is_result_lost and step.takes_result(step.read):
                 return False
             raise
-        if found is None or found is False:
+        # A search without matches does not prove that a step has completed.
+        is_empty = isinstance(found, (list, tuple, set, dict, str, bytes, int) if has_failed else (list, tuple)) and not found
+        if found is None or found is False or (is_empty and is_result_lost):
             answer.absent.SetInParent()
             return True
         if found is True and is_result_lost and self._used_paths(call):
@@ -232,6 +257,16 @@ class Executor:
         if call.lost == UPDATE:
             self._report_difference(step, answer)
         return True
+
+    def _is_unmoved(self, step: Step[Any], ctx: Context, call: Any) -> bool:
+        """Return whether `read` finds an object with the arguments that were last applied."""
+        applied = call.known.properties_json
+        # The step may have gained a parameter since then.
+        with contextlib.suppress(TypeError):
+            if step.read and applied:
+                found = step.call(step.read, ctx, arguments_of(step, call, applied), stored_result(call))
+                return found is not None and found is not False
+        return False
 
     def _repeat_lost_call(self, step: Step[Any], ctx: Context, call: Any, answer: Any) -> None:
         """Repeat a lost call with the same idempotency key, so that the two attempts have a single effect."""
@@ -285,14 +320,6 @@ def _needs_result(step: Step[Any], ctx: Context, arguments: Any) -> bool:
     except BaseException as error:  # noqa: BLE001 - other errors are reported when the cluster probes
         return isinstance(error, (TypeError, AttributeError))
     return False
-
-
-def _store_key(call: Any, answer: Any) -> None:
-    """Store the creation key with the object, so that later `read` and `undo` calls receive the same key."""
-    if answer.HasField("made"):
-        answer.made.private = call.known.private or call.key.encode()
-    elif answer.failure.HasField("left"):
-        answer.failure.left.private = call.key.encode()
 
 
 def _failure_key(call: Any) -> tuple[str, bytes]:

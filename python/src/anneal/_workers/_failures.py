@@ -44,6 +44,9 @@ def _needs_probe(step: Step[Any], call: Any, error: BaseException) -> bool:
     if isinstance(error, (Interrupted, TimedOut)) and step.lost != "again":
         # A task can be cancelled at any `await`, so a step that is unsafe to repeat after a crash is unsafe to repeat now.
         return True
+    has_lost_reply = isinstance(error, (TimeoutError, ConnectionError)) and not isinstance(error, ConnectionRefusedError)
+    if has_lost_reply and call.action == CREATE and step.lost == "undo" and step.undo:
+        return True
     # `read` determines whether the call took effect, unless a create raised `Fail`.
     return step.read is not None and not (isinstance(error, Fail) and call.action == CREATE)
 

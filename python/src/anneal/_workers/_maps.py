@@ -6,13 +6,28 @@ interrupted expansion is repeated like any other step, without the program that 
 
 from __future__ import annotations
 
+import functools
 import json
 from typing import TYPE_CHECKING, Any
 
 from anneal._errors import ClusterError, Fail, Retry
-from anneal._stacks._map_template import COLLECT_TYPE, EXPAND_TYPE, SWEEP_TYPE, digest, expand, hold_until_expanded, split_items, sweep
+from anneal._stacks._map_template import (
+    COLLECT_TYPE,
+    EXPAND_TYPE,
+    SWEEP_TYPE,
+    ItemCall,
+    digest,
+    expand,
+    hold_until_expanded,
+    reveal_items,
+    split_items,
+    sweep,
+)
+from anneal._stacks._moved_items import await_lists, evaluate_lists, possible_origins
 from anneal._stacks._stack import CONFLICTS, MAP_AUTHOR, UPDATE, StackClient
 from anneal._stacks._template import EXPANDER_PREFIX, OPEN, Template
+from anneal._steps import REGISTRY
+from anneal._values._upgrade import stored_forms
 from anneal._wire import work
 
 if TYPE_CHECKING:
@@ -100,13 +115,7 @@ def _revise(stack: StackClient, call: Any, nonce: str, items: list[Any]) -> None
     if call.type == SWEEP_TYPE:
         sweep(template)
     else:
-        unused = expand(template, call.resource.removeprefix(EXPANDER_PREFIX), items, stack.pending_undos())
-        if OPEN in template.resources:
-            template.hold(unused, OPEN)
-        elif unused and stack.changes_after(snapshot.settled_revision):
-            # Remove unused steps only during a change that a user submitted. If drift repair changed the list, the user
-            # has not agreed to undo any step, so the unused steps remain until the next run.
-            hold_until_expanded(template, unused)
+        _expand(stack, template, call.resource.removeprefix(EXPANDER_PREFIX), items, snapshot.settled_revision)
     if template == stored:
         return
     has_failed = snapshot.counts.failed and snapshot.options.on_failure != _CONTINUE and snapshot.revision != snapshot.settled_revision
@@ -114,3 +123,28 @@ def _revise(stack: StackClient, call: Any, nonce: str, items: list[Any]) -> None
         # A new revision would restart the flow.
         raise Retry("the flow has stopped")
     stack.submit(stack.submission(template, UPDATE, by=MAP_AUTHOR, base_revision=snapshot.revision))
+
+
+def _expand(stack: StackClient, template: Template, name: str, items: list[Any], settled_revision: int) -> None:
+    expanded, items = digest(items), _stored_items(template, name, items)
+    # Replace or remove steps only during a change that a user submitted. If drift repair changed the list, the user has not
+    # agreed to undo any step, so the unused steps remain until the next run.
+    lists = {}
+    if (origins := possible_origins(template, name, items)) and stack.changes_after(settled_revision):
+        if await_lists(template, name, origins):
+            return
+        lists = evaluate_lists(template, origins, stack.outputs())
+    unused = expand(template, name, items, stack.pending_undos(), lists)
+    template.resources[name]["properties"]["expanded"] = expanded
+    if OPEN in template.resources:
+        template.hold(unused, OPEN)
+    elif unused and stack.changes_after(settled_revision):
+        hold_until_expanded(template, unused)
+
+
+def _stored_items(template: Template, name: str, items: list[Any]) -> list[Any]:
+    """Return the items in the form that their existing steps have, if this worker defines the map's step."""
+    call = ItemCall.of(template.resources[name])
+    step = next((step for step in list(REGISTRY.values()) if call.type in (step.type, *step.previous_names)), None)
+    steps = (item for item in reveal_items(template).values() if item["type"] == call.type and call.parameter in item["properties"])
+    return stored_forms(items, map(call.item, steps), functools.partial(step.decode_argument, call.parameter)) if step else items

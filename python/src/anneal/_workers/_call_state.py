@@ -1,0 +1,77 @@
+"""What a worker stores beside a step's result for later calls on the same object. These attributes are durable."""
+
+from __future__ import annotations
+
+import hashlib
+import inspect
+import json
+from pathlib import PurePath
+from typing import TYPE_CHECKING, Any
+
+from anneal._values._encode import encode
+
+from ._failures import CREATE, UPDATE
+
+if TYPE_CHECKING:
+    from anneal._steps import Step
+
+# The defaults with which the step ran. With a later default, `undo` could remove another object.
+_DEFAULTS = "$anneal defaults"
+# The idempotency key of an unconfirmed update, by the digest of its arguments. The cluster retries with a new key after a probe.
+_UPDATE_KEY = "$anneal update"
+
+
+def arguments_of(step: Step[Any], call: Any, properties_json: str) -> dict[str, Any]:
+    """Return the arguments in `properties_json`, and the defaults with which the call's object was created."""
+    defaults = _stored(call, _DEFAULTS)
+    usable = {name: value for name, value in defaults.items() if name in step.parameters and name not in step.secret}
+    return {**usable, **json.loads(properties_json or "{}")}
+
+
+def update_key(call: Any) -> str:
+    """Return the idempotency key of the first attempt at an update."""
+    return str(_stored(call, _UPDATE_KEY).get(_digest(call), call.key))
+
+
+def store(step: Step[Any], call: Any, answer: Any) -> None:
+    """Add the state, and the creation key that `read` and `undo` receive, to the object in an answer."""
+    if answer.HasField("made"):
+        made, key = answer.made, call.known.private or call.key.encode()
+    elif answer.failure.HasField("left"):
+        made, key = answer.failure.left, call.key.encode()
+    else:
+        return
+    made.private = key
+    defaults = _current_defaults(step) if CREATE in (call.action, call.lost) else _stored(call, _DEFAULTS)
+    if defaults and not made.differences:
+        given = json.loads(call.properties_json or "{}")
+        defaults = {name: value for name, value in defaults.items() if name not in given}
+    state = {_DEFAULTS: defaults, _UPDATE_KEY: {_digest(call): update_key(call)} if call.lost == UPDATE and made.differences else {}}
+    if any(value or name in made.attributes_json for name, value in state.items()):
+        attributes = {name: value for name, value in json.loads(made.attributes_json).items() if name not in state}
+        # A default may be a token. As one string, the state does not mask other occurrences of a harmless default.
+        added = {name: json.dumps(value) for name, value in state.items() if value}
+        made.attributes_json = json.dumps(attributes | added)
+        made.secret.extend(added.keys() - set(made.secret))
+
+
+def _current_defaults(step: Step[Any]) -> dict[str, Any]:
+    """Return the defaults by which `undo` could select an object."""
+    defaults = {name: parameter.default for name, parameter in step.parameters.items() if name not in step.secret}
+    defaults = {name: value for name, value in defaults.items() if type(value) in (str, int) or isinstance(value, PurePath)}
+    if not (defaults and step.undo):
+        return {}
+    # A callback's own default takes precedence over that of the step.
+    callbacks = [inspect.signature(callback).parameters for callback in (step.undo, step.read, step.update) if callback]
+    shared = [parameter for parameters in callbacks for parameter in parameters.values() if parameter.name in defaults]
+    overridden = {parameter.name for parameter in shared if parameter.default not in (parameter.empty, defaults[parameter.name])}
+    return {name: encode(value) for name, value in defaults.items() if name in callbacks[0] and name not in overridden}
+
+
+def _stored(call: Any, name: str) -> dict[str, Any]:
+    text = call.known.attributes_json
+    return dict(json.loads(json.loads(text).get(name, "{}"))) if name in text else {}
+
+
+def _digest(call: Any) -> str:
+    return hashlib.sha256(call.properties_json.encode()).hexdigest()
