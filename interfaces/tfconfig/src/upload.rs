@@ -9,7 +9,9 @@ mod walk;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Component, Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use anneal_budget::{Budget, Limits};
 use anneal_hcl_config::{Config, Loaded, ModuleNode, Resource};
@@ -162,13 +164,12 @@ impl<'a> Layout<'a> {
             parents: parents.display().to_string(),
             entries: entries.collect(),
         });
-        let read = |(name, is_executable): (PathBuf, bool)| {
+        configuration.inherited_variables = crate::usage::required_variables(config);
+        let read = |(name, metadata): (PathBuf, fs::Metadata)| {
             let path = top.join(&name);
             let data = fs::read(&path).map_err(|error| unreadable(&path, &error))?;
             let name = below(parents, &uploaded(&name)).display().to_string();
-            configuration
-                .executables
-                .extend(is_executable.then(|| name.clone()));
+            describe(configuration, &name, &metadata);
             Ok((name, data))
         };
         files.into_iter().map(read).collect()
@@ -200,6 +201,20 @@ impl<'a> Layout<'a> {
         }
         Ok(selection)
     }
+}
+
+fn describe(configuration: &mut v1::Configuration, name: &str, metadata: &fs::Metadata) {
+    let mode = metadata.permissions().mode() & 0o777;
+    if mode & 0o111 != 0 {
+        configuration.executables.push(name.to_owned());
+    }
+    let modified = metadata.modified().unwrap_or(UNIX_EPOCH);
+    let modified = modified.duration_since(UNIX_EPOCH).unwrap_or_default();
+    configuration.file_metadata.push(v1::FileMetadata {
+        name: name.to_owned(),
+        mode,
+        modified_ns: u64::try_from(modified.as_nanos()).unwrap_or(u64::MAX),
+    });
 }
 
 /// Returns the path from `top` to `cwd`, or `None` if the configuration does not use `path.cwd`.

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use anneal_hcl_config::Config;
-use anneal_hcl_config::address::ResourceMode;
+use anneal_hcl_config::address::{ConfigResource, ResourceMode};
+use anneal_hcl_config::{Config, ProvisionerWhen};
+use anneal_hcl_syntax::Body;
+use anneal_proto::v1;
 
 /// Variables with which common providers select an account, a region or a server.
 const PROVIDER_VARIABLES: &[&str] = &[
@@ -46,7 +48,9 @@ const PROVIDER_VARIABLES: &[&str] = &[
     "OS_PROJECT_ID",
     "OS_PROJECT_NAME",
     "OS_REGION_NAME",
+    "PGDATABASE",
     "PGHOST",
+    "PGPORT",
     "VAULT_ADDR",
     "VAULT_NAMESPACE",
     "VSPHERE_SERVER",
@@ -86,7 +90,7 @@ pub struct Usage {
     pub providers: Vec<String>,
     /// Whether an apply writes local files, or runs a `local-exec` provisioner.
     pub has_local_effects: bool,
-    /// The environment variables that `local-exec` commands read, but do not set.
+    /// The environment variables that commands and their scripts read, but do not set.
     pub shell_variables: BTreeSet<String>,
 }
 
@@ -94,22 +98,22 @@ impl Usage {
     pub(crate) fn of_config(config: &Config) -> Self {
         let providers = config.provider_requirements().into_keys();
         let mut resources = (config.modules()).flat_map(|node| node.module.resources.values());
-        let blocks = config
-            .modules()
-            .flat_map(|node| node.module.resources.values());
-        let provisioners = blocks.flat_map(|block| &block.provisioners);
-        let shell_variables = provisioners.flat_map(|provisioner| {
-            let content = provisioner.body.content(|_| None, &mut Vec::new());
-            let text = |name: &str| {
-                let attribute = content.attribute(name);
-                attribute.map_or_else(String::new, |attribute| {
-                    attribute.expr.span().text().to_owned()
-                })
-            };
-            inherited_variables(&text("command"), &text("environment"))
-        });
+        let mut shell_variables = BTreeSet::new();
+        for node in config.modules() {
+            for block in node.module.resources.values() {
+                let provisioners = block.provisioners.iter();
+                let program = (&*block.address.type_name == "external")
+                    .then(|| source_texts(&block.body, "program"));
+                let commands =
+                    provisioners.map(|provisioner| source_texts(&provisioner.body, "command"));
+                for [command, environment] in commands.chain(program) {
+                    let text = format!("{command}\n{}", scripts(&command, &node.directory));
+                    shell_variables.extend(inherited_variables(&text, &environment));
+                }
+            }
+        }
         Self {
-            shell_variables: shell_variables.collect(),
+            shell_variables,
             providers: providers.map(|name| name.type_name.to_string()).collect(),
             has_local_effects: resources.any(|resource| {
                 let (address, mut provisioners) = (&resource.address, resource.provisioners.iter());
@@ -131,10 +135,76 @@ impl Usage {
     }
 }
 
+/// Returns the variables of this process for which a `local-exec` command has no other source.
+pub(crate) fn required_variables(config: &Config) -> Vec<v1::InheritedVariable> {
+    let mut required = Vec::new();
+    for node in config.modules() {
+        for (resource, block) in &node.module.resources {
+            for provisioner in &block.provisioners {
+                let [command, environment] = source_texts(&provisioner.body, "command");
+                let mut names = inherited_variables(&command, &environment);
+                names.retain(|name| {
+                    std::env::var_os(name).is_some_and(|value| !value.is_empty())
+                        && !may_set(&command, &environment, name)
+                });
+                let (module, resource) = (node.path.clone(), resource.clone());
+                let address = ConfigResource { module, resource };
+                required.extend(names.into_iter().map(|name| v1::InheritedVariable {
+                    name,
+                    resource: address.to_string(),
+                    is_destroy: provisioner.when == ProvisionerWhen::Destroy,
+                }));
+            }
+        }
+    }
+    required
+}
+
+/// Returns the text of the shell scripts that `command` names, with `${NAME}` escaped as in HCL.
+fn scripts(command: &str, module: &str) -> String {
+    let command = command
+        .replace("${path.module}", module)
+        .replace("${path.root}", ".");
+    let words = command.split(|c: char| c.is_whitespace() || "\"';&|()".contains(c));
+    let paths = words.filter(|word| word.ends_with(".sh") && std::path::Path::new(word).is_file());
+    let texts = paths.filter_map(|path| std::fs::read_to_string(path).ok());
+    Vec::from_iter(texts).join("\n").replace("${", "$${")
+}
+
+/// Returns the source text of the argument `command`, and of `environment`.
+fn source_texts(body: &Body, command: &str) -> [String; 2] {
+    let content = body.content(|_| None, &mut Vec::new());
+    [command, "environment"].map(|name| {
+        let expr = content.expr(name);
+        expr.map_or_else(String::new, |expr| expr.span().text().to_owned())
+    })
+}
+
+/// Returns whether the keys of `environment` are computed, or `command` assigns the variable `name`
+/// or has a default for the variable.
+fn may_set(command: &str, environment: &str, name: &str) -> bool {
+    let is_literal = environment.starts_with('{') && !environment.contains("=>");
+    let command = command.replace("$${", "$");
+    let before_use = command
+        .split(&format!("${name}"))
+        .next()
+        .unwrap_or_default();
+    let has_default = |operator: &&str| command.contains(&format!("${name}{operator}"));
+    // `NAME=$NAME` only passes the value on.
+    let before_use = before_use.trim_end_matches(['"', '\\']);
+    let before_use = before_use.trim_end_matches(&format!("{name}="));
+    !(environment.is_empty() || is_literal)
+        || before_use.split(is_separator).any(|word| word == name)
+        || [":-", ":=", ":+"].iter().any(has_default)
+}
+
+fn is_separator(c: char) -> bool {
+    !c.is_ascii_alphanumeric() && c != '_'
+}
+
 /// Finds `$NAME` and `$${NAME}` in the source text of a provisioner's `command`.
 fn inherited_variables(command: &str, environment: &str) -> Vec<String> {
     let command = command.replace("$${", "$");
-    let is_separator = |c: char| !c.is_ascii_alphanumeric() && c != '_';
     let names = command
         .split('$')
         .skip(1)
@@ -155,6 +225,15 @@ mod tests {
     fn command_inherits_the_variables_that_its_block_does_not_set() {
         let found = inherited_variables("rm $HOME/$A/$${B}/${var.c} $D $1", "{ D = 1 }");
         assert_eq!(found, ["A", "B"]);
+    }
+
+    #[test]
+    fn variable_with_another_source_is_not_required() {
+        for command in ["A=1; rm $A", "for A in *; do rm $A; done", "rm $${A:-a}"] {
+            assert!(may_set(command, "", "A"), "{command}");
+        }
+        assert!(may_set("rm $A", "var.environment", "A"));
+        assert!(!may_set("rm $${A}", "{ B = 1 }", "A") && !may_set("make A=$A", "", "A"));
     }
 
     #[test]

@@ -15,6 +15,8 @@ use anneal_hcl_value::Value;
 use crate::files::UploadView;
 
 const WILDCARDS: [char; 7] = ['*', '?', '[', ']', '{', '}', '\\'];
+const SHARED_OUTPUT: &str = "All plans on the member's host share this path, so another plan can \
+    replace the archive that an apply deploys. Use a path below `path.module`.";
 const ADVICE: &str = "To upload the path, add the rule `!PATH` to .terraformignore. To leave the \
     path out of the archive, list it in `excludes`.";
 
@@ -29,6 +31,11 @@ pub(crate) fn check(
     let (mut warnings, mut deferred) = (Diagnostics::new(), BTreeSet::new());
     for (address, arguments) in &plan.configs {
         let is_archive = &*address.resource.type_name == "archive_file";
+        let output = arguments.get("output_path").and_then(Value::as_str);
+        if is_archive && output.is_some_and(|path| upload.names(path).is_none()) {
+            let summary = format!("`output_path` of {address} is outside the stack's directory");
+            warnings.push(Diagnostic::warning(summary).with_detail(SHARED_OUTPUT));
+        }
         let Some(source) = is_archive.then(|| arguments.get("source_dir")).flatten() else {
             continue;
         };

@@ -57,7 +57,13 @@ pub(crate) fn graph(
     for (dependent, dependency) in edges {
         dependencies[dependent].insert(dependency);
     }
-    // No apply precedes a destroy, so the configuration may have dependencies that the objects lack.
+    // The configuration may have dependencies that were never applied. Those order the deletions too.
+    let replaced = plan
+        .resources
+        .iter()
+        .filter(|change| change.action == Action::DeleteThenCreate);
+    let replaced = BTreeSet::from_iter(replaced.map(|change| change.address.config_resource()));
+    let is_deleted = |block: &ConfigResource| is_destroy || replaced.contains(block);
     let imported = stored
         .current
         .values()
@@ -65,11 +71,16 @@ pub(crate) fn graph(
     let imported =
         BTreeSet::from_iter(imported.filter_map(|instance| by_name.get(&instance.name).copied()));
     let mut unlinked = BTreeSet::new();
-    for (block, declared) in plan.dependencies.iter().filter(|_| is_destroy) {
+    for (block, declared) in plan
+        .dependencies
+        .iter()
+        .filter(|(block, _)| is_deleted(block))
+    {
         let Some(&own) = positions.get(block) else {
             continue;
         };
-        for &other in declared.iter().filter_map(|block| positions.get(block)) {
+        let deleted = declared.iter().filter(|block| is_deleted(block));
+        for &other in deleted.filter_map(|block| positions.get(block)) {
             let is_linked = dependencies[own].contains(&other)
                 && !imported.contains(&own)
                 && !imported.contains(&other);
@@ -79,12 +90,58 @@ pub(crate) fn graph(
             }
         }
     }
+    let users = users_of_successors(plan, &positions);
+    let successors = |block: &ConfigResource| users.get(block).cloned();
+    let used = (positions.iter()).filter_map(|(block, own)| Some((*own, successors(block)?)));
+    let reads = plan
+        .resources
+        .iter()
+        .filter(|change| change.action == Action::Read);
+    let reads = reads.filter_map(|change| {
+        let used = successors(&change.address.config_resource())?;
+        Some((change.address.to_resource_name(), used))
+    });
     BlockGraph {
+        successors_used: used.collect(),
+        successors_read: reads.collect(),
         unlinked,
         by_name,
         dependencies,
         name_holders: name_holders(plan),
     }
+}
+
+/// Maps each block to the positions of the blocks that delete an object last, and on which it depends
+/// directly or indirectly in the new configuration.
+fn users_of_successors<'a>(
+    plan: &'a Plan,
+    positions: &BTreeMap<ConfigResource, usize>,
+) -> BTreeMap<&'a ConfigResource, BTreeSet<usize>> {
+    let mut dependents = BTreeMap::<_, Vec<_>>::new();
+    for (block, declared) in &plan.dependencies {
+        for dependency in declared.iter() {
+            dependents.entry(dependency).or_default().push(block);
+        }
+    }
+    let deleting = (plan.resources.iter())
+        .filter(|change| matches!(change.action, Action::CreateThenDelete | Action::Delete));
+    let deleting = BTreeSet::from_iter(deleting.map(|change| change.address.config_resource()));
+    let mut users = BTreeMap::<_, BTreeSet<usize>>::new();
+    for block in &plan.create_before_destroy {
+        let may_delete = deleting.contains(block) || !plan.deposed.is_empty();
+        let Some(&position) = positions.get(block).filter(|_| may_delete) else {
+            continue;
+        };
+        let mut pending = vec![block];
+        while let Some(next) = pending.pop() {
+            for &user in dependents.get(next).into_iter().flatten() {
+                if users.entry(user).or_default().insert(position) {
+                    pending.push(user);
+                }
+            }
+        }
+    }
+    users
 }
 
 fn reaches(dependencies: &[BTreeSet<usize>], from: usize, to: usize) -> bool {

@@ -6,9 +6,10 @@
 //! ```text
 //! HOST_DIRECTORY/configurations/CLUSTER/NAMESPACE/STACK/
 //!     plan/           rebuilt for each plan from the upload and the generated files in apply/
+//!     previews/ID/    the files that the programs of a preview wrote, for its apply
 //!     staged/UPLOAD/  the changes to apply/ of a submitted plan, until the plan is committed
 //!     apply/          used by engines
-//!     retained/ID/    the files that an earlier stack of this name left in apply/
+//!     retained/ID/    the files that a deleted stack left in apply/, or that an upload replaced
 //!     manifest.json   the upload that apply/ contains, and the stack that owns apply/
 //!     destroyed.json  the stack whose destroy was requested; its events decide on the removal
 //!     lock            held during a plan
@@ -27,16 +28,18 @@ mod copies;
 mod head;
 mod layout;
 mod owner;
+mod previews;
 mod space;
 mod storage;
 mod tree;
 mod upkeep;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use anneal_planner::configuration::ConfigurationRequest;
-use anneal_proto::v1;
+use anneal_proto::v1::{self, inventory_entry::Kind};
 use anneal_submission::SubmitError;
 
 use self::copies::{Copies, Upload};
@@ -122,14 +125,17 @@ impl<'a> WorkingDirectory<'a> {
             is_destroy: configuration.destroy,
         };
         space::make_room(&host_directory, &directories, request.policy, &demand)?;
+        let layout = Layout::new(root, inventory, request.stack.map(|stack| &*stack.head));
         let upload = Upload {
             stack: StackKey {
                 namespace: namespace.to_owned(),
                 name: name.clone(),
                 id: request.stack.map_or(0, |it| it.id),
             },
-            layout: Layout::new(root, inventory, request.stack.map(|stack| &*stack.head)),
+            layout,
             files: request.files,
+            metadata: &configuration.file_metadata,
+            directories: inventory.map(complete_directories).unwrap_or_default(),
             sandbox: request.sandbox,
             executables: configuration.executables.iter().map(|it| &**it).collect(),
         };
@@ -186,22 +192,44 @@ impl<'a> WorkingDirectory<'a> {
         self.copies.as_ref().is_some_and(Copies::has_new_upload)
     }
 
+    /// Returns whether the upload replaces a file that an earlier apply has modified.
+    pub(crate) fn reverts_files(&self) -> bool {
+        self.copies
+            .as_ref()
+            .is_some_and(|copies| copies.reverts_files)
+    }
+
     /// Returns a note about the uploaded files that an earlier apply has modified.
     pub(crate) fn modified_files_note(&self) -> Option<String> {
         let modified = &self.copies.as_ref()?.modified;
         let (first, count) = (modified.first()?, modified.len());
         Some(format!(
             "an earlier apply modified {count} of the uploaded files, such as {first:?}.\nThe \
-             cluster uses its modified copy until you edit the file. Write results to another file."
+             cluster uses its modified copy until you edit, touch or check out the file."
         ))
+    }
+
+    /// Carries the files that the preview with `seed` has written over to that preview's apply.
+    pub(crate) fn carry_preview(&self, seed: &[u8], is_apply: bool) -> Result<(), SubmitError> {
+        let copies = self.copies.as_ref();
+        let carried = copies.map_or(Ok(()), |copies| copies.carry_preview(seed, is_apply));
+        carried.map_err(disk_error)
     }
 
     /// Copies the uploaded and generated files to `staged/`, and returns a `Pin` that identifies
     /// the copy. The new revision stores the `Pin`, so that its actions can find the files and move
     /// them to `apply/`.
-    pub(crate) fn stage(&self) -> Result<Option<Pin>, SubmitError> {
-        let upload = self.copies.as_ref().map(Copies::stage).transpose();
-        Ok(upload.map_err(disk_error)?.map(|upload| Pin {
+    pub(crate) fn stage(
+        &self,
+        has_actions: bool,
+        has_destroy_provisioner: bool,
+    ) -> Result<Option<Pin>, SubmitError> {
+        let upload = self
+            .copies
+            .as_ref()
+            .map(|copies| copies.stage(has_actions, has_destroy_provisioner));
+        let upload = upload.transpose().map_err(disk_error)?;
+        Ok(upload.map(|upload| Pin {
             host: self.host.to_owned(),
             upload,
         }))
@@ -228,6 +256,23 @@ fn root_module(configuration: &v1::Configuration) -> Result<Option<&str>, Submit
         "" | "." => Ok(None),
         root => check_relative(root).map(|()| Some(root)),
     }
+}
+
+/// Returns the directories of which nothing was withheld, including the empty ones. Any other
+/// directory without uploaded files must stay missing, or a program would take it for empty.
+fn complete_directories(inventory: &v1::Inventory) -> BTreeSet<&Path> {
+    let (mut listed, mut partial) = (BTreeSet::new(), BTreeSet::new());
+    for entry in &inventory.entries {
+        let Ok(path) = Path::new(&entry.path).strip_prefix(&inventory.parents) else {
+            continue;
+        };
+        match entry.kind() {
+            Kind::Directory => listed.extend(check_relative(&entry.path).is_ok().then_some(path)),
+            Kind::Absent => {}
+            _ => partial.extend(path.ancestors()),
+        }
+    }
+    &listed - &partial
 }
 
 fn check_relative(path: &str) -> Result<(), SubmitError> {

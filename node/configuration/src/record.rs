@@ -321,6 +321,8 @@ pub(crate) fn digest_inputs(
         accept_changes: false,
         is_auto_approved: false,
         executables: Vec::new(),
+        file_metadata: Vec::new(),
+        inherited_variables: Vec::new(),
         variables: Vec::new(),
         ..it
     });

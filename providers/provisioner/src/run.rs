@@ -1,6 +1,6 @@
 //! Runs the provisioners of an object in order, and applies `when` and `on_failure`.
 
-use std::io::Read as _;
+use std::io::{self, Read as _};
 use std::path::Path;
 
 use anneal_provider_core::{CallContext, Companion, Failure, FailureClass, Sandbox, truncate};
@@ -94,35 +94,45 @@ impl Provisioners for BuiltInProvisioners {
 }
 
 /// Fails if the arguments hold the outdated content of a file, for example because a dependency has
-/// rewritten the file. An unreadable file has no newer content.
+/// rewritten the file. A deleted file has no newer content.
 fn check_files(
     ctx: &CallContext,
     provisioner: &Provisioner,
     directory: &Path,
 ) -> Result<(), Failure> {
-    let digest = |path: &Path| {
-        let files = FileAccess::new(Sandbox::current(), &ctx.host_dir, &[directory]);
-        files
-            .metadata(path)
-            .ok()
-            .filter(std::fs::Metadata::is_file)?;
-        let (mut file, mut hasher, mut buffer) = (files.open(path).ok()?, Sha256::new(), [0; 8192]);
-        while let count @ 1.. = file.read(&mut buffer).ok()? {
-            hasher.update(&buffer[..count]);
-        }
-        Some(String::from_iter(
-            hasher.finalize().iter().map(|byte| format!("{byte:02x}")),
-        ))
-    };
+    let files = FileAccess::new(Sandbox::current(), &ctx.host_dir, &[directory]);
     for (path, planned) in &provisioner.files {
-        if digest(&directory.join(path)).is_some_and(|found| found != *planned) {
-            return Err(Failure::refused(format!(
-                "the file {path} has changed since the plan read it. Apply again, or let the \
-                 command read the file"
-            )));
-        }
+        let resolved = match path.strip_prefix("~/").zip(files.home()) {
+            Some((below, home)) => home.join(below),
+            None => directory.join(path),
+        };
+        let problem = match digest(&files, &resolved) {
+            Ok(found) if found == *planned => continue,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            Ok(_) => "has changed".to_owned(),
+            Err(error) => format!("has become unreadable ({error})"),
+        };
+        return Err(Failure::refused(format!(
+            "the file {path} {problem} since the plan read it. Apply again, or let the command read \
+             the file"
+        )));
     }
     Ok(())
+}
+
+fn digest(files: &FileAccess, path: &Path) -> io::Result<String> {
+    // Opening a pipe would block.
+    if !files.metadata(path)?.is_file() {
+        return Err(io::Error::other("not a regular file"));
+    }
+    let (mut file, mut hasher, mut buffer) = (files.open(path)?, Sha256::new(), [0; 8192]);
+    while let count @ 1.. = file.read(&mut buffer)? {
+        hasher.update(&buffer[..count]);
+    }
+    let bytes = hasher.finalize();
+    Ok(String::from_iter(
+        bytes.iter().map(|byte| format!("{byte:02x}")),
+    ))
 }
 
 fn decode(provisioners: &Value, when: ProvisionWhen) -> Result<Vec<Provisioner>, String> {

@@ -34,6 +34,14 @@ const KEY_MARKERS: [&str; 5] = [
 /// The parts of a file name that suggest credentials, as in `prod.env` or `id_rsa`.
 const CREDENTIAL_WORDS: &str = "credential creds ecdsa ed25519 env jks key kubeconfig openrc p12 \
     password pem pfx private rsa secret token";
+/// What counts as credentials inside an ignored directory. [`CREDENTIAL_WORDS`] would also match
+/// parts of a build product, such as `token.js`.
+const CREDENTIAL_FILES: &str = ".env .env.local .netrc .pgpass credentials kubeconfig";
+const CREDENTIAL_EXTENSIONS: &str = "env key p12 pfx";
+/// Source code contains [`KEY_MARKERS`] in order to parse keys.
+const SOURCE_EXTENSIONS: &str = "cjs go html java js map md mjs php py rb sh ts";
+/// Directories of published packages, whose keys are test data.
+const PACKAGE_DIRECTORIES: &str = "node_modules site-packages vendor";
 /// Hidden paths that hold no credentials, and that a packed directory may contain.
 const HIDDEN_PRODUCTS: &str = ".aws-sam .build .dist .ds_store .next .nuxt .open-next .output \
     .python_packages .svelte-kit .webpack .well-known";
@@ -96,17 +104,47 @@ pub(super) fn add_needed(
     unnamed.retain(|name| selection.has_unread(name));
     let mut withheld = unnamed.clone();
     withheld.retain(|name| is_personal(name) || has_private_key(&selection.top.join(name)));
-    if !withheld.is_empty() {
-        let mentioned = mentioned_names(selection);
-        withheld.retain(|name| !mentioned.contains(file_name(name)));
-        unnamed.retain(|name| withheld.binary_search(name).is_err());
-    }
+    let mentioned = mentioned_names(selection);
+    withheld.retain(|name| !mentioned.contains(file_name(name)));
+    unnamed.retain(|name| withheld.binary_search(name).is_err());
+    let needed = BTreeSet::from_iter(selection.files.keys().cloned());
     for name in &unnamed {
         selection.add_path(name)?;
+    }
+    for name in nested_credentials(selection, &needed) {
+        selection.remove(&name)?;
+        withheld.push(name);
     }
     unnamed.retain(|name| selection.is_uploaded(name));
     let warnings = [warning("contains", &unnamed), warning("omits", &withheld)];
     Ok(warnings.into_iter().flatten().collect())
+}
+
+/// Returns the credentials that came with an ignored directory, and are not among the `needed` files.
+/// A command that names a directory may copy all of its files, so these stay in the upload.
+fn nested_credentials(selection: &Selection, needed: &BTreeSet<PathBuf>) -> Vec<PathBuf> {
+    let mentioned = mentioned_names(selection);
+    let is_wanted = |path: &Path| {
+        let (name, mut ancestors) = (file_name(path), path.ancestors());
+        (mentioned.contains(name) || has_word(PACKAGE_DIRECTORIES, name))
+            && ancestors.any(|ancestor| selection.git_ignored.contains(ancestor))
+    };
+    let guessed = selection
+        .files
+        .keys()
+        .filter(|name| !needed.contains(*name) && !name.ancestors().any(is_wanted));
+    let found = guessed.filter(|name| {
+        let extension = name.extension().and_then(OsStr::to_str).unwrap_or_default();
+        !has_word(SOURCE_EXTENSIONS, extension)
+            && (has_word(CREDENTIAL_FILES, file_name(name))
+                || has_word(CREDENTIAL_EXTENSIONS, extension)
+                || has_private_key(&selection.top.join(name)))
+    });
+    found.cloned().collect()
+}
+
+fn has_word(list: &str, word: &str) -> bool {
+    list.split(' ').any(|listed| listed == word)
 }
 
 fn file_name(name: &Path) -> &str {
@@ -122,7 +160,7 @@ fn is_personal(name: &Path) -> bool {
         words.any(|word| matches!(part.strip_prefix(word), Some("" | "s")))
     };
     let is_package = matches!(name.rsplit('.').next(), Some("gz" | "jar" | "tgz" | "zip"));
-    let is_product = HIDDEN_PRODUCTS.split(' ').any(|product| product == name);
+    let is_product = has_word(HIDDEN_PRODUCTS, &name);
     (name.starts_with('.') && !is_product)
         || (!is_package && name.split(['.', '-', '_']).any(is_credential))
 }

@@ -4,7 +4,6 @@
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anneal_hcl_functions::{FileError, FileKind, Host, NoHost};
@@ -113,9 +112,6 @@ impl RecordingHost {
         }
         let _ = self.select(path, Selection::add_path);
         self.check_contents(argument, &name);
-        if argument.is_archive {
-            self.check_modes(argument, &name);
-        }
     }
 
     /// Fails if `name` exists here, but not in the upload. A program may take a missing path for
@@ -176,25 +172,6 @@ impl RecordingHost {
                 child.is_none_or(|child| self.has_wanted_file(excludes, directory, &child))
             }),
             _ => true,
-        }
-    }
-
-    /// Warns about a file that an archive would make readable to more users. Like Git, an upload
-    /// keeps only the permission to execute.
-    fn check_modes(&self, argument: &Argument<'_>, directory: &Path) {
-        let selection = self.selection.borrow();
-        let below = selection.files.range(directory.to_owned()..);
-        let below = below.take_while(|(name, _)| name.starts_with(directory));
-        let mut paths = below.map(|(name, _)| self.top.join(name));
-        let is_private = |path: &PathBuf| {
-            fs::metadata(path).is_ok_and(|file| file.permissions().mode() & 0o044 != 0o044)
-        };
-        if let Some(path) = paths.find(is_private) {
-            let summary = format!("{} is readable to all users on the cluster", path.display());
-            let detail = "Uploaded files have the mode 644 or 755. To choose the mode in the \
-                archive, set `output_file_mode`.";
-            let warning = Diagnostic::warning(summary).with_detail(detail);
-            self.warn(directory, warning.at(argument.span));
         }
     }
 

@@ -290,3 +290,15 @@ fn ignored_credentials_are_uploaded_only_if_they_are_named() {
         assert_eq!(String::from_iter(own), uploaded, "{argument}");
     }
 }
+
+#[test]
+fn credentials_inside_an_ignored_directory_are_uploaded_only_if_they_are_named() {
+    let files = [".env", "a/AGE-SECRET-KEY-1", "token.js", "vendor/test.key"];
+    let files = files.map(|name| format!("envs/app/cache/{name}")).join(" ");
+    for (command, count) in [("deploy app", 2), ("zip -r cache", 4)] {
+        let main = format!(r#"data "external" "a" {{ command = "{command}" }}"#);
+        let upload = Upload::of(&main, "", &files);
+        assert_eq!(upload.names.len(), count, "{:?}", upload.names);
+        assert_eq!(upload.warnings.contains("omits"), count < 4, "{command}");
+    }
+}

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Read as _};
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anneal_hcl_syntax::Diagnostic;
@@ -60,8 +59,8 @@ pub(super) struct Selection {
     packages: Vec<PathBuf>,
     file_bytes: u64,
     inventory_bytes: usize,
-    /// The selected files, and whether each is executable.
-    pub(super) files: BTreeMap<PathBuf, bool>,
+    /// The selected files.
+    pub(super) files: BTreeMap<PathBuf, fs::Metadata>,
     /// What is known about other paths. An entry for a selected file is obsolete.
     pub(super) inventory: BTreeMap<PathBuf, Kind>,
 }
@@ -371,11 +370,17 @@ impl Selection {
     fn add(&mut self, name: &Path) -> Result<(), Diagnostic> {
         let path = self.top.join(name);
         let metadata = fs::metadata(&path).map_err(|error| unreadable(&path, &error))?;
-        let is_executable = metadata.permissions().mode() & 0o111 != 0;
-        if self.files.insert(name.to_owned(), is_executable).is_none() {
-            self.file_bytes += metadata.len();
+        let bytes = metadata.len();
+        if self.files.insert(name.to_owned(), metadata).is_none() {
+            self.file_bytes += bytes;
         }
         self.check_limits(name)
+    }
+
+    /// Takes a selected file out of the upload again.
+    pub(super) fn remove(&mut self, name: &Path) -> Result<(), Diagnostic> {
+        self.file_bytes -= self.files.remove(name).map_or(0, |file| file.len());
+        self.record(name, Kind::UnreadFile)
     }
 
     /// Adds an entry to the inventory. Only a complete listing replaces an earlier entry.

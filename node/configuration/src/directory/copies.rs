@@ -5,20 +5,27 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anneal_definition::Files;
+use anneal_proto::v1;
 use anneal_provider_core::Sandbox;
 
 use super::head::Pin;
 use super::layout::Layout;
 use super::owner;
-use super::storage::{APPLY, Manifest, PLAN, StackKey, Storage};
+use super::storage::{APPLY, FileMetadata, Manifest, PLAN, StackKey, Storage, file_hasher};
 use super::tree::{self, Entry, Tree};
+
+/// The old path and the entry of each part of `apply/` that is kept, by its new path.
+type Survivors = BTreeMap<PathBuf, (PathBuf, Entry)>;
 
 pub(super) struct Upload<'a> {
     pub(super) stack: StackKey,
     pub(super) layout: Layout,
     pub(super) files: &'a Files,
+    pub(super) metadata: &'a [v1::FileMetadata],
+    pub(super) directories: BTreeSet<&'a Path>,
     pub(super) sandbox: &'a Sandbox,
     pub(super) executables: BTreeSet<&'a str>,
 }
@@ -36,6 +43,12 @@ pub(super) struct Copies<'a> {
     inherited: Tree,
     /// The uploaded files in whose place `plan/` has the version that an apply has modified.
     pub(super) modified: Vec<String>,
+    /// Whether `plan/` has the uploaded version of a file that an apply has modified.
+    pub(super) reverts_files: bool,
+    /// The inherited files that the client has touched or checked out again.
+    touched: BTreeSet<PathBuf>,
+    /// The entries of `plan/` before the plan started.
+    prepared: Tree,
     _lock: File,
 }
 
@@ -66,11 +79,25 @@ impl<'a> Copies<'a> {
             upload,
             inherited: Tree::new(),
             modified: Vec::new(),
+            reverts_files: false,
+            touched: BTreeSet::new(),
+            prepared: Tree::new(),
             _lock: lock,
         };
         owner::create(&copies.plan, sandbox)?;
         owner::run_as(sandbox, || copies.rebuild_plan())?;
+        copies.prepared = owner::run_as(sandbox, || tree::scan(&copies.plan))?;
         Ok(copies)
+    }
+
+    /// Saves the files that a preview has written, or restores those files for the preview's apply.
+    pub(super) fn carry_preview(&self, seed: &[u8], is_apply: bool) -> io::Result<()> {
+        let (id, sandbox) = (blake3::hash(seed).to_string(), self.upload.sandbox);
+        if is_apply {
+            self.storage.restore_preview(&id, sandbox)
+        } else {
+            self.storage.save_preview(&id, &self.prepared, sandbox)
+        }
     }
 
     /// Returns whether `apply/` contains the files of the stack's earlier applies.
@@ -90,12 +117,8 @@ impl<'a> Copies<'a> {
         self.storage.mark_destroyed(&self.upload.stack)
     }
 
-    /// Returns the entries of `apply/` to carry over to the new upload, as a map from `new path` to
-    /// `(old path, entry)`.
-    ///
-    /// If an apply has modified an uploaded file, the modified version is kept until the user
-    /// uploads different content.
-    fn survivors(&self) -> io::Result<BTreeMap<PathBuf, (PathBuf, Entry)>> {
+    /// Returns the entries of `apply/` to carry over to the new upload.
+    fn survivors(&self) -> io::Result<Survivors> {
         let mut survivors = BTreeMap::new();
         let Some(previous) = &self.previous else {
             return Ok(survivors);
@@ -116,9 +139,8 @@ impl<'a> Copies<'a> {
         let sandbox = self.upload.sandbox;
         let survivors = self.survivors()?;
         let existing = tree::scan(&self.plan)?;
-        let wanted = survivors.keys().chain(self.manifest.files.keys());
-        let wanted = wanted.chain([&self.manifest.root]);
-        let wanted: BTreeSet<_> = wanted.flat_map(|path| path.ancestors()).collect();
+        let mut wanted = self.manifest.paths();
+        wanted.extend(survivors.keys().flat_map(|path| path.ancestors()));
         for path in existing.keys().filter(|it| !wanted.contains(it.as_path())) {
             tree::remove(&self.plan.join(path))?;
         }
@@ -131,39 +153,128 @@ impl<'a> Copies<'a> {
                 self.inherited.insert(new.clone(), entry.clone());
             }
         }
-        for (path, content) in self.upload.files {
-            let target = self.upload.layout.prefix.join(path);
-            if !survivors.contains_key(&target) {
-                let executable = self.upload.executables.contains(&**path);
-                tree::write(&self.plan, &target, content, executable)?;
-            } else if matches!(survivors[&target].1, Entry::File { .. })
-                && digest(&self.plan.join(&target), sandbox) != Some(blake3::hash(content))
+        for directory in &self.manifest.directories {
+            if !directory
+                .ancestors()
+                .any(|path| matches!(survivors.get(path), Some((_, Entry::Link(_)))))
             {
-                self.modified.push(target.display().to_string());
+                tree::create_directory(&self.plan, directory)?;
             }
         }
+        let names = self.files_to_write(&survivors);
+        self.write_files(names, &survivors)?;
         tree::create_directory(&self.plan, &self.manifest.root)
     }
 
+    /// Returns the names of the uploaded files that take precedence over `survivors`.
+    ///
+    /// As on the client's own disk, an apply's edit of a file lasts until the client writes that
+    /// file again. A clean checkout therefore reverts the edit.
+    fn files_to_write(&mut self, survivors: &Survivors) -> Vec<&'a str> {
+        let mut names = Vec::new();
+        for (name, content) in self.upload.files {
+            let target = self.upload.layout.prefix.join(name);
+            if let (Some((old, entry)), Some(previous)) = (survivors.get(&target), &self.previous) {
+                let is_modified = !matches!(entry, Entry::File { .. })
+                    || digest(&self.plan.join(&target), self.upload.sandbox)
+                        != Some(blake3::hash(content));
+                let is_touched = match (
+                    previous.metadata.get(old),
+                    self.manifest.metadata.get(&target),
+                ) {
+                    (Some(before), Some(now)) => before != now,
+                    (None, Some(_)) => !is_modified,
+                    (_, None) => false,
+                };
+                if !is_touched {
+                    self.modified
+                        .extend(is_modified.then(|| target.display().to_string()));
+                    continue;
+                }
+                self.reverts_files |= is_modified;
+                self.touched.insert(target);
+            }
+            names.push(name.as_str());
+        }
+        names
+    }
+
+    /// Writes uploaded files to `plan/` with the client's modes and modification times.
+    ///
+    /// Another client's apply may have generated files since this client's edit. `make` would take
+    /// those files for current, so earlier times are moved past theirs, in the same order.
+    fn write_files(&self, mut names: Vec<&str>, survivors: &Survivors) -> io::Result<()> {
+        let target = |name: &str| self.upload.layout.prefix.join(name);
+        let metadata = |name: &str| self.manifest.metadata.get(&target(name)).copied();
+        let is_generated = |path: &Path| {
+            !self.manifest.files.contains_key(path)
+                || self.modified.iter().any(|name| Path::new(name) == path)
+        };
+        let generated = survivors
+            .iter()
+            .filter_map(|(path, (_, entry))| match entry {
+                Entry::File { modified, .. } if is_generated(path) => Some(*modified),
+                _ => None,
+            });
+        let (mut earliest, mut last) = (generated.max().unwrap_or(UNIX_EPOCH), None);
+        names.sort_by_cached_key(|name| metadata(name).map(|file| file.modified_ns));
+        for name in names {
+            let (mode, modified) = match metadata(name) {
+                // The member must be able to read its copy.
+                Some(file) => (
+                    (file.mode & 0o777) | 0o400,
+                    UNIX_EPOCH + Duration::from_nanos(file.modified_ns),
+                ),
+                None if self.upload.executables.contains(name) => (0o755, SystemTime::now()),
+                None => (0o644, SystemTime::now()),
+            };
+            if last.replace(modified) != Some(modified) {
+                earliest = earliest
+                    .checked_add(Duration::from_micros(1))
+                    .unwrap_or(earliest);
+            }
+            let (content, modified) = (&self.upload.files[name], modified.max(earliest));
+            tree::write(&self.plan, &target(name), content, mode, modified)?;
+        }
+        Ok(())
+    }
+
     /// Copies the uploaded and generated files to `staged/`, and returns their upload id. If
-    /// `apply/` already has the same files, copies nothing and returns the existing id.
-    pub(super) fn stage(&self) -> io::Result<String> {
+    /// `apply/` already has the same files, copies nothing and returns the existing id. New
+    /// modification times count only if the plan `has_actions`, because a new id needs a revision.
+    pub(super) fn stage(
+        &self,
+        has_actions: bool,
+        has_destroy_provisioner: bool,
+    ) -> io::Result<String> {
         let previous = self.previous.as_ref();
         let previous = previous.filter(|it| it.root == self.manifest.root);
         let sandbox = self.upload.sandbox;
         let mut entries = owner::run_as(sandbox, || tree::scan(&self.plan))?;
         if let Some(previous) = previous {
             let uploaded = self.manifest.paths();
-            entries.retain(|path, entry| match entry {
-                Entry::Directory if uploaded.contains(&**path) => false,
-                _ => !self.is_inherited(path, entry),
+            let applied = owner::run_as(sandbox, || tree::scan(&self.apply))?;
+            let mut is_changed = previous.files != self.manifest.files;
+            entries.retain(|path, entry| {
+                let differs = match entry {
+                    Entry::Directory if uploaded.contains(&**path) => !applied.contains_key(path),
+                    _ => !self.is_inherited(path, entry),
+                };
+                is_changed |= differs;
+                differs || self.touched.contains(path)
             });
-            if entries.is_empty() && previous.files == self.manifest.files {
+            is_changed |= has_actions && previous.metadata != self.manifest.metadata;
+            if !is_changed {
                 return Ok(previous.id.clone());
             }
         }
         let manifest = Manifest {
             id: format!("{:032x}", rand::random::<u128>()),
+            is_disposable: !has_destroy_provisioner
+                && self
+                    .previous
+                    .as_ref()
+                    .is_none_or(|previous| previous.is_disposable),
             is_complete: previous.is_none(),
             ..self.manifest.clone()
         };
@@ -204,12 +315,19 @@ fn relocate(path: &Path, old_root: &Path, new_root: &Path) -> PathBuf {
 impl Upload<'_> {
     fn manifest(&self) -> Manifest {
         let files = self.files.iter().map(|(path, content)| {
-            let mut hasher = blake3::Hasher::new();
-            hasher.update(&[u8::from(self.executables.contains(&**path))]);
+            let mut hasher = file_hasher(self.executables.contains(&**path));
             let digest = hasher.update(content).finalize();
             (self.layout.prefix.join(path), digest.to_string())
         });
+        let prefix = &self.layout.prefix;
+        let metadata = self.metadata.iter().map(|file| {
+            let (mode, modified_ns) = (file.mode, file.modified_ns);
+            (prefix.join(&file.name), FileMetadata { mode, modified_ns })
+        });
+        let directories = self.directories.iter().map(|path| prefix.join(path));
         Manifest {
+            metadata: metadata.collect(),
+            directories: directories.collect(),
             root: self.layout.root.clone(),
             files: files.collect(),
             stack: self.stack.clone(),

@@ -8,7 +8,7 @@ use anneal_memory::DiskSpace;
 use anneal_policy::Policy;
 use anneal_submission::SubmitError;
 
-use super::storage::{LOCK, PLAN, Storage};
+use super::storage::{LOCK, PLAN, PREVIEWS, Storage};
 use super::{WorkingDirectories, disk_error, tree};
 
 /// Growth that a nearly full disk still accepts, because the edit may be one that deletes resources.
@@ -73,7 +73,10 @@ fn remove_idle_copies(stacks: &[PathBuf], except: &Storage) -> io::Result<()> {
             continue;
         };
         match lock.try_lock() {
-            Ok(()) if storage.is_lock_file(&lock)? => tree::remove(&storage.path(PLAN))?,
+            Ok(()) if storage.is_lock_file(&lock)? => {
+                tree::remove(&storage.path(PLAN))?;
+                tree::remove(&storage.path(PREVIEWS))?;
+            }
             Ok(()) | Err(TryLockError::WouldBlock) => {}
             Err(TryLockError::Error(error)) => return Err(error),
         }

@@ -116,11 +116,17 @@ fn replace(
     fs::rename(temporary, target)
 }
 
-pub(super) fn write(top: &Path, path: &Path, content: &[u8], executable: bool) -> io::Result<()> {
+pub(super) fn write(
+    top: &Path,
+    path: &Path,
+    content: &[u8],
+    mode: u32,
+    modified: SystemTime,
+) -> io::Result<()> {
     replace(top, path, |file| {
         let mut file = File::create_new(file)?;
         file.write_all(content)?;
-        let mode = if executable { 0o755 } else { 0o644 };
+        file.set_modified(modified)?;
         file.set_permissions(Permissions::from_mode(mode))
     })
 }

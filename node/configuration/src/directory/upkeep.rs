@@ -12,8 +12,8 @@ use anneal_terraform::{CONFIGURATIONS_DIR, directory_name};
 
 use super::head::Pin;
 use super::storage::{
-    APPLY, DESTROYED, LOCK, MANIFEST, Manifest, PLAN, RETAINED, STAGED, StackKey, Storage,
-    read_json,
+    APPLY, DESTROYED, LOCK, MANIFEST, Manifest, PLAN, PREVIEWS, RETAINED, STAGED, StackKey,
+    Storage, read_json,
 };
 use super::tree;
 
@@ -230,8 +230,13 @@ impl Candidate {
             Err(TryLockError::Error(error)) => return Err(error),
         }
         let _lock = storage.lock_files()?;
-        if let Some(destroyed) = destroyed {
-            if is_obsolete && storage.manifest()?.is_some_and(|it| it.stack == *destroyed) {
+        let marked = read_json::<StackKey>(&storage.path(DESTROYED))?;
+        if let Some(destroyed) = destroyed.filter(|stack| marked.as_ref() == Some(*stack)) {
+            let sandbox = stacks.sandbox(&destroyed.namespace);
+            let is_removable = |manifest: Manifest| {
+                manifest.stack == *destroyed && !storage.may_hold_backup(&manifest, &sandbox)
+            };
+            if is_obsolete && storage.manifest()?.is_some_and(is_removable) {
                 tree::remove(&storage.path(APPLY))?;
                 tree::remove(&storage.path(MANIFEST))?;
             }
@@ -240,12 +245,10 @@ impl Candidate {
                 // Fails harmlessly while the files of other stacks are retained.
                 let _ = fs::remove_dir(storage.path(RETAINED));
             }
-            if read_json(&storage.path(DESTROYED))?.as_ref() == Some(destroyed) {
-                tree::remove(&storage.path(DESTROYED))?;
-            }
+            tree::remove(&storage.path(DESTROYED))?;
         }
         if !storage.path(MANIFEST).exists() && !storage.path(STAGED).exists() {
-            for name in [PLAN, DESTROYED, LOCK] {
+            for name in [PLAN, PREVIEWS, DESTROYED, LOCK] {
                 tree::remove(&storage.path(name))?;
             }
             // Fails harmlessly if the directory is not empty, for example because a new plan has

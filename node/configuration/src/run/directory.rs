@@ -1,6 +1,9 @@
-//! The effects of a plan on the stack's working directory.
+//! The effects of a plan on the stack's working directory, and on the commands that run there.
 
 use anneal_hcl_config::{Config, ProvisionerWhen};
+use anneal_hcl_plan::{Action, Plan};
+use anneal_hcl_syntax::Diagnostic;
+use anneal_planner::configuration::InstanceAction;
 use anneal_submission::SubmitError;
 
 use super::Run;
@@ -12,13 +15,8 @@ impl Run<'_> {
     /// uploaded files. Only a refresh-only plan and a destroy do so, unless that directory has been
     /// lost, or a destroy provisioner may need files that were never applied.
     pub(super) fn keeps_directory(&self, config: &Config) -> bool {
-        let blocks = config
-            .modules()
-            .flat_map(|node| node.module.resources.values());
-        let mut provisioners = blocks.flat_map(|block| &block.provisioners);
         let needs_upload = pin::has_removed_provisioner(config)
-            || (self.directory.has_new_upload()
-                && provisioners.any(|provisioner| provisioner.when == ProvisionerWhen::Destroy));
+            || (self.directory.has_new_upload() && has_destroy_provisioner(config));
         let runs_applied_files =
             self.configuration.refresh_only || (self.configuration.destroy && !needs_upload);
         runs_applied_files && self.directory.lost_on().is_none()
@@ -38,6 +36,7 @@ impl Run<'_> {
         let Some(Changes {
             compiled: Some(compiled),
             is_pinned,
+            instances,
             ..
         }) = changes
         else {
@@ -50,10 +49,47 @@ impl Run<'_> {
         let pin = if self.keeps_directory(config) {
             self.directory.pin.clone()
         } else {
-            self.directory.stage()?
+            let mut actions = instances.iter().map(|instance| &instance.action);
+            let has_actions = actions.any(|action| !matches!(action, InstanceAction::Unchanged));
+            self.directory
+                .stage(has_actions, has_destroy_provisioner(config))?
         };
         if let Some(pin) = pin {
             pin.store(&mut compiled.head.text);
+        }
+        Ok(())
+    }
+
+    /// Fails if `plan` runs a command that would read an empty value in place of a variable of the
+    /// client, as in `rm -r sites/$NAME`.
+    pub(super) fn check_inherited_variables(&self, plan: &Plan) -> Result<(), Diagnostic> {
+        let sandbox = self.request.sandbox;
+        for variable in &self.configuration.inherited_variables {
+            let name = variable.name.as_str();
+            if sandbox.secrets().contains_key(name)
+                || (sandbox.inherits_environment() && std::env::var_os(name).is_some())
+            {
+                continue;
+            }
+            let running = plan.resources.iter().find(|change| {
+                let runs = if variable.is_destroy {
+                    matches!(change.action, Action::Delete | Action::DeleteThenCreate)
+                } else {
+                    change.action == Action::Create || change.action.is_replace()
+                };
+                runs && change.address.config_resource().to_string() == variable.resource
+            });
+            if let Some(change) = running {
+                let summary = format!(
+                    "a `local-exec` command of {} reads ${name}, which is set here but not on the \
+                     cluster",
+                    change.address
+                );
+                return Err(Diagnostic::error(summary).with_detail(format!(
+                    "Set {name} in the provisioner's `environment`, or on the members. If the \
+                     command does not need the value, run `unset {name}`."
+                )));
+            }
         }
         Ok(())
     }
@@ -71,4 +107,13 @@ impl Run<'_> {
              plan."
         ))
     }
+}
+
+fn has_destroy_provisioner(config: &Config) -> bool {
+    let blocks = config
+        .modules()
+        .flat_map(|node| node.module.resources.values());
+    let mut provisioners = blocks.flat_map(|block| &block.provisioners);
+    provisioners.any(|provisioner| provisioner.when == ProvisionerWhen::Destroy)
+        || pin::has_removed_provisioner(config)
 }

@@ -103,6 +103,7 @@ fn only_a_committed_apply_changes_the_files_of_actions() {
     let mut project = installed();
     fs::write(project.storage("apply/generated"), "kept").unwrap();
     project.write("script", "new");
+    fs::write(project.storage("apply/obsolete"), "only copy").unwrap();
     project.files.remove("obsolete");
     project.apply(&project.preview().unwrap()).unwrap();
     project.preview().unwrap();
@@ -113,6 +114,8 @@ fn only_a_committed_apply_changes_the_files_of_actions() {
     assert_eq!(read(&project, "apply/script").unwrap(), "new");
     assert_eq!(read(&project, "apply/generated").unwrap(), "kept");
     assert_eq!(read(&project, "apply/obsolete"), None);
+    assert_eq!(read(&project, "retained/1/obsolete").unwrap(), "only copy");
+    assert_eq!(read(&project, "retained/1/script"), None);
 }
 
 #[test]
@@ -166,4 +169,42 @@ fn cleanup_considers_expired_previews_and_staged_uploads() {
     assert!(!needs_cleanup(&project));
     project.apply(&reviewed).unwrap();
     assert!(needs_cleanup(&project));
+}
+
+#[test]
+fn command_does_not_run_without_a_variable_of_the_client() {
+    let variable = |name: &str| v1::InheritedVariable {
+        name: name.to_owned(),
+        resource: "terraform_data.a".to_owned(),
+        is_destroy: false,
+    };
+    let mut project = Project::new(PINNED);
+    project.configuration.inherited_variables = vec![variable("ONLY_IN_THE_JOB")];
+    assert_invalid(project.preview(), "reads $ONLY_IN_THE_JOB");
+    project.configuration.inherited_variables = vec![variable("PATH")];
+    project.converge();
+    project.configuration.inherited_variables = vec![variable("ONLY_IN_THE_JOB")];
+    project.preview().unwrap();
+}
+
+#[test]
+fn cleanup_spares_the_files_of_a_destroy_provisioner() {
+    let source = PINNED.replace(
+        r#"command = "true""#,
+        "\ncommand = \"true\"\nwhen = destroy\n",
+    );
+    for writes_backup in [false, true] {
+        let mut project = Project::new(&source);
+        project.converge();
+        project.configuration.destroy = true;
+        project.apply(&project.preview().unwrap()).unwrap();
+        if writes_backup {
+            fs::write(project.storage("apply/final.sql"), "rows").unwrap();
+        }
+        (project.stack, project.configuration.destroy) = (None, false);
+        project.converge();
+        project.stack().id = 2;
+        project.preview().unwrap();
+        assert_eq!(needs_cleanup(&project), !writes_backup);
+    }
 }

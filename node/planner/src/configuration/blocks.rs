@@ -1,6 +1,6 @@
 //! Groups the actions of a plan by block, and links the blocks by their stored dependencies.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use anneal_statemachine::{StateMachine, command::ReplacementPolicy, id::InstanceId, row::Role};
 use anneal_store::replica::Replica;
@@ -22,10 +22,19 @@ pub(super) fn collect(
     creates_first: &HashSet<InstanceId>,
 ) -> Vec<Block> {
     let mut collector = Collector::new(&plan.blocks, stack);
-    let (mut deleted, mut replaced) = (HashSet::new(), HashSet::new());
+    let (mut deleted, mut users) = (HashSet::new(), HashSet::new());
+    let managed = stack
+        .instances
+        .iter()
+        .filter(|stored| !stored.is_deposed && plan.blocks.by_name.contains_key(&stored.name));
+    let managed: HashSet<_> = managed.map(|stored| InstanceId(stored.id)).collect();
     let by_name: HashMap<&String, InstanceId> = (plan.instances.iter())
         .filter_map(|planned| Some((&planned.name, InstanceId(planned.instance?))))
         .collect();
+    let types: HashMap<&String, &str> = (plan.instances.iter())
+        .map(|planned| (&planned.name, planned.type_name.as_str()))
+        .collect();
+    let mut related = BTreeSet::new();
     for planned in &plan.instances {
         let Some(block) = plan.blocks.by_name.get(&planned.name) else {
             continue;
@@ -41,17 +50,29 @@ pub(super) fn collect(
             }
             InstanceAction::Replace { .. } if id.is_some_and(|id| creates_first.contains(&id)) => {
                 block.replaced_last.extend(id);
+                users.extend(id);
             }
-            InstanceAction::Replace { .. } => {
-                block.replaced.extend(id);
-                replaced.extend(id);
-            }
-            InstanceAction::Create | InstanceAction::Update => {}
+            InstanceAction::Replace { .. } => block.replaced.extend(id),
+            InstanceAction::Create | InstanceAction::Update => users.extend(id),
         }
         block.type_name = planned.type_name.as_str().into();
         block.creates += usize::from(planned.action != InstanceAction::Update);
         let name = planned.name.as_str().into();
         let holders = (plan.blocks.name_holders.get(&planned.name)).and_then(|holders| {
+            // A holder of another type stands for all deleted objects of both types.
+            let is_foreign = |holder: &&String| {
+                types
+                    .get(*holder)
+                    .is_some_and(|other| *other != planned.type_name.as_str())
+            };
+            let foreign = Vec::from_iter(holders.iter().filter(is_foreign));
+            if !foreign.is_empty() {
+                let others = foreign
+                    .into_iter()
+                    .filter_map(|name| plan.blocks.by_name.get(name));
+                related.extend(others.map(|other| (plan.blocks.by_name[&planned.name], *other)));
+                return None;
+            }
             let ids = holders.iter().map(|holder| by_name.get(holder).copied());
             ids.collect::<Option<Vec<_>>>()
         });
@@ -67,9 +88,12 @@ pub(super) fn collect(
                 let is_deleted = deleted.contains(&id);
                 let is_deposed = stored.is_deposed && !plan.postponed.contains(&stored.id);
                 collector.add_stored(state, stored, is_deleted, is_deposed);
-                let survives = |id| !deleted.contains(&id) && !replaced.contains(&id);
+                // A dependent whose object stays as it is only had `depends_on`.
+                let is_user = |id: InstanceId| {
+                    users.contains(&id) || !(managed.contains(&id) || deleted.contains(&id))
+                };
                 collector.blocks[collector.by_instance[&stored.id]].is_in_use |=
-                    is_deleted && state.dependent_instances(id).any(survives);
+                    is_deleted && state.dependent_instances(id).any(is_user);
             }
         });
     }
@@ -79,7 +103,20 @@ pub(super) fn collect(
         let is_moved = moved.contains(&stored.id) && !deleted.contains(&InstanceId(stored.id));
         collector.blocks[collector.by_instance[&stored.id]].is_kept |= is_declared || is_moved;
     }
+    for (new, old) in related {
+        merge_types(&mut collector.blocks, new, old);
+    }
     collector.blocks
+}
+
+/// Orders the objects of two blocks' types as if they had a single type.
+fn merge_types(blocks: &mut [Block], new: usize, old: usize) {
+    let [new, old] = [new, old].map(|block| blocks[block].type_name.clone());
+    if new != old && !old.is_empty() {
+        for block in blocks.iter_mut().filter(|block| block.type_name == new) {
+            block.type_name = old.clone();
+        }
+    }
 }
 
 struct Collector<'a> {
@@ -100,6 +137,9 @@ impl<'a> Collector<'a> {
         let mut blocks: Vec<Block> = blocks.collect();
         for block in &graph.unlinked {
             blocks[*block].is_unlinked = true;
+        }
+        for (block, used) in &graph.successors_used {
+            blocks[*block].successors_used.clone_from(used);
         }
         let mut others = BTreeMap::new();
         let by_instance = stack.instances.iter().map(|stored| {

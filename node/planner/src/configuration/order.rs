@@ -7,7 +7,7 @@
 //! - An object is deleted before any action on its former dependencies. A removed object that is
 //!   still in use is exempt if those dependencies are only created or updated.
 //! - With `create_first`, an object is instead deleted after the creates and updates of its former
-//!   dependencies, and after all actions on its former dependents.
+//!   dependencies, and after all actions on its former dependents and its successor's dependents.
 //! - Without `create_first`, an object is deleted before any other object of its type is created.
 //!   Providers do not say which arguments identify an object, so the two may share a name. The
 //!   create would then fail, or the deletion would remove the new object. If the values narrow
@@ -34,6 +34,8 @@ const MAX_SPLIT_DEPENDENCIES: usize = 50_000;
 pub(super) struct Block {
     /// The indices of the blocks on which this block depended before the plan.
     pub(super) dependencies: BTreeSet<usize>,
+    /// The indices of the `create_first` blocks on which this block depends after the plan.
+    pub(super) successors_used: BTreeSet<usize>,
     /// The type of the objects that the plan creates or deletes.
     pub(super) type_name: Text,
     /// The resources that are created, updated or replaced, except for those in `recreated`.
@@ -52,7 +54,7 @@ pub(super) struct Block {
     pub(super) removed_last: Vec<InstanceId>,
     /// Whether at least one existing resource of the block is still in the new configuration.
     pub(super) is_kept: bool,
-    /// Whether an instance in `removed` has a dependent that the plan neither deletes nor replaces.
+    /// Whether an instance in `removed` has a dependent that may need an update to stop using it.
     pub(super) is_in_use: bool,
     /// Whether the state machine lacks one of `dependencies`, so that only a step can enforce it.
     pub(super) is_unlinked: bool,
@@ -161,6 +163,7 @@ pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
     let mut steps = BTreeMap::new();
     let recreated = blocks.iter().flat_map(|block| &block.recreated);
     let holders: BTreeMap<_, _> = recreated.cloned().collect();
+    let used = Vec::from_iter(blocks.iter().map(|block| block.successors_used.clone()));
     for (rank, mut block) in blocks.into_iter().enumerate() {
         let dependencies = std::mem::take(&mut block.dependencies);
         let mut waits = std::mem::take(&mut downstream[rank]);
@@ -191,6 +194,7 @@ pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
             }
         }
     }
+    await_new_dependents(&mut steps, &used);
     let awaited = holders.values().flatten().copied().collect();
     let mut parts = split(&steps, &holders, &awaited);
     let waits = steps.iter().flat_map(|(key, (_, after))| {
@@ -202,6 +206,20 @@ pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
         parts = split(&steps, &holders, &BTreeSet::new());
     }
     number(link(&steps, &parts))
+}
+
+/// Keeps old objects until the users of their successors are applied, because such a user may copy
+/// data from an old object. `used` holds each block's [`Block::successors_used`].
+fn await_new_dependents(steps: &mut Steps<StepKey>, used: &[BTreeSet<usize>]) {
+    let keys = steps.keys().copied();
+    let applies = keys.filter(|(phase, _)| matches!(phase, Phase::Apply | Phase::Recreate));
+    for (phase, rank) in Vec::from_iter(applies) {
+        for successor in &used[rank] {
+            if let Some((_, after)) = steps.get_mut(&(Phase::DeleteLast, *successor)) {
+                after.insert((phase, rank));
+            }
+        }
+    }
 }
 
 /// The parts of each step, each with the deletions that free its names.
@@ -370,6 +388,11 @@ fn dependents_first(mut blocks: Vec<Block>) -> Vec<Block> {
         let mut block = std::mem::take(&mut blocks[at]);
         let dependencies = block.dependencies.iter().map(|next| ranks[*next]);
         block.dependencies = dependencies.filter(|rank| *rank > ranks[at]).collect();
+        block.successors_used = block
+            .successors_used
+            .iter()
+            .map(|used| ranks[*used])
+            .collect();
         block
     });
     ranked.collect()

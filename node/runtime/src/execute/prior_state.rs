@@ -26,7 +26,7 @@ pub(super) struct PriorState {
 /// The attributes that were secret before an action, whose new inputs may no longer show why.
 pub(super) struct PriorSecrets {
     names: Vec<Text>,
-    /// The encoded strings that the provider computed. After a rotation, an id still contains the
+    /// The encoded values that the provider computed. After a rotation, an id still contains the
     /// secret from which it was built.
     computed: Vec<Bytes>,
 }
@@ -57,13 +57,20 @@ impl PriorSecrets {
 }
 
 impl PriorState {
-    /// Without `has_secret_inputs`, the user has declared the inputs public, so a successful action
-    /// also unmasks the attributes that were computed from them.
-    pub(super) fn secrets(&self, has_secret_inputs: bool) -> PriorSecrets {
-        let arguments = self.properties.as_ref().filter(|_| has_secret_inputs);
+    /// Without `has_secret_inputs`, a successful action unmasks the attributes of a Terraform type,
+    /// as Terraform does. Other types keep what their create returned, which may contain a password
+    /// that is no longer an input.
+    pub(super) fn secrets(&self, type_name: &str, has_secret_inputs: bool) -> PriorSecrets {
+        let keeps_results = !anneal_provider_core::is_hosted(type_name);
+        let arguments = self
+            .properties
+            .as_ref()
+            .filter(|_| has_secret_inputs || keeps_results);
         let computed = self.secret_attributes.iter().filter_map(|name| {
             let value = self.attributes.get(&**name)?;
-            (value.is_string() && !arguments?.contains_key(&**name)).then(|| canonical(value))
+            let has_text =
+                value.is_string() || (keeps_results && (value.is_object() || value.is_array()));
+            (has_text && !arguments?.contains_key(&**name)).then(|| canonical(value))
         });
         PriorSecrets {
             names: self.secret_attributes.clone(),
@@ -157,13 +164,16 @@ mod tests {
                 ..ReportedObject::default()
             })
         };
-        for (id, has_secret_inputs, is_masked) in [
-            (&id, true, true),
-            (&id, false, false),
-            (&json!("other"), true, false),
+        for (type_name, id, has_secret_inputs, is_masked) in [
+            ("a_b", &id, true, true),
+            ("a_b", &id, false, false),
+            ("Anneal::Command", &id, false, true),
+            ("a_b", &json!("other"), true, false),
         ] {
             let mut reported = result(id, false);
-            prior.secrets(has_secret_inputs).keep_masked(&mut reported);
+            prior
+                .secrets(type_name, has_secret_inputs)
+                .keep_masked(&mut reported);
             assert_eq!(reported, result(id, is_masked));
         }
     }

@@ -1,7 +1,9 @@
 //! The working directories of stacks on a cluster.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
+use std::time::{Duration, UNIX_EPOCH};
 
 use anneal_test_configurations::{Project, ROOT};
 use serde_json::json;
@@ -35,7 +37,17 @@ fn project() -> Project {
 fn generated_files_survive_and_dropped_files_disappear() {
     let project = project();
     project.write("old/file.txt", "");
+    fs::create_dir(project.path("old/empty")).unwrap();
+    let note = fs::File::open(project.path("note.txt")).unwrap();
+    let long_ago = UNIX_EPOCH + Duration::from_secs(1_000_000_000);
+    note.set_permissions(fs::Permissions::from_mode(0o600))
+        .unwrap();
+    note.set_modified(long_ago).unwrap();
     let directory = apply(&project);
+    let metadata = |name: &str| fs::metadata(directory.join(name)).unwrap();
+    assert_eq!(metadata("note.txt").permissions().mode() & 0o777, 0o600);
+    assert_eq!(metadata("note.txt").modified().unwrap(), long_ago);
+    assert!(metadata("old/empty").is_dir());
     assert!(directory.starts_with(project.path("../host")));
     assert!(directory.ends_with(ROOT));
     assert!(directory.join("old/file.txt").exists());
@@ -55,6 +67,13 @@ fn generated_files_survive_and_dropped_files_disappear() {
             .out
             .contains("modified 1 of the uploaded files")
     );
+    // A clean checkout reverts the edit, and is newer than any generated file.
+    note.set_modified(long_ago).unwrap();
+    let generated = metadata("log.txt").modified().unwrap();
+    project.ok(&["apply", "--yes", "-replace=terraform_data.a"]);
+    let log = fs::read_to_string(directory.join("log.txt")).unwrap();
+    assert_eq!(log, "one\ntwo\ntwo\n");
+    assert!(metadata("note.txt").modified().unwrap() > generated);
 }
 
 #[test]

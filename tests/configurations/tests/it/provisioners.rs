@@ -97,6 +97,10 @@ resource "terraform_data" "a" {
     assert!(error.contains("tag has changed"), "{error}");
     project.apply();
     assert_eq!(project.read("log"), "new\n");
+
+    project.edit("printf new > tag", "rm tag; mkdir tag");
+    let error = project.fails(&["apply", "--yes", "-replace=terraform_data.a"]);
+    assert!(error.contains("tag has become unreadable"), "{error}");
 }
 
 #[test]

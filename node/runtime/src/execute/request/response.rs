@@ -18,7 +18,9 @@ impl ProviderRequest {
             .as_ref()
             .map_or(&self.secrets, |used| &used.secrets);
         let has_secrets = !secrets.at.is_empty();
-        let earlier = self.prior_state.secrets(has_secrets);
+        let earlier = self
+            .prior_state
+            .secrets(&self.definition.type_name, has_secrets);
         let mut result = self.convert(response);
         earlier.keep_masked(&mut result);
         result

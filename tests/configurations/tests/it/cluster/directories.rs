@@ -63,6 +63,12 @@ fn log(cluster: &Cluster) -> String {
     fs::read_to_string(directory(cluster).join("log.txt")).unwrap()
 }
 
+/// Removes the generated file, which would by itself keep `directory` after a destroy.
+fn without_log(directory: PathBuf) -> PathBuf {
+    fs::remove_file(directory.join("log.txt")).unwrap();
+    directory
+}
+
 fn wait_until_removed(directory: &std::path::Path) {
     let stack = directory.ancestors().find(|it| it.join("lock").exists());
     let stack = stack.unwrap_or(directory);
@@ -89,6 +95,7 @@ fn directory_stays_on_its_host_until_the_stack_is_destroyed() {
 
     cluster.project.write("log.tf", "");
     cluster.project.write("note.txt", "three\n");
+    let first = without_log(first);
     cluster.anneal().ok(&["destroy", "--yes"]);
     assert_eq!(cluster.project.read("../farewell"), "three\n");
     wait_until_removed(&first);
@@ -223,13 +230,13 @@ fn assert_kept_by_cleanup(directory: &std::path::Path) {
     eventually("the cleanup has run", TEST_TIMEOUT, || {
         (!marker.exists()).then_some(()).ok_or(String::new())
     });
-    assert!(directory.join("log.txt").exists());
+    assert!(directory.join("note.txt").exists());
 }
 
 #[test]
 fn directory_of_an_abandoned_stack_is_kept() {
     let cluster = pinned_to_follower();
-    let abandoned = directory(&cluster);
+    let abandoned = without_log(directory(&cluster));
     let anneal = cluster.anneal();
     anneal.ok(&["stack", "abandon", ROOT, "--wait"]);
 
@@ -239,15 +246,16 @@ fn directory_of_an_abandoned_stack_is_kept() {
     cluster.make_leader(0);
     anneal.ok(&["apply", "--yes", "--stack", "other"]);
     let other = anneal.ok(&["output", "--stack", "other", "-raw", "cwd"]);
+    without_log(other.out.clone().into());
     anneal.ok(&["stack", "delete", "other", "--wait"]);
     wait_until_removed(other.out.as_ref());
-    assert!(abandoned.join("log.txt").exists());
+    assert!(abandoned.join("note.txt").exists());
 }
 
 #[test]
 fn directory_is_kept_if_an_unfinished_destroy_is_abandoned_while_its_host_is_down() {
     let mut cluster = pinned_to_follower();
-    let abandoned = directory(&cluster);
+    let abandoned = without_log(directory(&cluster));
     let anneal = cluster.anneal();
     anneal.ok(&["cluster", "drain", cluster.members[0].address()]);
     cluster.submit("destroy");
@@ -261,7 +269,7 @@ fn directory_is_kept_if_an_unfinished_destroy_is_abandoned_while_its_host_is_dow
 #[test]
 fn directory_is_kept_if_the_destroyed_stack_has_forgotten_an_object() {
     let cluster = pinned_to_follower();
-    let kept = directory(&cluster);
+    let kept = without_log(directory(&cluster));
     let source = cluster.project.read("main.tf");
     let rest = &source[source.find("resource \"terraform_data\" \"b\"").unwrap()..];
     let removed =

@@ -1,0 +1,89 @@
+//! Keeps the files that a preview's programs wrote, until the plan is applied.
+//!
+//! Resources receive the results of the preview. The apply runs each program again, but a program
+//! that generates a key or a file name then writes files that do not match those results.
+
+use std::{fs, io};
+
+use anneal_provider_core::Sandbox;
+
+use super::storage::{PLAN, PREVIEWS, STAGED_LEVELS, Storage, copy_all};
+use super::{owner, tree};
+
+/// Maximum number of previews per stack whose files are kept. Each may hold a complete build.
+const MAX_PREVIEWS: usize = 8;
+/// The name of a copy until the copy is complete.
+const PARTIAL: &str = "partial";
+
+impl Storage {
+    /// Saves the entries of `plan/` that differ from `before`, unless the preview `id` is saved.
+    pub(super) fn save_preview(
+        &self,
+        id: &str,
+        before: &tree::Tree,
+        sandbox: &Sandbox,
+    ) -> io::Result<()> {
+        let (plan, previews) = (self.path(PLAN), self.path(PREVIEWS));
+        let mut entries = owner::run_as(sandbox, || tree::scan(&plan))?;
+        entries.retain(|path, entry| before.get(path) != Some(&*entry));
+        if entries.is_empty() || previews.join(id).exists() {
+            return Ok(());
+        }
+        let _lock = self.lock_files()?;
+        let partial = previews.join(PARTIAL);
+        tree::remove(&partial)?;
+        let mut saved = Vec::new();
+        for entry in tree::if_exists(fs::read_dir(&previews))?
+            .into_iter()
+            .flatten()
+        {
+            let entry = entry?;
+            saved.push((entry.metadata()?.modified()?, entry.path()));
+        }
+        saved.sort();
+        for (_, path) in saved.iter().rev().skip(MAX_PREVIEWS - 1) {
+            tree::remove(path)?;
+        }
+        let files = partial.join("files");
+        owner::create(&files, sandbox)?;
+        owner::allow_passage(&partial, STAGED_LEVELS, sandbox)?;
+        owner::run_as(sandbox, || copy_all(&plan, &files, &entries, sandbox))?;
+        fs::rename(partial, previews.join(id))
+    }
+
+    /// Copies the saved files of the preview `id`, if any, over those in `plan/`.
+    pub(super) fn restore_preview(&self, id: &str, sandbox: &Sandbox) -> io::Result<()> {
+        let _lock = self.lock_files()?;
+        let preview = self.path(PREVIEWS).join(id);
+        if !preview.try_exists()? {
+            return Ok(());
+        }
+        let (files, plan) = (preview.join("files"), self.path(PLAN));
+        owner::assign(&files, sandbox)?;
+        owner::allow_passage(&preview, STAGED_LEVELS, sandbox)?;
+        owner::run_as(sandbox, || {
+            copy_all(&files, &plan, &tree::scan(&files)?, sandbox)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn apply_gets_the_files_of_its_own_preview() {
+        let (top, sandbox) = (tempfile::tempdir().unwrap(), Sandbox::default());
+        let storage = Storage(top.path().to_owned());
+        let key = storage.path(PLAN).join("key");
+        fs::create_dir(storage.path(PLAN)).unwrap();
+        for id in ["first", "second"] {
+            fs::write(&key, id).unwrap();
+            storage
+                .save_preview(id, &tree::Tree::new(), &sandbox)
+                .unwrap();
+        }
+        storage.restore_preview("first", &sandbox).unwrap();
+        assert_eq!(fs::read_to_string(key).unwrap(), "first");
+    }
+}
