@@ -13,7 +13,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use serde_json::Value;
 
-use self::actions::physical_id_of;
+use self::actions::{READ_NEEDS_ID, physical_id_of};
 use self::ownership::{
     ObjectOwnership, ReadOutcome, determine_ownership, record_owner, withdraw_claim,
 };
@@ -118,7 +118,8 @@ impl Provider for CommandProvider {
         command_log::seal_plaintext(ctx);
         match request {
             ApplyRequest::Create { properties, .. } => {
-                self.create(ctx, CommandSpec::parse(properties)?).await
+                let spec = CommandSpec::parse(properties)?.naming_object(ctx);
+                self.create(ctx, spec).await
             }
             ApplyRequest::Update {
                 prior, properties, ..
@@ -169,6 +170,10 @@ impl Provider for CommandProvider {
         let Some(printed) = self.read_attributes(ctx, &spec, prior).await? else {
             if lost_create {
                 withdraw_claim(ctx)?;
+                let may_have_run = !ctx.host_bound || RECORDS.exists(ctx)?;
+                if may_have_run && prior.physical_id.is_none() && spec.reads_only_by_id() {
+                    return Err(Failure::cannot_tell(READ_NEEDS_ID));
+                }
             }
             return Ok(Observed::absent());
         };
@@ -195,6 +200,12 @@ impl Provider for CommandProvider {
             .map(str::to_owned)
             .or_else(|| physical_id_of(&printed));
         attributes.extend(printed);
+        // The settings of an unconfirmed update may name another object.
+        let is_lost_update = request
+            .aim
+            .is_some_and(|aim| aim.action == ActionKind::Update);
+        let applied = CommandSpec::from_prior(prior).filter(|_| is_lost_update);
+        let spec = applied.unwrap_or(spec).naming_object(ctx);
         let spec = CommandSpec {
             made_of: spec.made_of.filter(|_| as_aimed),
             ours: spec.ours.or(lost_create.then_some(true)),
@@ -299,7 +310,7 @@ impl Provider for CommandProvider {
         ctx: &CallContext,
         request: ImportRequest<'_>,
     ) -> Result<ObjectState, Failure> {
-        let spec = CommandSpec::parse(request.properties)?;
+        let spec = CommandSpec::parse(request.properties)?.naming_object(ctx);
         let prior = Prior {
             physical_id: Some(request.physical_id),
             ..Prior::default()

@@ -13,6 +13,7 @@ mod ownership;
 mod pages;
 mod precondition;
 mod probe;
+mod same_object;
 mod schema;
 mod scope;
 mod spec;
@@ -24,6 +25,7 @@ use async_trait::async_trait;
 use serde_json::Value;
 
 use self::exchange::ApiResponse;
+use self::fields::has_changed_as_declared;
 use self::ownership::clear_pending_create;
 use self::probe::LostCreateOutcome;
 use self::schema::schema;
@@ -139,6 +141,7 @@ impl HttpSpec {
             } else {
                 object.clone()
             };
+            let body = fields::merge_response(attributes.remove("body"), body, &self.seen_fields);
             attributes.insert("body".to_owned(), body);
             for (name, pointer) in &self.attributes {
                 if let Some(value) = object.pointer(pointer) {
@@ -369,14 +372,27 @@ impl Provider for HttpProvider {
                 // fields as missing.
                 response.parsed("read")?;
             }
+            spec.check_owner(ctx, prior, &response.json())?;
             drifted_fields(&spec, &response)
         } else {
             Vec::new()
         };
-        Ok(Observed::present(
-            spec.to_object(id, Some(&response), prior.attributes),
+        let unconfirmed = HttpSpec::from_prior(prior).filter(|applied| {
+            is_probe_of(&request, ActionKind::Update)
+                && spec.update.is_some()
+                && (applied.desired().zip(spec.desired())).is_some_and(|(before, after)| {
+                    !has_changed_as_declared(before, after, &response.json(), &applied.seen_fields)
+                })
+        });
+        // A read cannot confirm the update of a hidden field, such as a password. The applied spec
+        // stays, so that the probe of another attempt still knows which fields change.
+        let is_unconfirmed = unconfirmed.is_some();
+        let spec = unconfirmed.unwrap_or(spec);
+        Ok(Observed::Present(Box::new(Found {
+            made: spec.to_object(id, Some(&response), prior.attributes),
+            as_aimed: differences.is_empty() && !is_unconfirmed,
             differences,
-        ))
+        })))
     }
 
     async fn accept_changes(

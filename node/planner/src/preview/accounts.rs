@@ -7,10 +7,10 @@
 use std::collections::HashSet;
 
 use anneal_definition::provider::PREFIX;
-use anneal_provider_core::{Observed, Prior, ReadRequest, is_hosted};
+use anneal_provider_core::{Observed, Prior, ReadRequest, Values, is_hosted};
 use anneal_resource::config::{ResolvedConfig, declared_config};
 use anneal_resource::parameters::stored_parameters;
-use anneal_statemachine::id::Text;
+use anneal_statemachine::{command::Definition, id::Text};
 use anneal_submission::SubmitError;
 use tokio::runtime::Handle;
 
@@ -44,12 +44,45 @@ impl Planner<'_> {
         Ok(())
     }
 
+    /// Returns the `applied` properties of an HTTP resource with the headers that the change declares,
+    /// if those are known, differ, and are meant for the same URL.
+    pub(super) fn with_new_headers(
+        &self,
+        name: &Text,
+        type_name: &str,
+        applied: Option<&Values>,
+    ) -> Result<Option<Values>, SubmitError> {
+        let Some(applied) = applied.filter(|_| type_name == "Anneal::Http") else {
+            return Ok(None);
+        };
+        let Some(definition) = self.definition_after(name)? else {
+            return Ok(None);
+        };
+        let after = self.evaluate_update(&definition, &self.instances(name))?;
+        let is_usable = after.properties.get("url") == applied.get("url")
+            && !after
+                .unknown
+                .iter()
+                .any(|path| path.starts_with("/headers"));
+        let headers = after.properties.get("headers");
+        let headers = headers.filter(|new| is_usable && applied.get("headers") != Some(new));
+        Ok(headers.map(|headers| {
+            let mut renewed = applied.clone();
+            renewed.insert("headers".to_owned(), headers.clone());
+            renewed
+        }))
+    }
+
+    fn definition_after(&self, name: &Text) -> Result<Option<Definition>, SubmitError> {
+        match self.declared(name) {
+            Some(declared) => Ok(Some(declared.clone())),
+            None => self.desired_definition(name),
+        }
+    }
+
     /// `checked` holds the combinations of a type and its settings that need no further read.
     fn check_account(&self, name: &Text, checked: &mut HashSet<String>) -> Result<(), SubmitError> {
-        let definition = match self.declared(name) {
-            Some(declared) => Some(declared.clone()),
-            None => self.desired_definition(name)?,
-        };
+        let definition = self.definition_after(name)?;
         let (Some(definition), Some((id, row, type_name))) =
             (definition, self.instances(name).current)
         else {

@@ -8,7 +8,7 @@ use std::{
 };
 
 use anneal_definition::body::external_id;
-use anneal_provider_core::{CallContext, Observed, Prior, ReadRequest, is_hosted};
+use anneal_provider_core::{CallContext, Failure, Observed, Prior, ReadRequest, is_hosted};
 use anneal_resource::{
     ignore::{ignored_paths, read_drift, remove_ignored},
     mask::{self, MaskedDifference},
@@ -377,7 +377,26 @@ impl Planner<'_> {
             let ctx = self.instance_context(target, ctx);
             let ignored = ignored_paths(Some(&self.policy(&target.name)));
             if external_id.is_none() {
-                return read_drift(&*provider, &ctx, request, &ignored).await;
+                let observed = read_drift(&*provider, &ctx, request, &ignored).await?;
+                let missing = before
+                    .as_ref()
+                    .filter(|_| matches!(observed, Observed::Absent { .. }));
+                let renewed = self.with_new_headers(&target.name, type_name, missing);
+                let Some(renewed) =
+                    &renewed.map_err(|error| Failure::refused(error.to_string()))?
+                else {
+                    return Ok(observed);
+                };
+                // Some services answer a revoked token with "not found".
+                let prior = Prior {
+                    properties: Some(renewed),
+                    private: &[],
+                    ..request.prior
+                };
+                let read = provider.read(&ctx, ReadRequest { prior, ..request }).await;
+                // The provider's message may quote the new secret.
+                return read
+                    .map_err(|_| Failure::refused("the read with the new `headers` failed"));
             }
             let mut observed = provider.read_external(&ctx, request).await?;
             remove_ignored(&ignored, None, &mut observed);

@@ -29,6 +29,8 @@ pub(super) struct PriorSecrets {
     /// The encoded values that the provider computed. After a rotation, an id still contains the
     /// secret from which it was built.
     computed: Vec<Bytes>,
+    /// The attribute that keeps parts of its earlier values, and so stays secret when it changes.
+    merged: Option<&'static str>,
 }
 
 impl PriorSecrets {
@@ -49,7 +51,10 @@ impl PriorSecrets {
         for value in values.into_iter().flatten() {
             let is_kept = self.computed.contains(&value.bytes);
             value.sensitive |= match &value.name {
-                Some(name) => self.names.contains(name) && (is_kept || is_unconfirmed),
+                Some(name) => {
+                    self.names.contains(name)
+                        && (is_kept || is_unconfirmed || self.merged == Some(&**name))
+                }
                 None => is_kept,
             };
         }
@@ -75,6 +80,7 @@ impl PriorState {
         PriorSecrets {
             names: self.secret_attributes.clone(),
             computed: computed.collect(),
+            merged: (type_name == "Anneal::Http").then_some("body"),
         }
     }
 
@@ -147,6 +153,29 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn merged_response_stays_masked_after_its_secret_input_is_removed() {
+        let prior = PriorState {
+            secret_attributes: vec!["body".into()],
+            ..PriorState::default()
+        };
+        let result = |is_masked| {
+            ActionResult::Done(ReportedObject {
+                values: vec![reported_value(
+                    Some("body"),
+                    &json!({"dsn": "old"}),
+                    is_masked,
+                )],
+                ..ReportedObject::default()
+            })
+        };
+        let mut reported = result(false);
+        prior
+            .secrets("Anneal::Http", false)
+            .keep_masked(&mut reported);
+        assert_eq!(reported, result(true));
+    }
 
     #[test]
     fn id_stays_masked_after_its_secret_is_rotated() {

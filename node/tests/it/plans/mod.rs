@@ -5,6 +5,7 @@ mod adoption;
 mod cloud;
 mod completeness;
 mod consent;
+mod credentials;
 mod data_sources;
 mod heat;
 mod levels;

@@ -27,6 +27,8 @@ use anneal_provider_core::value::as_text;
 const VARIABLE_MAX_BYTES: usize = 96 * 1024;
 /// The exit code by which `read` reports that the object does not exist.
 const ABSENT_CODE: i32 = 1;
+pub(super) const READ_NEEDS_ID: &str =
+    "`read` cannot find an object without the output of `create`";
 
 struct Invocation<'a> {
     action: &'a str,
@@ -50,7 +52,8 @@ impl CommandProvider {
         variable("FENCING_TOKEN", ctx.fencing_token.to_string());
         variable("ACTION", invocation.action.to_owned());
         variable("STACK", ctx.stack.to_string());
-        variable("RESOURCE", ctx.resource.to_string());
+        let resource = invocation.spec.resource.as_deref();
+        variable("RESOURCE", resource.unwrap_or(&ctx.resource).to_owned());
         variable(
             "PHYSICAL_ID",
             invocation.physical_id.unwrap_or_default().to_owned(),
@@ -149,7 +152,7 @@ impl CommandProvider {
             return Ok(Applied::Done(spec.to_object(id, printed)));
         };
         let changed = self
-            .run_update(ctx, program, &spec, id.clone(), printed)
+            .run_update(ctx, program, (&spec, &spec), id.clone(), printed)
             .await;
         // If `update` fails, the object has not been adopted. `LeftBehind` would tell the engine to
         // delete the object as a partial create, so report that nothing was done instead.
@@ -174,6 +177,7 @@ impl CommandProvider {
                 "cannot check for a partially created object without a `read` command".to_owned()
             }
             Some(_) => match self.run_read(ctx, spec, Prior::default()).await {
+                Ok(ReadOutcome::Absent) if spec.reads_only_by_id() => READ_NEEDS_ID.to_owned(),
                 Ok(ReadOutcome::Absent) => {
                     RECORDS.remove(ctx);
                     return failure;
@@ -210,10 +214,10 @@ impl CommandProvider {
         prior: Prior<'_>,
         spec: &CommandSpec,
     ) -> Result<Applied, Failure> {
-        let previous =
-            CommandSpec::from_prior_or_host(ctx, prior)?.and_then(|previous| previous.made_of);
+        let stored = CommandSpec::from_prior_or_host(ctx, prior)?;
+        let previous = stored.as_ref().and_then(|stored| stored.made_of.as_ref());
         let desired = spec.made_of.as_ref();
-        let changed = match (&previous, desired) {
+        let changed = match (previous, desired) {
             (Some(previous), Some(desired)) => previous.changed_to(&self.schemas[0], desired),
             _ => Vec::new(),
         };
@@ -236,16 +240,20 @@ impl CommandProvider {
         let Some(program) = spec.update.as_ref().filter(|_| !skip_command) else {
             return Ok(Applied::Done(spec.to_object(physical_id, before)));
         };
-        self.run_update(ctx, program, spec, physical_id, before)
+        let applied = stored.as_ref().unwrap_or(spec);
+        self.run_update(ctx, program, (applied, spec), physical_id, before)
             .await
     }
 
-    /// Runs the `update` command. The previous attributes are kept if the command prints none.
+    /// Runs the `update` command. The attributes that the command does not print are kept.
+    ///
+    /// After a failure, the `applied` settings remain in use, because those of `spec` may name
+    /// another object.
     async fn run_update(
         &self,
         ctx: &CallContext,
         program: &[String],
-        spec: &CommandSpec,
+        (applied, spec): (&CommandSpec, &CommandSpec),
         physical_id: String,
         before: Values,
     ) -> Result<Applied, Failure> {
@@ -260,13 +268,13 @@ impl CommandProvider {
         if ended.termination != Termination::Exited(0) {
             let unfinished = CommandSpec {
                 made_of: None,
-                ..spec.clone()
+                ..applied.clone()
             };
             let unfinished = unfinished.to_object(physical_id, before);
             return Err(command_failure("update", spec, &ended, Some(unfinished)));
         }
-        let printed = attributes_of(&ended);
-        let mut attributes = if printed.is_empty() { before } else { printed };
+        let mut attributes = before;
+        attributes.extend(attributes_of(&ended));
         attributes.remove(ENDED_ATTRIBUTE);
         let attributes = with_background_warning(attributes, "update", &ended);
         Ok(Applied::Done(spec.to_object(physical_id, attributes)))

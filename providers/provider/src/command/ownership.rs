@@ -31,6 +31,9 @@ const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// object.
 const OWNER_ATTRIBUTE: &str = "anneal_instance_id";
 
+/// Parts of the stack traces of Python, Node.js, Java and Ruby, which all exit with 1 on a crash.
+const CRASH_MARKERS: [&str; 4] = ["\n  File \"", "\n    at ", "\n\tat ", "\n\tfrom "];
+
 /// The result of running the `read` command.
 pub(super) enum ReadOutcome {
     Exists(Values),
@@ -156,6 +159,25 @@ pub(super) fn found_after_failed_create(
     Failure::unknown_outcome(failure.class, message)
 }
 
+/// Returns whether `errors` is the stack trace of anything but an exception that says "not found".
+fn is_crash(errors: &str) -> bool {
+    let is_not_found = |line: &str| {
+        [
+            "NotFound",
+            "NoSuch",
+            "ENOENT",
+            "Not Found",
+            "AssertionError",
+        ]
+        .iter()
+        .any(|word| line.contains(word))
+            && !line.contains("ModuleNotFound")
+            && !line.contains("ClassNotFound")
+    };
+    let mut messages = errors.lines().filter(|line| !line.starts_with([' ', '\t']));
+    CRASH_MARKERS.iter().any(|marker| errors.contains(marker)) && !messages.any(is_not_found)
+}
+
 /// Decides whether exit code 1 from the `read` command really means that the object is absent.
 ///
 /// Programs such as `test` and `cat` also exit with 1 if they lack permissions or credentials.
@@ -170,6 +192,15 @@ pub(super) fn confirm_absence(
     if sandbox.has_user() && errors.to_ascii_lowercase().contains("permission denied") {
         let message = format!(
             "the `read` command ran as the namespace's Unix user and was denied access: {errors}"
+        );
+        let failure = Failure::nothing_done(FailureClass::Transient, message);
+        return Ok(ReadOutcome::Inconclusive(failure));
+    }
+    // Only a drift check has the token 0, and only its result leads to a create without a plan.
+    if ctx.fencing_token == 0 && !prior.private.is_empty() && is_crash(errors) {
+        let message = format!(
+            "the `read` command crashed; to report a missing object, exit with 1 without a stack \
+             trace: {errors}"
         );
         let failure = Failure::nothing_done(FailureClass::Transient, message);
         return Ok(ReadOutcome::Inconclusive(failure));

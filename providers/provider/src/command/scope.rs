@@ -30,7 +30,7 @@ impl CommandSpec {
             program,
             used,
             uses("ANNEAL_STACK").then_some(request.stack),
-            uses("ANNEAL_RESOURCE").then_some(request.resource),
+            uses("ANNEAL_RESOURCE").then_some(self.resource.as_deref().unwrap_or(request.resource)),
             request
                 .instance
                 .attributes
@@ -50,7 +50,7 @@ impl CommandSpec {
 }
 
 /// Returns `true` if `script` contains the name of `variable` as a whole word.
-fn mentions(script: &str, variable: &str) -> bool {
+pub(super) fn mentions(script: &str, variable: &str) -> bool {
     let mut words = script.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
     words.any(|word| word == variable)
 }

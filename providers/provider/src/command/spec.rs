@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::RECORDS;
+use super::scope::mentions;
 use anneal_provider_core::call::CallContext;
 use anneal_provider_core::compare::PropertyDigests;
 use anneal_provider_core::failure::Failure;
@@ -59,6 +60,10 @@ pub(super) struct CommandSpec {
     /// secret.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) secret_attributes: BTreeSet<String>,
+    /// The resource name under which the commands find the object, if they use `ANNEAL_RESOURCE`.
+    /// Renaming the resource does not rename the object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) resource: Option<String>,
 }
 
 impl CommandSpec {
@@ -81,6 +86,7 @@ impl CommandSpec {
             secrets_version: sandbox.secrets_version(),
             home: sandbox.user().ok().flatten().map(|user| user.home.clone()),
             secret_attributes: BTreeSet::new(),
+            resource: None,
         })
     }
 
@@ -92,8 +98,33 @@ impl CommandSpec {
             self.secrets_version = previous.secrets_version;
             self.home = previous.home;
             self.secret_attributes = previous.secret_attributes;
+            self.resource = previous.resource;
         }
         self
+    }
+
+    /// Stores the resource's current name, if the commands need a name and none is stored.
+    pub(super) fn naming_object(mut self, ctx: &CallContext) -> Self {
+        let mut words = self.read.iter().chain(&self.delete).flatten();
+        if words.any(|word| mentions(word, "ANNEAL_RESOURCE")) {
+            self.resource
+                .get_or_insert_with(|| ctx.resource.to_string());
+        }
+        self
+    }
+
+    /// Returns whether `read` needs the output of `create`, and so misses the object of a create
+    /// that did not finish. Without `delete`, a create must be safe to repeat anyway.
+    pub(super) fn reads_only_by_id(&self) -> bool {
+        let uses = |variable| {
+            self.read
+                .iter()
+                .flatten()
+                .any(|word| mentions(word, variable))
+        };
+        self.delete.is_some()
+            && (uses("ANNEAL_PHYSICAL_ID") || uses("ANNEAL_ATTRIBUTES"))
+            && !(uses("ANNEAL_INSTANCE_ID") || uses("ANNEAL_IDEMPOTENCY_KEY"))
     }
 
     /// Returns whether the user, environment or secrets for the namespace's commands have changed

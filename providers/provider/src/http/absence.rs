@@ -3,6 +3,8 @@
 //! During an outage, a proxy may answer 404 for every path. A deletion that trusts such a response
 //! removes the object from the state, although the object still exists.
 
+use std::time::Duration;
+
 use super::exchange::ApiResponse;
 use super::pages::ACCEPT_HTML_HINT;
 use super::spec::{HttpSpec, RequestSpec};
@@ -10,6 +12,9 @@ use super::{HttpProvider, without_effect};
 use anneal_provider_core::call::CallContext;
 use anneal_provider_core::failure::{Failure, FailureClass};
 use anneal_provider_core::request::Applied;
+
+/// How long an object may take to appear after its create was answered with status 202.
+const PROVISIONING_TIME: Duration = Duration::from_secs(3600);
 
 /// What the `find` request shows about an object for which another request returned 404 or 410.
 enum Absence {
@@ -107,6 +112,13 @@ impl HttpProvider {
         id: &str,
         not_found: &ApiResponse,
     ) -> Result<Absence, Failure> {
+        let age = spec
+            .accepted_at
+            .map(|time| time.elapsed().unwrap_or_default());
+        if age.is_some_and(|age| age < PROVISIONING_TIME) {
+            let reason = "its create was accepted with status 202 less than an hour ago";
+            return Ok(Absence::Doubted(reason.to_owned()));
+        }
         // Only an object with a server-assigned id is duplicated by a second create.
         if spec.needs_id() && spec.find.is_none() && spec.is_page(action, not_found) {
             return Ok(Absence::Doubted(format!(

@@ -1,6 +1,9 @@
 //! Creates, updates and deletes objects over HTTP.
 
+use std::time::SystemTime;
+
 use super::exchange::{ApiResponse, exchange};
+use super::fields::{apply_change, present_fields};
 use super::ownership::{clear_pending_create, with_original_token};
 use super::pages::{page_failure, unconfirmed};
 use super::precondition::PRECONDITION_FAILED;
@@ -109,7 +112,18 @@ impl HttpProvider {
             .send_write(ctx, spec, &request, None, ApiResponse::is_not_found)
             .await?;
         if create.expects(response.status) {
-            let object = self.created_object(spec.clone(), &response)?;
+            let mut object = self.created_object(spec.clone(), &response)?;
+            if let Some(read) = spec.read.as_ref().filter(|_| response.status == 202) {
+                ctx.report_physical_id(&object.physical_id);
+                let found = self.send(ctx, spec, read, Some(&object.physical_id)).await;
+                if !found.is_ok_and(|found| read.expects(found.status)) {
+                    let pending = HttpSpec {
+                        accepted_at: Some(SystemTime::now()),
+                        ..spec.clone()
+                    };
+                    object = self.created_object(pending, &response)?;
+                }
+            }
             return Ok(Applied::Done(object));
         }
         if response.status == PRECONDITION_FAILED && spec.needs_precondition(create) {
@@ -158,12 +172,17 @@ impl HttpProvider {
         {
             return Ok(Applied::NeedsReplace { because });
         }
+        if let Some(previous) = &previous {
+            self.confirm_collection(ctx, (previous, &spec), prior)
+                .await?;
+        }
         let skip_request = !changed.is_empty() && changed.iter().all(|path| effect(path).is_none());
         if let Some(action) = spec
             .update
             .as_ref()
             .filter(|_| spec.create.is_some() && !skip_request)
         {
+            self.confirm_owner(ctx, &spec, prior).await?;
             // A service may normalize the new values, so only the old values prove a lost update.
             let is_unchanged = |found: &ApiResponse| {
                 let matches = |spec: &HttpSpec| drifted_fields(spec, found).is_empty();
@@ -180,11 +199,28 @@ impl HttpProvider {
                 }
                 () if !action.expects(response.status) => Err(response.failure("update")),
                 () => {
+                    let mut attributes = prior.attributes.cloned().unwrap_or_default();
+                    if let Some(returned) = attributes.get_mut("body")
+                        && let Some(before) = previous.as_ref().and_then(HttpSpec::desired)
+                        && let Some(after) = spec.desired()
+                    {
+                        apply_change(returned, before, after);
+                        if action.method == "PATCH"
+                            && let Some(field) = present_fields(before, before)
+                                .into_iter()
+                                .find(|field| after.pointer(field).is_none())
+                        {
+                            ctx.remark(&format!(
+                                "warning: PATCH leaves a removed field such as {field} unchanged; \
+                                 to clear the field, set it to null"
+                            ));
+                        }
+                    }
                     let spec = spec.with_observed_fields(&response);
                     Ok(Applied::Done(spec.to_object(
                         id,
                         Some(&response),
-                        prior.attributes,
+                        Some(&attributes),
                     )))
                 }
             };
@@ -204,6 +240,7 @@ impl HttpProvider {
             .send(ctx, &spec, action, Some(&id))
             .await
             .map_err(without_effect)?;
+        spec.check_owner(ctx, prior, &response.json())?;
         match () {
             () if response.is_not_found() && !action.expects(response.status) => {
                 self.confirm_missing(ctx, (&spec, action), &id, &response)
@@ -241,6 +278,7 @@ impl HttpProvider {
         let Some(action) = spec.delete.as_ref().filter(|_| spec.create.is_some()) else {
             return Ok(Applied::Deleted);
         };
+        self.confirm_owner(ctx, &spec, prior).await?;
         let id = spec.id_or_url(prior.physical_id);
         let exists = |found: &ApiResponse| found.status == 200 && found.json().is_object();
         let response = self

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use reqwest::header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER};
+use reqwest::header::{CONTENT_TYPE, HeaderMap, LINK, RETRY_AFTER};
 use reqwest::{Client, Method, StatusCode};
 use serde_json::Value;
 
@@ -24,6 +24,8 @@ pub(super) struct ApiResponse {
     pub(super) status: u16,
     pub(super) text: String,
     pub(super) is_html: bool,
+    /// Whether a `Link` header names the next page of a list.
+    links_next: bool,
     pub(super) retry_after: Option<Duration>,
 }
 
@@ -34,8 +36,25 @@ impl ApiResponse {
             status: 200,
             text: object.to_string(),
             is_html: false,
+            links_next: false,
             retry_after: None,
         }
+    }
+
+    /// Returns whether the response announces another page in one of the usual ways.
+    pub(super) fn has_next_page(&self) -> bool {
+        let body = self.json();
+        let next = [
+            &body["next"],
+            &body["links"]["next"],
+            &body["nextLink"],
+            &body["nextPageToken"],
+        ];
+        self.links_next
+            || body["has_more"] == true
+            || next
+                .iter()
+                .any(|link| link.as_str().is_some_and(|link| !link.is_empty()))
     }
 
     /// Parses the body as JSON. Returns null if the body is not valid JSON.
@@ -165,7 +184,12 @@ async fn execute_request(
         }
     }
     let text = String::from_utf8_lossy(&bytes).into_owned();
+    let links_next =
+        response.headers().get_all(LINK).iter().any(|link| {
+            (link.to_str()).is_ok_and(|link| link.replace('"', "").contains("rel=next"))
+        });
     Ok(ApiResponse {
+        links_next,
         status,
         is_html: is_html(response.headers(), &text),
         text,
@@ -259,7 +283,7 @@ mod tests {
         ) {
             for value in [date, seconds] {
                 // Building the failure must not panic, however long the delay is.
-                let response = ApiResponse { status: 503, text: String::new(), is_html: false, retry_after: parse_retry_after(&value) };
+                let response = ApiResponse { status: 503, text: String::new(), is_html: false, links_next: false, retry_after: parse_retry_after(&value) };
                 response.failure("GET /");
             }
         }
@@ -277,7 +301,7 @@ mod tests {
             ],
         ) {
             let text = String::from_utf8_lossy(&body).into_owned();
-            let response = ApiResponse { status, text, is_html: false, retry_after: None };
+            let response = ApiResponse { status, text, is_html: false, links_next: false, retry_after: None };
             response.json();
             let _ = response.parsed("GET /");
             let failure = response.failure("GET /");

@@ -18,6 +18,51 @@ pub(super) fn present_fields(desired: &Value, found: &Value) -> Vec<String> {
     present
 }
 
+/// Returns the JSON pointers of the fields that the request body `sent` sets to `{instance}`.
+pub(super) fn instance_tags(sent: &Value) -> Vec<String> {
+    let mut pointers = Vec::new();
+    visit_leaves(sent, &mut String::new(), &mut |pointer, value| {
+        pointers.extend((value == "{instance}").then(|| pointer.to_owned()));
+    });
+    pointers
+}
+
+/// Adds the top-level fields of `earlier` responses that `response` omits, such as a key that only
+/// the create returns. An omitted field that is listed in `observed` has really been removed.
+pub(super) fn merge_response(
+    earlier: Option<Value>,
+    response: Value,
+    observed: &[String],
+) -> Value {
+    let Some(Value::Object(mut merged)) = earlier else {
+        return response;
+    };
+    if let Value::Object(fields) = response {
+        let is_in = |pointer: &String, name: &str| pointer.split('/').nth(1) == Some(&escape(name));
+        merged.retain(|name, _| !observed.iter().any(|pointer| is_in(pointer, name)));
+        merged.extend(fields);
+    }
+    merged.into()
+}
+
+/// Applies the change between two request bodies to the fields that the service has `returned`,
+/// because the response to the update may not repeat those fields.
+pub(super) fn apply_change(returned: &mut Value, before: &Value, after: &Value) {
+    let Value::Object(fields) = returned else {
+        return;
+    };
+    fields.retain(|name, _| before.get(name).is_none() || after.get(name).is_some());
+    for (name, value) in fields {
+        let (old, new) = (&before[name], &after[name]);
+        if value.is_object() && new.is_object() {
+            apply_change(value, old, new);
+        } else if old != new && value == old {
+            // Any other value may be a mask, which must not give way to the secret.
+            new.clone_into(value);
+        }
+    }
+}
+
 /// Returns the fields that differ from the declaration. A missing field counts only if the server
 /// returned the field before, as listed in `observed`.
 pub(super) fn differences(
@@ -96,6 +141,7 @@ pub(super) fn current_body(
             }
             Some(current.into())
         }
+        (_, Some(Value::String(found))) if is_mask(found) => Some(declared.clone()),
         (_, Some(found)) => Some(found.clone()),
         (_, None) => {
             let was_returned = observed.iter().any(|field| {
@@ -161,6 +207,13 @@ fn is_placeholder(text: &str) -> bool {
     TAG_PLACEHOLDERS.contains(&text) || ["{id}", "{token}"].contains(&text)
 }
 
+/// Returns whether the service has replaced a secret, as in `sk-****1234` or `[REDACTED]`.
+fn is_mask(text: &str) -> bool {
+    let word = text.trim_matches(|symbol: char| symbol.is_ascii_punctuation());
+    let is_starred = text.contains("****") || text.contains("••••") || text == "***";
+    (is_starred && !text.contains(char::is_whitespace)) || word.eq_ignore_ascii_case("redacted")
+}
+
 /// Escapes a field name for use in a JSON pointer.
 fn escape(name: &str) -> String {
     name.replace('~', "~0").replace('/', "~1")
@@ -197,6 +250,17 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn masked_field_keeps_its_declared_value() {
+        let declared = json!({"password": "secret", "schedule": "0 * * * *"});
+        let found = json!({"password": "********", "schedule": "* * * * *"});
+        let expected = json!({"password": "secret", "schedule": "* * * * *"});
+        assert_eq!(
+            current_body(&declared, Some(&found), "", &[]),
+            Some(expected)
+        );
+    }
 
     #[test]
     fn object_is_identified_by_its_ownership_tags() {

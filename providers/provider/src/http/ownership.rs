@@ -47,6 +47,8 @@ pub(super) struct Candidate {
     /// Whether the object has at least one declared field and no field differs from the
     /// declaration.
     pub(super) as_declared: bool,
+    /// Whether the list that contains the object continues on another page.
+    pub(super) has_next_page: bool,
     /// The object as the server returned it.
     pub(super) object: Value,
 }
@@ -152,6 +154,7 @@ impl HttpSpec {
                 == Some(true),
             of_predecessor: body.and_then(|body| check_tags(body, object, of_predecessor))
                 == Some(true),
+            has_next_page: false,
             object: object.clone(),
             as_declared: desired.is_some_and(|desired| {
                 !present_fields(desired, object).is_empty()
@@ -222,7 +225,8 @@ pub(super) fn conflict(physical_id: String) -> Applied {
 }
 
 /// Filters the search results `found` down to the objects that belong to this instance, after an
-/// interrupted create. Returns `None` if the owner of any object cannot be determined.
+/// interrupted create. Returns `None` if the owner of any object cannot be determined, or if the
+/// instance's object may be on another page.
 pub(super) fn filter_owned(
     ctx: &CallContext,
     spec: &HttpSpec,
@@ -231,10 +235,22 @@ pub(super) fn filter_owned(
 ) -> Result<Option<Vec<Candidate>>, Failure> {
     let pending = RECORDS.load::<PendingCreate>(ctx)?;
     let is_owned = |candidate: &Candidate| {
-        let is_new = || Some(!pending.as_ref()?.ids.as_ref()?.contains(&candidate.id));
-        let certain = (finder.by_tag || spec.adopt).then_some(true);
-        certain.or(candidate.ours).or_else(is_new)
+        if spec.adopt {
+            return Some(true);
+        }
+        if finder.by_tag {
+            // Another tag means that the service has ignored the filter, or has rewritten the tag.
+            return (candidate.of_any_attempt != Some(false)).then_some(true);
+        }
+        candidate.ours.or_else(|| {
+            let is_new = !pending.as_ref()?.ids.as_ref()?.contains(&candidate.id);
+            // Someone else may have created a similar object meanwhile.
+            let differs = |desired| !differences(desired, &candidate.object, &[]).is_empty();
+            let is_doubtful = is_new && finder.lists && spec.desired().is_some_and(differs);
+            (!is_doubtful).then_some(is_new)
+        })
     };
+    let is_partial = found.iter().any(|candidate| candidate.has_next_page);
     let mut ours = Vec::new();
     for candidate in found {
         match is_owned(&candidate) {
@@ -243,7 +259,7 @@ pub(super) fn filter_owned(
             None => return Ok(None),
         }
     }
-    Ok(Some(ours))
+    Ok(Some(ours).filter(|ours| !(is_partial && ours.is_empty())))
 }
 
 /// Returns the create request with `{token}` in its body replaced by the first attempt's fencing

@@ -70,9 +70,9 @@ impl HttpProvider {
              neither `find` nor `idempotency_header`"
             }
             Some(_) => {
-                "found an object, but cannot determine whether the interrupted create \
-                 produced it; run `anneal resource resolve` to specify whether it belongs to \
-                 this resource"
+                "found an object or a partial list, but cannot determine whether the interrupted \
+                 create produced an object; run `anneal resource resolve` to specify which object, \
+                 if any, belongs to this resource"
             }
         }))
     }
@@ -133,6 +133,7 @@ impl HttpProvider {
             Some(Value::Array(items)) => items,
             Some(item) => std::slice::from_ref(item),
         };
+        let has_next_page = finder.lists && response.has_next_page();
         let to_candidate = |object: &Value| {
             let id = spec.id_in(object);
             let id = id.or_else(|| (!spec.needs_id()).then(|| spec.url_id()));
@@ -140,7 +141,10 @@ impl HttpProvider {
                 let message = format!("`find` returned an object without an id at {}", spec.id);
                 Failure::cannot_tell(message)
             })?;
-            Ok(spec.candidate(ctx, id, object))
+            Ok(Candidate {
+                has_next_page,
+                ..spec.candidate(ctx, id, object)
+            })
         };
         let found: Result<_, Failure> = items.iter().map(to_candidate).collect();
         found.map(Some)

@@ -148,7 +148,7 @@ pub(super) fn schema() -> TypeSchema {
         AttributeSchema::new(
             "body",
             Kind::Any,
-            "The body of the last response, parsed as JSON if possible and otherwise as a string.",
+            "The last response, as JSON if possible. Omitted fields keep their earlier values.",
         ),
     ];
     schema.any_attribute = true;

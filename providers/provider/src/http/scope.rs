@@ -63,7 +63,7 @@ impl HttpSpec {
     ///
     /// Returns `None` for a resource that only reads, or only sends a POST. Such a resource never
     /// modifies an existing object.
-    fn addressing_action(&self) -> Option<&RequestSpec> {
+    pub(super) fn addressing_action(&self) -> Option<&RequestSpec> {
         let create = self.create.as_ref()?;
         let later = || {
             [&self.read, &self.delete, &self.update]

@@ -1,6 +1,6 @@
 //! The parsed properties of an `Anneal::Http`, and the expansion of placeholders in its requests.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
@@ -53,6 +53,9 @@ pub(super) struct HttpSpec {
     /// because every later action has another key, with which `find` matches nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) create_key: Option<String>,
+    /// When the service answered the create with status 202, if the object had not appeared yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) accepted_at: Option<SystemTime>,
     /// The request body of an interrupted create, with null for values that are no longer known.
     /// Used only to locate the field that holds the ownership tag, and never sent to the server.
     #[serde(skip)]
@@ -112,6 +115,7 @@ impl HttpSpec {
             made_of: Some(PropertyDigests::of(properties)),
             seen_fields: Vec::new(),
             create_key: None,
+            accepted_at: None,
             partial_body: None,
             has_returned_json: false,
             has_returned_markup: false,

@@ -66,6 +66,64 @@ async fn scripts_create_read_update_and_delete() {
 }
 
 #[tokio::test]
+async fn commands_keep_addressing_the_created_object() {
+    let (host, provider) = (Host::new(), provider());
+    let mut call = host.call("1", 1);
+    let mut wanted = values(json!({
+        "create": r#"touch $DB.$ANNEAL_RESOURCE; echo '{"password": "once"}'"#,
+        "update": r#"test $DB = scratch && echo '{"ok": true}'"#,
+        "delete": "rm $DB.$ANNEAL_RESOURCE",
+        "environment": {"DB": "scratch"},
+        "working_directory": host.path(""),
+    }));
+    let object = expect_done(create(&provider, &call, COMMAND, &wanted).await);
+    call.ctx.resource = "renamed".into();
+    let object = expect_done(update(&provider, &call, COMMAND, &object, &wanted).await);
+    assert_eq!(object.attributes["password"], "once");
+
+    fs::write(host.path("orders.site"), "").unwrap();
+    wanted["environment"]["DB"] = json!("orders");
+    let failed = update(&provider, &call, COMMAND, &object, &wanted).await;
+    let FailureEffect::LeftBehind(object) = failed.unwrap_err().verdict else {
+        panic!("a failed update must return the object");
+    };
+    delete(&provider, &call, COMMAND, &object).await.unwrap();
+    assert_eq!(host.entries(), ["orders.site"]);
+}
+
+#[tokio::test]
+async fn read_by_id_does_not_prove_that_a_create_had_no_effect() {
+    let (host, provider) = (Host::new(), provider());
+    let call = host.call("1", 1);
+    let read = r#"test -f "$ANNEAL_PHYSICAL_ID""#;
+    let wanted = values(json!({"create": "false", "read": read, "delete": "true"}));
+    let failure = create(&provider, &call, COMMAND, &wanted)
+        .await
+        .unwrap_err();
+    assert!(failure.message.contains("without the output"), "{failure}");
+    let lost = Aim::new(ActionKind::Create, Some(&wanted));
+    let failure = failed_probe(&provider, &call, COMMAND, lost).await;
+    assert_eq!(failure.verdict, FailureEffect::CannotTell);
+}
+
+#[tokio::test]
+async fn crashed_read_does_not_prove_absence() {
+    let (host, provider) = (Host::new(), provider());
+    let call = host.call("1", 1);
+    let read = r#"printf 'Traceback\n  File "check.py"' >&2; exit 1"#;
+    let wanted = values(json!({"create": "true", "read": read}));
+    let object = expect_done(create(&provider, &call, COMMAND, &wanted).await);
+    let request = ReadRequest {
+        type_name: COMMAND,
+        prior: prior(&object),
+        aim: None,
+    };
+    let check = host.call("1", 0);
+    let failure = provider.read(&check.ctx, request).await.unwrap_err();
+    assert!(failure.message.contains("crashed"), "{failure}");
+}
+
+#[tokio::test]
 async fn environment_identifies_instance_and_action() {
     let (host, provider) = (Host::new(), provider());
     let script = "printf '{\"id\": \"%s|%s|%s|%s\"}' $ANNEAL_INSTANCE_ID $ANNEAL_IDEMPOTENCY_KEY \

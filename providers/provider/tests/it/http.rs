@@ -137,6 +137,32 @@ fn object_properties(url: &str) -> Values {
     }))
 }
 
+/// No read precedes a write to an untagged object, so an injected response reaches the write.
+fn untagged_properties(url: &str) -> Values {
+    let mut properties = object_properties(url);
+    properties["body"]["tag"] = "none".into();
+    properties
+}
+
+#[tokio::test]
+async fn partial_list_and_pending_create_do_not_prove_absence() {
+    let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
+    let (call, mut properties) = (host.call("1", 1), object_properties(&url));
+    let answer = |response: Response| api.lock().unwrap().fail_before = Some(response);
+    answer((StatusCode::ACCEPTED, r#"{"id": "9"}"#).into_response());
+    let pending = expect_done(create(&provider, &call, HTTP, &properties).await);
+    let failure = delete(&provider, &call, HTTP, &pending).await.unwrap_err();
+    assert!(failure.message.contains("status 202"), "{failure}");
+
+    properties.remove("idempotency_header");
+    properties["find"]["path"] = "".into();
+    let page = r#"{"items": [{"id": "5", "tag": "other"}]}"#;
+    answer(([("link", r#"<?page=2>; rel="next""#)], page).into_response());
+    let lost = Aim::new(ActionKind::Create, Some(&properties));
+    let failure = crate::support::failed_probe(&provider, &call, HTTP, lost).await;
+    assert!(failure.message.contains("partial list"), "{failure}");
+}
+
 #[tokio::test]
 async fn object_is_created_read_updated_and_deleted() {
     let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
@@ -617,7 +643,7 @@ async fn missing_id_never_targets_the_collection() {
 #[tokio::test]
 async fn maintenance_page_is_not_a_success() {
     let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
-    let (call, properties) = (host.call("1", 1), object_properties(&url));
+    let (call, properties) = (host.call("1", 1), untagged_properties(&url));
     let created = expect_done(create(&provider, &call, HTTP, &properties).await);
     let answer = |text: &'static str| {
         api.lock().unwrap().fail_before = Some(axum::response::Html(text).into_response());
@@ -695,7 +721,7 @@ async fn html_404_proves_absence_only_with_find_or_on_request() {
         ("2", true, "*/*", true),
         ("3", false, "text/html", true),
     ] {
-        let (call, mut properties) = (host.call(instance, 1), object_properties(&url));
+        let (call, mut properties) = (host.call(instance, 1), untagged_properties(&url));
         properties.retain(|name, _| has_find || name != "find");
         properties.insert("headers".to_owned(), json!({"Accept": accept}));
         let created = expect_done(create(&provider, &call, HTTP, &properties).await);

@@ -13,6 +13,7 @@ mod http;
 mod http_leaks;
 mod http_ownership;
 mod http_transport;
+mod http_updates;
 mod logs;
 mod lost_cluster;
 mod process;

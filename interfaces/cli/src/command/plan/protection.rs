@@ -29,6 +29,8 @@ enum Guard {
     Retain,
     /// A directory without `force`, whose contents must not be deleted.
     KeepContents,
+    /// A command's `delete` script, which may take a final backup.
+    DeleteWith(String),
 }
 
 #[derive(Debug, Default)]
@@ -139,6 +141,11 @@ impl ProtectedResources {
             {
                 self.guards
                     .insert(name, (Guard::KeepContents, file.clone()));
+            } else if resource["type"] == "Anneal::Command"
+                && let Some(script) = resource["properties"]["delete"].as_str()
+            {
+                let guard = Guard::DeleteWith(script.to_owned());
+                self.guards.insert(name, (guard, file.clone()));
             }
         }
         self.follow_moves(&template, prefix);
@@ -200,8 +207,8 @@ impl ProtectedResources {
                     Some((Guard::Retain, file)) if resource.stateful && name == resource.name => {
                         ("deletion_policy: retain", file.as_str())
                     }
-                    Some((Guard::KeepContents, file)) => {
-                        check_not_forced(client, &plan.stack, name, file).await?;
+                    Some((guard @ (Guard::KeepContents | Guard::DeleteWith(_)), file)) => {
+                        check_applied(client, &plan.stack, name, guard, file).await?;
                         continue;
                     }
                     _ => continue,
@@ -220,21 +227,39 @@ impl ProtectedResources {
     }
 }
 
-/// Fails if the directory `name` was last applied with `force`, which `file` no longer sets.
-async fn check_not_forced(client: &Client, stack: &StackName, name: &str, file: &str) -> Outcome {
-    match client.applied_properties(stack, name).await {
-        Ok(applied) if applied["force"] == true => {}
+/// Fails if the deletion of `name` would use an applied property that `file` has changed since.
+async fn check_applied(
+    client: &Client,
+    stack: &StackName,
+    name: &str,
+    guard: &Guard,
+    file: &str,
+) -> Outcome {
+    let applied = match client.applied_properties(stack, name).await {
+        Ok(applied) => applied,
         Err(error @ Error::Unavailable(_)) => return Err(failure(error)),
         // A partly deleted stack may lack the resource, or the values that its properties need.
+        Err(_) => return Ok(()),
+    };
+    let setting = match guard {
+        Guard::KeepContents if applied["force"] == true => "`force: true`",
+        Guard::DeleteWith(script)
+            if applied["delete"].as_str().is_some_and(|old| old != script) =>
+        {
+            "an earlier `delete` command"
+        }
         _ => return Ok(()),
-    }
+    };
     let name = text::one_line(name);
     Err(Failure::with_hint(
         format!(
-            "resource {name} has `force: true` in the stack, but not in {file}; nothing was changed"
+            "resource {name} has {setting} in the stack, but not in {file}; nothing was changed"
         ),
         format!(
-            "to keep the directory's contents, apply {file} first; to delete them, set `force: true`"
+            "a deletion uses the applied settings; apply {file} first, or undo the edit\n  \
+             if a deletion has failed, delete the object by hand, and run: anneal resource resolve \
+             {} {name} --absent",
+            stack.name
         ),
     ))
 }

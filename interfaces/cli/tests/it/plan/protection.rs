@@ -79,6 +79,37 @@ fn destroy_honours_a_removed_force() {
 }
 
 #[test]
+fn destroy_does_not_run_an_outdated_delete_command() {
+    let template =
+        "\nresources: {db: {type: Anneal::Command, properties: {create: pwd, delete: id}}}";
+    let project = Project::deployed(template);
+    project.write_template("shop.yaml", &template.replace("delete: id", "delete: sync"));
+    let result = project.run("destroy shop.yaml --yes", 1);
+    assert_contains(&result.stderr, &["an earlier `delete` command"]);
+    project.write_template("shop.yaml", template);
+    project.run("destroy shop.yaml --yes", 0);
+}
+
+#[test]
+fn interrupted_create_command_keeps_the_object_that_it_replaces() {
+    let template = "
+resources:
+  db:
+    type: Anneal::Command
+    replacement_policy: create_first
+    properties:
+      environment: { DB: old }
+      create: touch $DB; test -z ${DB#ol?} || kill -9 $PPID
+      read: test -e $DB
+      delete: rm $DB";
+    let project = Project::deployed(template);
+    project.write_template("shop.yaml", &template.replace("old", "new"));
+    let result = project.run("apply shop.yaml --yes", 3);
+    assert_contains(&(result.stdout + &result.stderr), &["may be incomplete"]);
+    assert!(project.path("old").exists());
+}
+
+#[test]
 fn template_does_not_select_the_stack_of_another_directory() {
     const EMPTY: &str = "\nresources: { a: { type: OS::Heat::None } }";
     let (_directory, member) = member();

@@ -1,0 +1,80 @@
+//! Tests that an update of `Anneal::Http` reaches the right object, and loses no attribute.
+
+use anneal_provider::{ActionKind, Aim, FailureEffect, HttpProvider, Provider, ReadRequest};
+use serde_json::json;
+
+use crate::http_ownership::{lost_create, named, serve};
+use crate::support::{
+    Host, create, delete, expect_done, expect_present, failed_probe, prior, update,
+};
+
+const HTTP: &str = "Anneal::Http";
+
+#[tokio::test]
+async fn new_paths_must_address_the_same_object() {
+    let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let call = host.call("1", 1);
+    let at = |path: &str| {
+        let by_id = json!({"path": format!("{path}/{{id}}")});
+        named(
+            &url,
+            json!({"create": {"path": path}, "read": by_id, "update": by_id}),
+        )
+    };
+    let object = expect_done(create(&provider, &call, HTTP, &at("/v1")).await);
+    for (path, created) in [("v1", 5), ("v2", 5), ("prod", 1)] {
+        let path = format!("/things/{path}/1");
+        let found = json!({"name": "web", "created": created, "self": path});
+        site.lock().unwrap().objects.insert(path, found);
+    }
+    let refused = update(&provider, &call, HTTP, &object, &at("/prod")).await;
+    assert!(refused.unwrap_err().message.contains("--replace"));
+    assert_eq!(site.lock().unwrap().objects["/things/prod/1"]["created"], 1);
+    expect_done(update(&provider, &call, HTTP, &object, &at("/v2")).await);
+}
+
+#[tokio::test]
+async fn object_with_another_owners_tag_is_neither_claimed_nor_changed() {
+    let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let call = host.call("1", 1);
+    let more = json!({
+        "body": {"name": "web", "owner": "{instance}"}, "update": {"path": "/{id}"},
+        "find": {"path": "?name=web", "headers": {"ignored-filter": "{instance}"}},
+    });
+    let wanted = named(&url, more);
+    let object = expect_done(create(&provider, &call, HTTP, &wanted).await);
+    let foreign = json!({"id": "1", "name": "web", "owner": "billing"});
+    site.lock()
+        .unwrap()
+        .objects
+        .insert("/things/1".into(), foreign.clone());
+
+    update(&provider, &call, HTTP, &object, &wanted)
+        .await
+        .unwrap_err();
+    delete(&provider, &call, HTTP, &object).await.unwrap_err();
+    assert_eq!(site.lock().unwrap().objects["/things/1"], foreign);
+    let failure = failed_probe(&provider, &call, HTTP, lost_create(&wanted)).await;
+    assert_eq!(failure.verdict, FailureEffect::CannotTell);
+}
+
+#[tokio::test]
+async fn omitted_fields_neither_confirm_an_update_nor_erase_attributes() {
+    let (host, provider, (url, _site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let call = host.call("1", 1);
+    let mut wanted = named(&url, json!({"update": {"path": "/{id}"}}));
+    let object = expect_done(create(&provider, &call, HTTP, &wanted).await);
+    wanted["body"] = json!({"password": "new"});
+    let request = ReadRequest {
+        type_name: HTTP,
+        prior: prior(&object),
+        aim: Some(Aim::new(ActionKind::Update, Some(&wanted))),
+    };
+    assert!(!expect_present(provider.look(&call.ctx, request).await.unwrap()).as_aimed);
+
+    let updated = expect_done(update(&provider, &call, HTTP, &object, &wanted).await);
+    assert_eq!(
+        updated.attributes["body"],
+        json!({"id": "1", "password": "new"})
+    );
+}
