@@ -16,7 +16,7 @@ pub(crate) use update::GrantUpdate;
 use crate::command::DeletionPolicy;
 use crate::id::{InstanceId, ResourceId};
 use crate::level::Feature;
-use crate::row::{ActionSet, Grant, GrantSource, InstanceRow};
+use crate::row::{ActionSet, Grant, GrantSource, InstanceRow, is_plugin_type};
 use crate::state::State;
 
 /// Proof that the action `A` may be performed on the subject that `A` names.
@@ -236,6 +236,16 @@ pub(crate) fn is_failed_create(row: &InstanceRow) -> bool {
     (row.tainted || row.consent.failed_create) && !row.consent.is_imported
 }
 
+/// Returns whether only a plan or an approval may delete the leftover of a failed create. A plugin's
+/// create may have returned an older object, which `deletion_policy: retain` promises to keep.
+pub(crate) fn is_retained_leftover(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    let policy = state.resource(row.resource).policy();
+    row.tainted
+        && policy.is_some_and(|policy| policy.deletion == DeletionPolicy::Retain)
+        && is_plugin_type(state.type_name_of(id))
+}
+
 fn rollback_grant(state: &State, id: ResourceId) -> Option<Grant> {
     live_grant(state, id).filter(|grant| grant.source() == GrantSource::Rollback)
 }
@@ -277,6 +287,7 @@ fn may_destroy(state: &State, id: InstanceId, actions: ActionSet) -> bool {
     let is_own_leftover = || {
         is_failed_create(row)
             && !stack.is_configuration()
+            && !is_retained_leftover(state, id)
             && !is_protected(state, row.resource)
             && !resource.deposed().any(is_missing)
     };

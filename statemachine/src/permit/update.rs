@@ -60,6 +60,8 @@ pub(crate) enum GrantUpdate<'a> {
     Replacing(InstanceId),
     /// The permitted deletion of the instance is assigned.
     Deleting(InstanceId),
+    /// The instance is about to be forgotten, and its object stays.
+    Retaining(InstanceId),
     /// The create that was assigned at this log index has failed, and may have had an effect.
     CreateFailed(ResourceId, u64),
     /// The create or update that was assigned at this log index has succeeded.

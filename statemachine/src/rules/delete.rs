@@ -9,7 +9,7 @@ use crate::id::{InstanceId, ResourceId};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{StackBlocker, WaitReason};
-use crate::permit::{Evidence, Forget, Permit};
+use crate::permit::{Evidence, Forget, GrantUpdate, Permit};
 use crate::readiness::Readiness;
 use crate::rollout::awaits_enclosing_rollout;
 use crate::row::{Action, Role};
@@ -222,6 +222,7 @@ impl ApplyContext<'_> {
 
     pub(crate) fn retain_instance(&mut self, permit: Permit<Forget>) {
         let Forget(instance) = *permit.action();
+        self.update_grants(GrantUpdate::Retaining(instance));
         self.emit_instance(instance, EventKind::Forgotten, Message::Retained);
         let row = &self.state.instance(instance).row;
         let (retained_id, is_unknown) = (row.physical_id.clone(), row.is_unknown());

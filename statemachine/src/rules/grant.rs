@@ -17,7 +17,8 @@ use crate::permit::inherit::{
     effective_grant, is_pending_repair, pending_grant, undoable,
 };
 use crate::permit::{
-    GrantUpdate, allows, includes_successor, is_failed_create, live_grant, needs_grant,
+    GrantUpdate, allows, includes_successor, is_failed_create, is_retained_leftover, live_grant,
+    needs_grant,
 };
 use crate::row::{ActionSet, Cause, Grant, GrantSource, Origin};
 use crate::rules::cascade::cascade_source;
@@ -101,6 +102,7 @@ fn apply(context: &mut ApplyContext<'_>, update: GrantUpdate<'_>) {
             grant_successor(context, id);
             keep_copies_from_rollback(context, id);
         }
+        Retaining(id) => keep_successor_from_rollback(context, id),
         CreateFailed(id, assigned_at) => use_create_permit(context, id, assigned_at),
         Applied(id, assigned_at) => {
             let owner = context.state.instance(id).row.resource;
@@ -379,25 +381,40 @@ fn grant_successor(context: &mut ApplyContext<'_>, id: InstanceId) {
 /// replacement without a plan, which Heat rolls back by replacing the object again.
 fn keep_copies_from_rollback(context: &mut ApplyContext<'_>, id: InstanceId) {
     let state = &*context.state;
-    let row = &state.instance(id).row;
-    let resource = state.resource(row.resource);
-    let stack_id = resource.row.stack;
-    let stack = &state.stack(stack_id).row;
-    let last_earlier = stack.permits.last_earlier_instance;
-    let loses_data = !(stack.is_configuration() || stack.permits.is_undoing)
-        && last_earlier != EVERY_INSTANCE
-        && (id <= last_earlier || row.consent.is_imported)
-        && includes_successor(state, id)
-        && !state.is_worker_call(id);
-    if !loses_data {
+    if !has_earlier_data(state, id) {
         return;
     }
+    let resource = state.resource(state.instance(id).row.resource);
+    let stack_id = resource.row.stack;
+    let stack = &state.stack(stack_id).row;
     if resource.definition().is_none() {
         // A removal is not ordered against the creates, so a later object may be its successor too.
         context.edit_stack(stack_id).permits.last_earlier_instance = EVERY_INSTANCE;
     } else if stack.consent.planned_at > stack.permits.expired_at {
         context.keep_objects_from_rollback(stack_id);
     }
+}
+
+/// Keeps a rollback from destroying the successor of a retained object. The rollback cannot return to
+/// a forgotten object, and a create that returns existing objects may have made both the same.
+fn keep_successor_from_rollback(context: &mut ApplyContext<'_>, id: InstanceId) {
+    let state = &*context.state;
+    if has_earlier_data(state, id) {
+        // The successor may not exist yet.
+        let stack = state.stack_of(id);
+        context.edit_stack(stack).permits.last_earlier_instance = EVERY_INSTANCE;
+    }
+}
+
+/// Returns whether the instance holds data from before a change that a rollback may still undo.
+fn has_earlier_data(state: &State, id: InstanceId) -> bool {
+    let stack = &state.stack(state.stack_of(id)).row;
+    let last_earlier = stack.permits.last_earlier_instance;
+    !(stack.is_configuration() || stack.permits.is_undoing)
+        && last_earlier != EVERY_INSTANCE
+        && (id <= last_earlier || state.instance(id).row.consent.is_imported)
+        && includes_successor(state, id)
+        && !state.is_worker_call(id)
 }
 
 /// Uses up the permit of a create that was assigned at log index `assigned_at`, and that may
@@ -451,7 +468,12 @@ fn renew_grant(context: &mut ApplyContext<'_>, id: ResourceId) {
     let is_missing = |old| context.state.instance(old).row.consent.is_missing;
     let stack = context.state.stack(resource.row.stack);
     let is_configuration = stack.row.is_configuration();
-    let may_clean_up = is_leftover && !resource.deposed().any(is_missing) && !is_configuration;
+    let may_clean_up = is_leftover
+        && !resource.deposed().any(is_missing)
+        && !is_configuration
+        && !resource
+            .current
+            .is_some_and(|current| is_retained_leftover(context.state, current));
     let may_create = is_leftover || !has_object;
     // A planned update still has its permit. Any other update of a configuration only stores an
     // object, and must not revert drift that the stack's policy leaves alone.

@@ -5,9 +5,42 @@ use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::HoldReason;
-use crate::permit::{Permit, allows, includes_successor, is_stateful, live_grant};
+use crate::permit::{Permit, allows, is_stateful, live_grant};
 use crate::row::{ActionSet, GrantSource};
+use crate::rules::delete::is_retained;
 use crate::rules::hold::hold_reason;
+use crate::state::State;
+
+/// Selects the pending updates that count as replacements. Without a plan, only the provider's
+/// response tells an update from a replacement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Replacements {
+    /// The replacements that a plan showed.
+    Planned,
+    /// The updates that have a permit to replace.
+    Permitted,
+    /// All updates, including those that may yet inherit a permit from a dependency.
+    Possible,
+}
+
+fn is_endangered(state: &State, id: InstanceId, replacements: Replacements) -> bool {
+    let row = &state.instance(id).row;
+    // An instance that waits for a signal has already been created or updated.
+    let grant = live_grant(state, row.resource)
+        .filter(|grant| grant.allows(ActionSet::REPLACE) && row.signal_wait.is_none());
+    let may_be_replaced = row.seen_present
+        && !state.resource(row.resource).settled
+        && match replacements {
+            Replacements::Planned => grant.is_some_and(|grant| grant.source() == GrantSource::Plan),
+            Replacements::Permitted => grant.is_some(),
+            Replacements::Possible => true,
+        };
+    (!state.wanted(id) || may_be_replaced)
+        && !(row.tainted || row.consent.failed_create || row.consent.is_missing)
+        && is_stateful(state, id)
+        && !is_retained(state, id)
+        && hold_reason(state, id).is_none()
+}
 
 impl StateMachine {
     /// Returns whether the instance exists and needs consent to be deleted or replaced.
@@ -27,27 +60,20 @@ impl StateMachine {
         })
     }
 
-    /// Returns whether a plan permits replacing the instance. An instance that waits for a signal
-    /// has already been created or updated.
-    pub fn is_replacement_planned(&self, id: InstanceId) -> bool {
-        let row = &self.state.instance(id).row;
-        row.signal_wait.is_none()
-            && live_grant(&self.state, row.resource).is_some_and(|grant| {
-                grant.source() == GrantSource::Plan && grant.allows(ActionSet::REPLACE)
-            })
-    }
-
-    /// Returns the names of the resources whose stateful objects an unfinished change may still
-    /// delete or replace.
-    pub fn endangered_resources(&self, stack: StackId) -> impl Iterator<Item = &Text> {
+    /// Returns the names of the resources whose stateful objects an unfinished change may delete or
+    /// replace without further approval.
+    pub fn endangered_resources(
+        &self,
+        stack: StackId,
+        replacements: Replacements,
+    ) -> impl Iterator<Item = &Text> {
         let state = &self.state;
-        let has_data = |id| state.instance(id).row.seen_present && includes_successor(state, id);
         let stack = state.stacks.get(&stack).into_iter();
         let resources = stack.flat_map(|stack| stack.names.values().copied());
         resources
             .filter(move |id| {
-                (allows(state, *id, ActionSet::REPLACE) || allows(state, *id, ActionSet::DELETE))
-                    && state.instances_of(*id).any(has_data)
+                let mut instances = state.instances_of(*id);
+                instances.any(|instance| is_endangered(state, instance, replacements))
             })
             .map(|id| &state.resource(id).row.name)
     }

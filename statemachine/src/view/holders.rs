@@ -48,6 +48,19 @@ impl StateMachine {
         removed.collect()
     }
 
+    /// Returns the other instances in use that a plugin has given the same id as `instance`, in the
+    /// same stack. They may share its object, because some creates return an existing object.
+    pub fn namesakes(&self, instance: InstanceId, id: &str) -> impl Iterator<Item = InstanceId> {
+        let state = &self.state;
+        let type_name = state.type_name(state.instance(instance).row.definition);
+        let holders = state.physical_ids.with_display_id(type_name, id);
+        holders.filter(move |other| {
+            *other != instance
+                && state.stack_of(*other) == state.stack_of(instance)
+                && state.wanted(*other)
+        })
+    }
+
     /// Returns the namespace of an instance's stack.
     pub fn namespace_of(&self, instance: InstanceId) -> Option<&str> {
         let row = &self.state.instances.get(&instance)?.row;

@@ -22,6 +22,7 @@ pub use crate::state::phase::{Phase, PhaseCounts};
 pub use crate::state::work::Work;
 pub use brief::ResourceBrief;
 pub use chunk::Chunk;
+pub use consent::Replacements;
 pub use engine::{AssignmentView, Dependencies, EngineView};
 pub use explain::{InstanceView, ResourceView};
 pub use ready::WorkView;

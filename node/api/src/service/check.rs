@@ -3,13 +3,30 @@
 use anneal_planner::submitter::find_leftovers;
 use anneal_proto::v1;
 use anneal_runtime::observe::{CheckError, DriftReport, Observer};
-use anneal_statemachine::{StateMachine, id::StackId, view::Status as StackStatus};
+use anneal_statemachine::{
+    StateMachine,
+    id::StackId,
+    view::{Replacements, Status as StackStatus},
+};
 use tonic::Status;
 
-use super::{
-    Api, coded::check_failure, operations, reads::outage_status, stack_gate::pending_deletions,
-};
+use super::{Api, coded::check_failure, operations, reads::outage_status};
 use crate::status::{status, to_status};
+
+/// Returns the resources whose stateful objects may be destroyed once a paused cluster resumes.
+fn losing_data(state: &StateMachine, id: StackId) -> Vec<String> {
+    let has_unplanned_change = state.stack(id).is_some_and(|stack| {
+        let row = stack.row;
+        row.settled_revision < row.revision && row.consent.planned_at <= row.permits.expired_at
+    });
+    let replacements = if has_unplanned_change {
+        Replacements::Possible
+    } else {
+        Replacements::Permitted
+    };
+    let names = state.endangered_resources(id, replacements);
+    names.map(ToString::to_string).collect()
+}
 
 impl Api {
     /// Checks a stack for drift and records any drift found, which triggers a repair.
@@ -49,11 +66,7 @@ impl Api {
             });
             reply.may_duplicate.extend(risks);
             reply.unsearched = found.unsearched;
-            reply.losing_data = self.replica.read(|state| {
-                pending_deletions(state, stack, false)
-                    .map(|name| name.to_string())
-                    .collect()
-            });
+            reply.losing_data = self.replica.read(|state| losing_data(state, stack));
         }
         Ok(reply)
     }

@@ -7,10 +7,10 @@ use anneal_planner::submitter::{ChangeContext, SubmitOutcome};
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
-    command::{CommandKind, DeletionPolicy, StackAction},
-    id::{RequestId, StackId, Text},
+    command::{CommandKind, StackAction},
+    id::{RequestId, StackId},
     outcome::WaitReason,
-    view::{InstanceView, Phase, Status as StackStatus, Work},
+    view::{Replacements, Status as StackStatus, Work},
 };
 use anneal_submission::SubmitError;
 use tonic::{Response, Status};
@@ -80,8 +80,13 @@ impl Api {
             let action = stack.row.last_action.map(|last| last.action);
             let includes_updates = restart == Restart::Suspends
                 && !matches!(action, Some(StackAction::Suspend | StackAction::Resume));
-            let resource = pending_deletions(state, stack.id, includes_updates).next()?;
-            Some((resource, stack.row.is_configuration()))
+            let replacements = if includes_updates {
+                Replacements::Possible
+            } else {
+                Replacements::Planned
+            };
+            let resource = state.endangered_resources(stack.id, replacements).next()?;
+            Some((resource.clone(), stack.row.is_configuration()))
         });
         pending.map_or(Ok(()), |(resource, is_configuration)| {
             // A template's plan replaces an object whose deletion may have begun.
@@ -157,32 +162,5 @@ fn is_backing_off(state: &StateMachine, stack: StackId) -> bool {
             Work::Probe(id) | Work::Delete(id) => state.explain_instance(id),
         };
         matches!(reason, Some(WaitReason::BackingOff { .. }))
-    })
-}
-
-/// Returns the resources with a stateful object whose deletion needs no further approval.
-pub(super) fn pending_deletions(
-    state: &StateMachine,
-    stack: StackId,
-    includes_updates: bool,
-) -> impl Iterator<Item = Text> {
-    let loses_data = move |instance: InstanceView<'_>, is_settled: bool| {
-        let row = instance.row;
-        let may_be_replaced = row.seen_present
-            && !is_settled
-            && (includes_updates || state.is_replacement_planned(instance.id));
-        (!instance.wanted || may_be_replaced)
-            && !(row.tainted || row.consent.failed_create || row.consent.is_missing)
-            && state.is_stateful(instance.id)
-            && state.hold_reason(instance.id).is_none()
-    };
-    state.resources_after(stack, None).filter_map(move |id| {
-        let resource = state.resource(id)?;
-        let deletion = resource.policy.map(|policy| policy.deletion);
-        let mut instances = resource.current.into_iter().chain(state.deposed(id));
-        let is_settled = resource.phase == Some(Phase::Settled);
-        (deletion != Some(DeletionPolicy::Retain)
-            && instances.any(|instance| loses_data(instance, is_settled)))
-        .then(|| resource.name.clone())
     })
 }

@@ -15,7 +15,7 @@ use anneal_statemachine::{
     id::{RequestId, StackId, Text},
     outcome::Rejection,
     row::{Origin, StopReason},
-    view::Phase,
+    view::{Phase, Replacements},
 };
 use anneal_store::replica::Replica;
 use anneal_submission::{
@@ -167,7 +167,10 @@ fn next_expansion(
     // Scaling restarts a halted stack, which must not destroy data outside the scaled groups.
     let is_outside = |name: &Text| !policies.iter().any(|policy| policy.scales(name));
     if current.stop.is_some()
-        && replica.read(|state| state.endangered_resources(current.id).any(is_outside))
+        && replica.read(|state| {
+            let mut endangered = state.endangered_resources(current.id, Replacements::Permitted);
+            endangered.any(is_outside)
+        })
     {
         return Ok(None);
     }

@@ -1,4 +1,4 @@
-//! Keeps a create-first replacement from deleting the object that its resource still uses.
+//! Keeps a create-first replacement or a rename from deleting an object that is still in use.
 //!
 //! Some creates overwrite the object that has their name, and return its id, even if they then
 //! fail. Several instances then refer to a single object, and only the last may delete it. Equal
@@ -18,6 +18,10 @@ use serde_json::Value as Json;
 use super::call::{ProviderResponse, query};
 use super::prior_state::PriorState;
 use super::request::ProviderRequest;
+
+/// The most objects of other resources that a deletion reads. More equal ids than that are a
+/// constant, such as the `none` of every generated password.
+const MAX_NAMESAKES: usize = 4;
 
 /// An instance whose object may also be that of another instance.
 struct Candidate {
@@ -61,7 +65,7 @@ pub(super) async fn check(
     Some(ProviderResponse::Applied(outcome))
 }
 
-/// Returns the instance `id`, and the resource's other instances that have the same type and
+/// Returns the instance `id`, and the other instances of its stack that have the same type and
 /// provider-assigned id. Omits those whose deletion has begun, so that two concurrent deletions
 /// cannot leave the object to each other.
 fn with_same_id(state: &StateMachine, id: InstanceId) -> Option<(Candidate, Vec<Candidate>)> {
@@ -85,7 +89,19 @@ fn with_same_id(state: &StateMachine, id: InstanceId) -> Option<(Candidate, Vec<
     };
     let current = state.resource(own.row.resource)?.current;
     let others = current.into_iter().chain(state.deposed(own.row.resource));
+    // A `.tf` plan compares the existing objects itself, and deletes a renamed object first, except
+    // with `create_before_destroy`.
+    let policy = state.resource(own.row.resource)?.policy;
+    let deletes_last = policy.is_some_and(|policy| !policy.replacement.deletes_first(true));
+    let may_be_shared = !stack.row.deleting && (deletes_last || !stack.row.is_configuration());
+    let namesakes = may_be_shared.then(|| state.namesakes(id, shared_id));
+    let namesakes = (namesakes.into_iter().flatten())
+        .filter_map(|other| state.instance(other))
+        .filter(|other| other.row.resource != own.row.resource)
+        .filter(|other| other.row.traits.realm == own.row.traits.realm)
+        .take(MAX_NAMESAKES);
     let others = others
+        .chain(namesakes)
         .filter(is_match)
         .filter_map(|other| candidate(&other));
     Some((candidate(&own)?, others.collect()))
@@ -98,7 +114,24 @@ async fn is_shared(
     own: &Candidate,
     others: &[Candidate],
 ) -> Result<bool, Failure> {
+    let arn = |instance: &Candidate| {
+        let stored = PriorState::load(&replica.rows().newest(), instance.id);
+        stored.map(|stored| {
+            stored
+                .attributes
+                .get("arn")
+                .filter(|arn| arn.is_string())
+                .cloned()
+        })
+    };
     for other in others {
+        // Reading another account's object with this call's credentials would fail the deletion.
+        if arn(own)?
+            .zip(arn(other)?)
+            .is_some_and(|(own, other)| own != other)
+        {
+            continue;
+        }
         if (own.is_configuration || endpoint(replica, own)? == endpoint(replica, other)?)
             && let Some(own) = read(replica, ctx, request, own).await?
             && let Some(other) = read(replica, ctx, request, other).await?

@@ -54,6 +54,8 @@ async fn paused_deletion_survives_unrelated_requests_and_is_rolled_back() {
     let moved = |zone| json!({"net": net, "disk": object(json!({"size": 1, "zone": zone}))});
     client.pause_cluster(&id()).await.unwrap();
     client.submit(&submission(&moved("b"))).await.unwrap();
+    let checked = client.check(&id(), &stack).await.unwrap();
+    assert_eq!(checked.losing_data, ["disk"]);
     client.pause(&id(), &stack).await.unwrap();
     let (_, message) = rejection(client.suspend(&id(), &stack).await);
     assert!(message.contains("stateful object of disk"), "{message}");

@@ -366,6 +366,35 @@ fn invalid_references_are_rejected_before_anything_is_created() {
 }
 
 #[test]
+fn rename_with_an_edit_keeps_an_overwritten_object() {
+    let project = project(
+        r#"
+heat_template_version: 2021-04-16
+providers:
+  rehearsal: { source: @SOURCE@, config: { endpoint: "@ENDPOINT@" } }
+resources:
+  west: { type: rehearsal_thing, properties: { name: file-a, place: west } }
+  user: { type: OS::Heat::Value, properties: { value: { get_resource: west } } }
+"#,
+    );
+    up(&project);
+    let renamed = project.read("app.yaml").replace("west", "east");
+    project.write("app.yaml", &renamed);
+    project.ok(&["apply", "app.yaml", "--yes"]);
+    assert_eq!(project.cloud.take_changes(), ["create file-a"]);
+    // A failed create deletes neither another resource's object nor a retained one.
+    for (name, policy) in [("file-a", "delete"), ("file-b", "retain")] {
+        let copy = format!(
+            "  {policy}: {{ type: rehearsal_thing, deletion_policy: {policy}, properties: \
+             {{ name: {name}, place: north, fault: fail_after@create }} }}\n"
+        );
+        project.write("app.yaml", &format!("{renamed}{copy}"));
+        project.fails(&UP);
+        assert!(project.cloud.names().contains(&name.to_owned()), "{name}");
+    }
+}
+
+#[test]
 fn create_first_keeps_an_overwritten_object() {
     let project = project(
         r#"

@@ -205,7 +205,7 @@ fn warnings(due: &[PendingAction], restored: bool) -> Vec<String> {
     if restored {
         warnings.extend(due.iter().filter(|due| due.loses_data).map(|due| {
             format!(
-                "warning: the stateful object of {} in stack {} will be deleted or replaced, even \
+                "warning: the stateful object of {} in stack {} may be deleted or replaced, even \
                  if that was cancelled after the restored state was saved. To keep it, apply its \
                  former declaration",
                 text::one_line(&due.resource),
