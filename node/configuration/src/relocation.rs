@@ -9,6 +9,7 @@
 
 mod environment;
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::provider::possible_location_pointers;
@@ -18,6 +19,7 @@ use anneal_hcl_plan::{Action, Plan, ProviderInstance, ResourceChange};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::Value;
 use anneal_planner::configuration::StoredInstance;
+use anneal_terraform::account_key;
 use serde_json::Value as Json;
 
 pub(crate) use self::environment::Environments;
@@ -35,7 +37,7 @@ pub(crate) fn check(
     stored: &Stored<'_>,
     environments: &Environments,
 ) -> Result<Vec<String>, Diagnostic> {
-    let without_objects = providers_without_objects(plan);
+    let reached = LazyCell::new(|| reached_accounts(plan, stored));
     let mut missing = BTreeMap::<String, Vec<&InstanceAddress>>::new();
     for change in &plan.drift {
         let address = &change.address;
@@ -46,7 +48,10 @@ pub(crate) fn check(
             continue;
         };
         let provider = &*change.provider;
-        let finds_nothing = without_objects.contains(provider);
+        let key = account_key(&instance.private);
+        let finds_nothing = !(*reached)
+            .get(provider)
+            .is_some_and(|keys| key.is_none() || keys.contains(&None) || keys.contains(&key));
         // The settings and files may come from a server that this stack has replaced, along with its
         // objects.
         let is_independent = !depends_on_object(plan, address);
@@ -105,26 +110,26 @@ pub(crate) fn check(
     Ok(warnings.collect())
 }
 
-/// Returns the providers whose objects are all missing, ignoring untargeted and skipped objects.
-/// If an incremental plan fails for that reason, the full plan that follows sees every object.
-fn providers_without_objects(plan: &Plan) -> BTreeSet<&ProviderInstance> {
-    let missing = plan
-        .drift
-        .iter()
-        .filter(|change| change.action == Action::Delete);
-    let mut providers = BTreeSet::from_iter(missing.map(|change| &*change.provider));
-    if providers.is_empty() {
-        return BTreeSet::new();
-    }
+/// Returns the providers that have found an object, ignoring untargeted and skipped objects. If an
+/// incremental plan fails for that reason, the full plan that follows sees every object.
+///
+/// Each provider comes with the [`account_key`] of those objects, because an object that a targeted
+/// apply has created in another account proves nothing about the older objects.
+fn reached_accounts<'a>(
+    plan: &'a Plan,
+    stored: &Stored<'_>,
+) -> BTreeMap<&'a ProviderInstance, BTreeSet<Option<String>>> {
+    let mut reached = BTreeMap::<_, BTreeSet<_>>::new();
     for (address, object) in &plan.prior_state.resources {
         if plan.coverage.is_limited() && !plan.covers_instance(address) {
             continue;
         }
         if address.resource.mode == ResourceMode::Managed && !object.value.is_null() {
-            providers.remove(&*object.provider);
+            let key = (stored.instance(address)).and_then(|found| account_key(&found.private));
+            reached.entry(&*object.provider).or_default().insert(key);
         }
     }
-    providers
+    reached
 }
 
 fn depends_on_object(plan: &Plan, address: &InstanceAddress) -> bool {

@@ -61,4 +61,5 @@ pub use provision::{ProvisionRequest, ProvisionWhen, Provisioners};
 pub use refreshed::RefreshedState;
 pub use schema_cache::{FetchSchemasError, SchemaCache, SchemaKind};
 pub use session::TERRAFORM_VERSION;
+pub use stored::account_key;
 pub use supervisor::{Lifetime, StartError, StartProblem};

@@ -274,6 +274,9 @@ impl PluginProvider {
             return resource.observe(object, wanted).await;
         }
         let Some(object) = resource.refresh_owned(&known).await? else {
+            if request.aim.is_none() {
+                resource.confirm_absence(&stored)?;
+            }
             return Ok(Observed::absent());
         };
         resource.observe(object, wanted).await
@@ -409,7 +412,10 @@ impl Provider for PluginProvider {
                     .load_or_import(stored.as_ref(), prior.physical_id)
                     .await?
                 {
-                    Some(known) => resource.delete(key, &known).await,
+                    Some(known) => {
+                        resource.confirm_reachable(stored.as_ref(), &known).await?;
+                        resource.delete(key, &known).await
+                    }
                     None => Ok(Applied::Deleted),
                 }
             }

@@ -25,6 +25,9 @@ const NAME_PROPERTIES: [&str; 4] = ["name", "bucket", "identifier", "function_na
 /// The result of searching for an object by its configuration.
 enum SearchResult {
     Found(ExistingObject),
+    /// The object matches, but also has the named argument, which the configuration does not set.
+    /// That may be drift in an old object, but no create with this configuration has set it.
+    Extended(ExistingObject, String),
     Absent,
     /// The search was inconclusive, for the given reason.
     Inconclusive(String),
@@ -164,7 +167,7 @@ impl Resource<'_> {
             return Ok(None);
         };
         let object = match self.search(wanted, config).await? {
-            SearchResult::Found(object) => object,
+            SearchResult::Found(object) | SearchResult::Extended(object, _) => object,
             SearchResult::Denied(failure) => return Err(failure),
             SearchResult::Absent | SearchResult::Inconclusive(_) => return Ok(None),
         };
@@ -200,6 +203,10 @@ impl Resource<'_> {
         }
         match search {
             SearchResult::Found(object) => Ok(Some(object)),
+            SearchResult::Extended(_, path) => cannot_tell(&format!(
+                "; an object with this name exists but the configuration does not set its {path}, \
+                 so it may not belong to this resource"
+            )),
             SearchResult::Absent => Ok(None),
             SearchResult::Inconclusive(more) => cannot_tell(&format!("; {more}")),
             SearchResult::Denied(failure) => {
@@ -264,9 +271,11 @@ impl Resource<'_> {
             let is_declared = path.top().is_some_and(|name| wanted.contains_key(name));
             is_declared && !found.is_null()
         });
-        Ok(match contradiction {
-            None => SearchResult::Found(object),
-            Some((path, ..)) => SearchResult::Inconclusive(format!(
+        let extra = (differences.iter()).find(|(_, found, planned)| is_cleared(found, planned));
+        Ok(match (contradiction, extra) {
+            (None, None) => SearchResult::Found(object),
+            (None, Some((path, ..))) => SearchResult::Extended(object, path.to_string()),
+            (Some((path, ..)), _) => SearchResult::Inconclusive(format!(
                 "an object with this name exists but its {path} differs from the configuration, \
                  so it may not belong to this resource"
             )),
@@ -287,6 +296,16 @@ impl Resource<'_> {
             identity_data: Some(identity.map_err(|error| self.malformed(&error))?),
         }))
     }
+}
+
+/// Returns whether a plan removes text, such as a description or tags. Other values prove nothing,
+/// because many providers read an omitted argument as zero, `false` or a block of defaults.
+fn is_cleared(found: &Value, planned: &Value) -> bool {
+    let is_text = |value: &Value| value.as_str().is_some_and(|text| !text.is_empty());
+    let is_tags = found.as_entries().is_some()
+        && found.children().next().is_some()
+        && found.children().all(is_text);
+    (is_text(found) || is_tags) && (planned.is_null() || planned.as_str() == Some(""))
 }
 
 /// Builds a resource identity by looking up each of `attributes` in `config` by name. Returns
@@ -315,6 +334,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn only_undeclared_text_suggests_another_owner() {
+        let is_foreign = |found| is_cleared(&Value::from_json(&found).expect("a value"), null());
+        assert_eq!(
+            [json!("theirs"), json!({"team": "b"})].map(is_foreign),
+            [true; 2]
+        );
+        assert_eq!([json!(""), json!(0), json!({})].map(is_foreign), [false; 3]);
+    }
 
     #[test]
     fn identity_needs_all_required_attributes() {

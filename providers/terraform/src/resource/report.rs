@@ -42,6 +42,7 @@ impl Resource<'_> {
             guard: object.guard.clone(),
             identity,
             identity_schema_version,
+            account_variables: self.account_variables(),
         };
         let mut attributes = match state.to_json() {
             Json::Object(attributes) => attributes,

@@ -459,6 +459,16 @@ fn untargeted_object_does_not_identify_the_account() {
     let anneal = project.anneal().with_variables(variables);
     let error = anneal.run(&["plan", "-target=rehearsal_thing.a"]).err;
     assert!(error.contains("the environment variables of"), "{error}");
+
+    // Neither does an object that a targeted apply has created in the other account.
+    project.write("c.tf", &thing("c", ""));
+    anneal.ok(&["apply", "--yes", "-target=rehearsal_thing.c"]);
+    let error = anneal.run(&["plan"]).err;
+    assert!(error.contains("the environment variables of"), "{error}");
+    // A deletion without a plan must not report the unreachable objects as deleted.
+    let deleted = anneal.run(&["down", anneal_test_configurations::ROOT, "--yes"]);
+    assert_eq!(deleted.code, 3, "{}", deleted.err);
+    assert!((deleted.out + &deleted.err).contains("with other variables"));
 }
 
 #[test]
