@@ -22,10 +22,14 @@ class Symptom(StrEnum):
     REFUSED = "refused"  # Every such call gets 422 and has no effect.
     BUSY = "busy"  # The first call gets 429 and has no effect.
     LOST = "lost"  # The first call takes effect, but gets a timeout status.
+    DROPPED = "dropped"  # The first call gets 503 and has no effect. Until a retry, reads omit `value`.
     LATE = "late"  # Like `LOST`, and searches miss the object for a while.
     STALLED = "stalled"  # The first call takes effect, and gets no response until the fault ends.
     HIDDEN = "hidden"  # From the first call on, the object falsely seems to be missing.
     VANISHED = "vanished"  # The object is deleted just before the first call.
+
+
+REFUSALS = {Symptom.REFUSED: 422, Symptom.BUSY: 429, Symptom.DROPPED: 503}
 
 
 @dataclass
@@ -47,6 +51,7 @@ class Cloud:
         self._responses: dict[str, Response] = {}
         self._searchable_at: dict[str, float] = {}
         self._hidden: set[str] = set()
+        self._write_only: set[str] = set()
         self._fault: Fault | None = None
         self._stalled_key = ""  # Retries of a stalled call stall too.
 
@@ -60,6 +65,7 @@ class Cloud:
         with self._changed:
             self._fault = fault
             self._hidden.clear()
+            self._write_only.clear()
             self._stalled_key = ""
             self._changed.notify_all()
 
@@ -75,7 +81,10 @@ class Cloud:
     def read(self, object_id: str) -> Response:
         with self._changed:
             if object_id in self._objects and object_id not in self._hidden:
-                return 200, _to_json(self._objects[object_id])
+                found = _to_json(self._objects[object_id])
+                if object_id in self._write_only:
+                    del found["value"]
+                return 200, found
             self.journal.append(NotFound(object_id))
             return 404, None
 
@@ -127,13 +136,15 @@ class Cloud:
         fault.struck = True
         if fault.symptom is Symptom.HIDDEN:
             self._hidden.add(target.id)
+        if fault.symptom is Symptom.DROPPED:
+            self._write_only.add(target.id)
         if fault.symptom is Symptom.VANISHED:
             self.tamper(target.id, None)
         return fault
 
     def _refusal(self, verb: Verb, target: CloudObject, symptom: Symptom | None) -> int | None:
-        if symptom in (Symptom.REFUSED, Symptom.BUSY):
-            return 422 if symptom is Symptom.REFUSED else 429
+        if symptom is not None and symptom in REFUSALS:
+            return REFUSALS[symptom]
         if verb is not Verb.CREATE:
             return None if target.id in self._objects and target.id not in self._hidden else 404
         name, place = target.settings.name, target.settings.place
@@ -141,6 +152,7 @@ class Cloud:
         return 409 if is_taken and name.startswith("unique-") else None
 
     def _store(self, verb: Verb, target: CloudObject, tag: str) -> CloudObject:
+        self._write_only.discard(target.id)
         if verb is Verb.CREATE:
             self._created += 1
             target = replace(target, id=f"object-{self._created}")

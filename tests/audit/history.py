@@ -42,12 +42,8 @@ class History:
             self._rng = Random(f"{self._profile.seed}/{number}")
             step = self._choose_step(is_last=number == steps)
             is_settled = self._user.is_converged and not self._user.has_drift
-            if (
-                is_settled
-                and not self._is_template
-                and Random(f"{self._profile.seed}/{number}/failure").random() < 0.15
-            ):
-                step = self._rng.choice([self._taint, self._replace_group])
+            if is_settled and Random(f"{self._profile.seed}/{number}/failure").random() < 0.15:
+                step = self._rotate if self._is_template else self._rng.choice([self._taint, self._replace_group])
             self._user.record(Note(f"step {number}: {step.__name__.strip('_')}"))
             step()
             yield
@@ -93,6 +89,16 @@ class History:
             if change and (fault := self._choose_fault(change)):
                 self._submit(change, replace(fault, symptom=Symptom.STALLED))
                 return
+
+    def _rotate(self) -> None:
+        """Drops the update of a value that reads do not show, as with a password."""
+        user = self._user
+        victim = next((found for found in user.accepted if found.count is None and not found.immutable), None)
+        if victim is None:
+            return
+        edited = replace(victim, settings=replace(victim.settings, value=victim.settings.value + 1))
+        if change := user.plan(with_resource(user.accepted, edited)):
+            self._submit(change, Fault(Symptom.DROPPED, Verb.UPDATE, victim.key))
 
     def _taint(self) -> None:
         """Fails the replacement of a tainted object. A later apply must still replace the object."""

@@ -32,6 +32,12 @@ def for_submission(before: Desired, after: Desired, unfinished: Iterable[Permit]
     return tuple(permits)
 
 
+def updates_for_creates(permits: Iterable[Permit], resolved: dict[str, str]) -> tuple[Permit, ...]:
+    """Permits giving a create's values to the object that the user has found. `resolved` maps owners to ids."""
+    creates = (permit for permit in permits if permit.verb is Verb.CREATE and permit.owner in resolved)
+    return tuple(Permit(Verb.UPDATE, new.owner, new.settings, resolved[new.owner]) for new in creates)
+
+
 @dataclass
 class Revision:
     """The unused permits of a revision, and the effects that its rollback may undo."""

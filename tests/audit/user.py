@@ -9,7 +9,7 @@ from cloud import Fault, Symptom
 from declaration import Declaration, expand, owner_of
 from deployment import Deployment, Output
 from journal import Approved, Entry, Note, Permit, Reading, RolledBack, Submitted, Succeeded, Superseded, Verb
-from permits import for_submission
+from permits import for_submission, updates_for_creates
 from processes import HANG_SECONDS, HarnessError, eventually
 from profiles import Drift, Profile, Syntax
 from server import Server
@@ -113,8 +113,7 @@ class User:
         declaration = () if is_destroy else declaration
         permits = tuple(self.language.permits(output.json(), expand(declaration), self.cloud.objects()))
         # A plan shows a resolved object as a create, and warns that the apply updates the object instead.
-        creates = [permit for permit in permits if permit.verb is Verb.CREATE and permit.owner in self._resolved]
-        permits += tuple(Permit(Verb.UPDATE, new.owner, new.settings, self._resolved[new.owner]) for new in creates)
+        permits += updates_for_creates(permits, self._resolved)
         return Change(("apply", "../plan", "--yes"), declaration, permits, roll_back, "--target" in flags)
 
     def without_plan(self, declaration: Declaration, *, roll_back: bool) -> Change:
@@ -190,6 +189,8 @@ class User:
             ]
             if ids:
                 self._resolved[owner_of(name)] = ids[-1]
+                # The found object takes the place of the create, and may be updated to the same values.
+                self.record(Approved(updates_for_creates(self._unfinished, {owner_of(name): ids[-1]})))
             answer = f"--present={ids[-1]}" if ids else "--absent"
             self.run("resource", "resolve", STACK, name, "--instance", question["instance"], answer, WAIT)
 
