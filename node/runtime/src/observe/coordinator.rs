@@ -337,8 +337,8 @@ impl DriftCoordinator {
                 self.verifications.end_read(stack, Some(failure));
             }
             if page.ended {
-                self.freshness.end_scan(stack);
                 self.verifications.end_listing(stack);
+                self.end_scan_if_answered(stack);
             }
         }
     }

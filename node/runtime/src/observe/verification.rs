@@ -94,6 +94,13 @@ impl Verifications {
         self.finish_if_complete(stack);
     }
 
+    /// Returns whether a scan has reads that are not sent or not answered yet.
+    pub(super) fn is_scanning(&self, stack: StackId) -> bool {
+        self.stacks
+            .get(&stack)
+            .is_some_and(|scans| scans.running.is_some())
+    }
+
     /// Records the result of a check that a user asked for.
     pub(super) fn end_check(&mut self, stack: StackId, started_ms: u64, failures: &[ReadFailure]) {
         let result = ScanResult {
@@ -246,5 +253,16 @@ mod tests {
         verifications.end_listing(STACK);
         scan(&mut verifications, 2, None);
         assert_eq!(verifications.take_due(0, |_| 1), []);
+    }
+
+    #[test]
+    fn scan_lasts_until_its_last_read_is_answered() {
+        let (mut scans, stack) = (Verifications::default(), StackId(1));
+        scans.start_scan(stack, 10);
+        scans.start_read(stack);
+        scans.end_listing(stack);
+        assert!(scans.is_scanning(stack));
+        scans.end_read(stack, None);
+        assert!(!scans.is_scanning(stack));
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anneal_proto::engine::v1::observation_answer::Found;
-use anneal_statemachine::{command::CommandKind, level::Feature};
+use anneal_statemachine::{command::CommandKind, id::StackId, level::Feature};
 use anneal_store::replica::ProposeError;
 
 use super::{DriftCoordinator, MAX_ENTRY_ITEMS, PendingRead};
@@ -36,6 +36,17 @@ impl DriftCoordinator {
                 message: message.to_owned(),
             });
             self.verifications.end_read(read.stack, failure);
+            if error.is_some() {
+                self.freshness.miss_object(read.stack);
+            }
+            self.end_scan_if_answered(read.stack);
+        }
+    }
+
+    /// Lets plans rely on a scan once all of its reads are answered.
+    pub(super) fn end_scan_if_answered(&self, stack: StackId) {
+        if !self.verifications.is_scanning(stack) {
+            self.freshness.end_scan(stack);
         }
     }
 
