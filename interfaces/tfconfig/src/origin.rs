@@ -9,12 +9,13 @@ mod objects;
 mod survey;
 mod template;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::{fmt, fs, io};
 
 use anneal_atomic_file::Durability;
 use anneal_backend::State;
-use anneal_proto::v1::{SubmitHeader, publishing::Mode};
+use anneal_proto::v1::{Stack, SubmitHeader, SubmitReply, publishing::Mode};
 use serde::{Deserialize, Serialize};
 
 pub use self::claim::{EMPTY_BACKEND_TAG, ImportableState, is_import_tag};
@@ -83,6 +84,11 @@ struct Record {
     stack: String,
     /// The stack's identity tag.
     identity: Option<String>,
+    /// The stack's id, and the revision that the apply created.
+    applied: Option<(u64, u64)>,
+    /// The stacks of the earlier applies with the same place and identity, by namespace.
+    #[serde(default)]
+    earlier: BTreeMap<String, String>,
 }
 
 /// A configuration's directory, its backend, and the place in which a command looks for its stack.
@@ -92,6 +98,15 @@ pub struct Origin {
     record: PathBuf,
     place: Place,
     is_compatible: bool,
+}
+
+impl Record {
+    fn lost_revision(&self, place: &Place, stack: &Stack) -> Option<u64> {
+        let (id, revision) = self.applied?;
+        let is_here = matches!(place, Place::Cluster(_)) && self.place.is_same(place);
+        (is_here && id == stack.id && self.stack == stack.name && revision > stack.revision)
+            .then_some(revision)
+    }
 }
 
 impl Place {
@@ -206,12 +221,45 @@ impl Origin {
         })
     }
 
-    /// Returns the namespace and name of the stack that this checkout last applied on this cluster,
-    /// if that stack had the tag `identity`. [`Self::check_place`] reports a damaged record.
-    pub fn last_applied(&self, identity: &str) -> Option<(String, String)> {
-        let record = self.read().ok()??;
-        let is_here = matches!(self.place, Place::Cluster(_)) && record.place.is_same(&self.place);
-        (is_here && record.identity? == identity).then_some((record.namespace?, record.stack))
+    /// Returns the stacks with the tag `identity` that this checkout has applied on this cluster, by
+    /// namespace. [`Self::check_place`] reports a damaged record.
+    pub fn applied_stacks(&self, identity: &str) -> BTreeMap<String, String> {
+        let record = self.read().ok().flatten().filter(|record| {
+            matches!(self.place, Place::Cluster(_))
+                && record.place.is_same(&self.place)
+                && record.identity.as_deref() == Some(identity)
+        });
+        let stacks = record.into_iter().flat_map(|record| {
+            let last = record.namespace.zip(Some(record.stack));
+            record.earlier.into_iter().chain(last)
+        });
+        stacks.collect()
+    }
+
+    /// Checks that a plan may create objects in `stack`.
+    ///
+    /// # Errors
+    ///
+    /// Refuses if the cluster has lost a revision that this checkout applied.
+    pub fn check_revision(&self, stack: &Stack) -> Result<(), Refusal> {
+        // Like a missing record, a damaged one proves nothing about an existing stack.
+        let record = self.read().ok().flatten();
+        let Some(applied) = record.and_then(|record| record.lost_revision(&self.place, stack))
+        else {
+            return Ok(());
+        };
+        Err(Refusal {
+            message: format!(
+                "this directory applied revision {applied} of stack {}, but the cluster has only \
+                 revision {}, as after a restore; the plan may create objects a second time",
+                stack.name, stack.revision
+            ),
+            hint: format!(
+                "nothing was changed; add an `import` block for each object that exists\n  to \
+                 create the others, delete {}",
+                self.record.display()
+            ),
+        })
     }
 
     /// Returns the precondition of a plan that has not consulted the backend yet.
@@ -224,12 +272,15 @@ impl Origin {
     }
 
     /// Records that the plan for `header` was accepted. Returns a warning if that fails.
-    pub fn record(&self, header: &SubmitHeader) -> Option<String> {
+    pub fn record(&self, header: &SubmitHeader, reply: Option<&SubmitReply>) -> Option<String> {
+        let identity = (header.configuration.as_ref()).map(|settings| settings.identity.clone());
         let record = Record {
+            earlier: self.applied_stacks(identity.as_deref().unwrap_or_default()),
             place: self.place.clone(),
             namespace: Some(header.namespace.clone()),
             stack: header.name.clone(),
-            identity: (header.configuration.as_ref()).map(|settings| settings.identity.clone()),
+            applied: reply.map(|reply| (reply.stack_id, reply.revision)),
+            identity,
         };
         let write = || -> io::Result<()> {
             self.record.parent().map_or(Ok(()), fs::create_dir_all)?;
@@ -358,5 +409,29 @@ impl BackendPrecondition {
             return Ok(Self::new(StartMode::Empty));
         }
         serde_json::from_str(text).map_err(|error| format!("the plan file is invalid: {error}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_same_stack_on_the_same_cluster_can_lose_a_revision() {
+        let text = r#"{"place": {"cluster": ["a:1"]}, "stack": "", "applied": [7, 3]}"#;
+        let record: Record = serde_json::from_str(text).unwrap();
+        let lost = |member: &str, id, revision| {
+            let stack = Stack {
+                id,
+                revision,
+                ..Stack::default()
+            };
+            record.lost_revision(&Place::new(&[member.to_owned()]), &stack)
+        };
+        assert_eq!(lost("a:1", 7, 2), Some(3));
+        assert_eq!(
+            [lost("a:1", 7, 3), lost("a:1", 8, 1), lost("b:1", 7, 2)],
+            [None; 3]
+        );
     }
 }

@@ -46,3 +46,23 @@ pub fn request(location: &StateLocation, mode: Mode) -> Result<Publishing, Strin
         backend_json: backend.unwrap_or_default(),
     })
 }
+
+/// Checks that nothing is known to read `backend`, to which the stack does not publish.
+///
+/// # Errors
+///
+/// Returns a message if Terragrunt would find no current outputs there, and use mock values.
+pub fn check_unread(backend: &str) -> Result<(), String> {
+    let mut names = [
+        "TG_DEPENDENCY_FETCH_OUTPUT_FROM_STATE",
+        "TERRAGRUNT_FETCH_DEPENDENCY_OUTPUT_FROM_STATE",
+    ]
+    .into_iter();
+    match names.find(|name| setting(name).is_some_and(|value| value == "true" || value == "1")) {
+        Some(name) if backend.starts_with("s3:") => Err(format!(
+            "{name} makes Terragrunt read outputs from {backend}, which this stack does not \
+             write\n  pass -publish-state, or -publish-state=false if no unit depends on this one"
+        )),
+        _ => Ok(()),
+    }
+}

@@ -27,6 +27,8 @@ pub struct Places {
     /// The directory of the records, unless they are in the data directory.
     pub records: Option<PathBuf>,
     pub backend: Option<StateLocation>,
+    /// Whether the stacks are on a cluster, so that another checkout may hold a record.
+    pub is_cluster: bool,
 }
 
 impl Places {
@@ -105,7 +107,7 @@ pub async fn run(program: Program, command: &Workspace, places: &Places) -> Outc
         Workspace::Delete(name) => {
             let is_in_backend = check_deletion(program, name, &selected, places).await?;
             if !names.contains(name) {
-                return if is_in_backend {
+                return if is_in_backend || places.is_cluster {
                     Ok(format!(
                         "Workspace \"{name}\" has no stack or record to delete.\n"
                     ))

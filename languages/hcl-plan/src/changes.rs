@@ -53,6 +53,9 @@ pub struct Plan {
     /// The blocks that can be planned only after this plan is applied. They have no changes and no
     /// instance keys, and the root outputs that depend on them are missing from `outputs`.
     pub deferred: BTreeMap<ConfigResource, DeferralReason>,
+    /// For each deferred block, the dependencies on which an unknown provider configuration depends
+    /// too, and from which neither the block nor its provider reads a value.
+    pub provider_prerequisites: BTreeMap<ConfigResource, BTreeSet<ConfigResource>>,
     /// The evaluated arguments and nested blocks of each planned `resource`, `data` and `ephemeral`
     /// instance, before `ignore_changes` is applied.
     pub configs: BTreeMap<InstanceAddress, Value>,

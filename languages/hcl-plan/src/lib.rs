@@ -39,6 +39,7 @@ pub use copies::{SecretCopies, sensitive_strings};
 pub use coverage::{Coverage, DeferralReason};
 pub use interior::{Input, InputName, Interior, Omitted, OmittedState, SelectedAttribute};
 pub use late::{LateError, LateRequest, LateTarget};
+pub use moves::Refactorings;
 pub use options::{AppliedConfigs, ConfiguredInstance, Context, Options};
 pub use provider_function::call_provider_function;
 pub use providers::{

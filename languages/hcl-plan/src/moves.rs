@@ -19,7 +19,7 @@ use crate::state::{State, StateObject};
 type Declaration = (ModulePath, Option<ResourceAddress>);
 
 /// The `moved` and `removed` blocks of all modules, with the module that contains each block.
-pub(crate) struct Refactorings<'a> {
+pub struct Refactorings<'a> {
     config: &'a Config,
     /// Each `moved` block with the path of its module. The blocks of child modules come before
     /// those of their parents.
@@ -73,6 +73,11 @@ impl<'a> Refactorings<'a> {
         all
     }
 
+    /// Collects the blocks of a configuration that has been planned without errors.
+    pub fn of(config: &'a Config) -> Self {
+        Self::new(config, &Report::default())
+    }
+
     fn is_declared(&self, (path, resource): &Declaration) -> bool {
         self.config.module(path).is_some_and(|node| {
             (resource.as_ref()).is_none_or(|it| node.module.resources.contains_key(it))
@@ -80,7 +85,7 @@ impl<'a> Refactorings<'a> {
     }
 
     /// Returns the `removed` block for `block`, or for the closest enclosing module that has one.
-    pub(crate) fn removed(&self, block: &ConfigResource) -> Option<&'a Removed> {
+    pub fn removed(&self, block: &ConfigResource) -> Option<&'a Removed> {
         let own = (block.module.clone(), Some(block.resource.clone()));
         let modules = std::iter::successors(Some(block.module.clone()), ModulePath::parent);
         let mut declarations = [own].into_iter().chain(modules.map(|path| (path, None)));
@@ -125,7 +130,7 @@ impl<'a> Refactorings<'a> {
     }
 
     /// Returns the address after all moves, and the number of moves.
-    fn destination(&self, address: &InstanceAddress) -> (InstanceAddress, usize) {
+    pub fn destination(&self, address: &InstanceAddress) -> (InstanceAddress, usize) {
         budget::credit_resource();
         let mut current = address.clone();
         let mut used = BTreeSet::new();

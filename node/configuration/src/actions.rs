@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anneal_definition::Compiled;
 use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
 use anneal_hcl_plan::{
-    Action, ActionReason, Plan, Providers, ResourceChange, StateObject, resource_schema,
+    Action, ActionReason, Context, Plan, Refactorings, ResourceChange, StateObject, resource_schema,
 };
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::{Value, json};
@@ -25,27 +25,52 @@ use crate::stored::{Stored, applied_provider, managed_address};
 /// Plans a deletion for each instance whose create has not finished and whose resource is no longer
 /// declared. Such an instance is not in the prior state, but may have an object by the time the
 /// plan is applied.
+///
+/// # Errors
+///
+/// Fails if the resource has only moved, because an instance without an object cannot move.
 pub(crate) fn add_unfinished_deletions(
     plan: &mut Plan,
     stored: &Stored<'_>,
-    providers: &dyn Providers,
+    context: Context<'_>,
     survives: impl Fn(&str) -> bool,
-) {
-    let count = plan.resources.len();
+) -> Result<(), Diagnostic> {
     let unfinished = stored.managed().filter(|it| it.1.private.is_empty());
     let mut unfinished: BTreeMap<_, _> = unfinished.filter(|it| !survives(&it.1.name)).collect();
     // The plan already covers the objects that `lost_creates` has found.
     for change in plan.resources.iter().chain(&plan.drift) {
         unfinished.remove(plan.stored_address(change));
     }
+    if unfinished.is_empty() {
+        return Ok(());
+    }
+    let refactorings = Refactorings::of(context.config);
     for (address, instance) in unfinished {
+        let (destination, _) = refactorings.destination(&address);
+        let block = destination.config_resource();
+        if destination != address
+            && !(instance.is_tainted || instance.awaits_deletion)
+            && stored.instance(&destination).is_none()
+            && (survives(&destination.to_resource_name()) || plan.deferred.contains_key(&block))
+        {
+            let summary =
+                format!("cannot move {address} to {destination}: its creation has not finished");
+            return Err(Diagnostic::error(summary).with_detail(
+                "Plan again once the earlier apply has finished. If that apply has stopped, apply \
+                 once more with the old address.",
+            ));
+        }
+        let is_forgotten = instance.is_retained
+            || refactorings
+                .removed(&block)
+                .is_some_and(|removed| !removed.destroy);
         let record = anneal_hcl_compile::InstanceRecord::parse(&instance.fragment);
         let declared = record.and_then(|record| record.provider_instance());
         let Some(provider) = declared.or_else(|| applied_provider(instance)) else {
             continue;
         };
         let (source, type_name) = (&provider.config.provider, &address.resource.type_name);
-        let schema = resource_schema(providers, source, ResourceMode::Managed, type_name);
+        let schema = resource_schema(context.providers, source, ResourceMode::Managed, type_name);
         let schema = schema.ok().flatten().unwrap_or_default();
         let ty = schema.block.implied_type();
         let attributes = ty.attributes().into_iter().flatten();
@@ -55,7 +80,7 @@ pub(crate) fn add_unfinished_deletions(
             previous_address: None,
             provider: Arc::new(provider),
             schema,
-            action: if instance.is_retained {
+            action: if is_forgotten {
                 Action::Forget
             } else {
                 Action::Delete
@@ -69,9 +94,8 @@ pub(crate) fn add_unfinished_deletions(
             private: Vec::new(),
         });
     }
-    if plan.resources.len() > count {
-        plan.resources.sort_by(|a, b| a.address.cmp(&b.address));
-    }
+    plan.resources.sort_by(|a, b| a.address.cmp(&b.address));
+    Ok(())
 }
 
 /// Returns the instances that an earlier apply has yet to delete, and that `plan` does not cover.

@@ -79,7 +79,7 @@ impl Tie {
         } else {
             format!(
                 "Despite `create_before_destroy`, the old object would be deleted while {deferred} \
-                 still uses it. To accept that order, apply with -exclude={deferred} first."
+                 still uses it. To accept that order, apply with -target={changed} first."
             )
         };
         Diagnostic::error(format!(
@@ -96,6 +96,9 @@ fn find_tie(plan: &Plan, config: &Config, objects: &Objects) -> Option<Tie> {
     blocks.find_map(|deferred| {
         let (objects, dependencies) = (objects.get(deferred)?, plan.dependencies.get(deferred)?);
         let triggers = &config.resource(deferred)?.lifecycle.replace_triggered_by;
+        // A block and its provider often have `depends_on` for the whole module of a cluster, whose
+        // parts must stay replaceable.
+        let exempt = plan.provider_prerequisites.get(deferred);
         let mut used = changes
             .iter()
             .filter(|(block, _)| dependencies.contains(block));
@@ -105,7 +108,7 @@ fn find_tie(plan: &Plan, config: &Config, objects: &Objects) -> Option<Tie> {
                 .any(|expr| may_trigger(expr, change, objects));
             let deletes_last = matches!(change.action, Action::CreateThenDelete | Action::Delete)
                 && plan.create_before_destroy.contains(changed)
-                && !awaits_provider(plan, deferred);
+                && !exempt.is_some_and(|exempt| exempt.contains(changed));
             (is_trigger || deletes_last).then(|| Tie {
                 changed: changed.clone(),
                 deferred: deferred.clone(),
@@ -119,17 +122,6 @@ fn changes(plan: &Plan) -> impl Iterator<Item = &ResourceChange> {
     plan.resources.iter().filter(|change| {
         change.address.resource.mode == ResourceMode::Managed && change.action != Action::NoOp
     })
-}
-
-/// Such a block often depends on the whole module of a cluster, whose parts must stay replaceable.
-fn awaits_provider<'a>(plan: &'a Plan, mut block: &'a ConfigResource) -> bool {
-    while let Some(DeferralReason::Dependency(next)) = plan.deferred.get(block) {
-        block = next;
-    }
-    matches!(
-        plan.deferred.get(block),
-        Some(DeferralReason::UnknownProvider(_))
-    )
 }
 
 /// Returns whether `change` may replace one of `objects` through `expr`, an entry of their

@@ -3,7 +3,7 @@
 
 mod addresses;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Display, Write as _};
 use std::str::FromStr;
 
@@ -163,6 +163,7 @@ pub(crate) fn plan(
         extra_documents: Vec::new(),
         blocks: BlockGraph::default(),
         modules: None,
+        last_outputs: BTreeMap::new(),
         new_host: None,
         summary,
         resources: steps.iter().map(Step::resource).collect(),

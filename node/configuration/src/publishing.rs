@@ -138,11 +138,12 @@ impl Publishing {
         }
         let is_supported =
             (name.split_once(':')).is_some_and(|(kind, _)| Backend::is_supported(kind));
-        let is_recreated = request.deleted_stack.is_some() && !settings.destroy;
-        (is_supported && is_recreated && self.mode == Mode::Unspecified).then(|| {
+        let is_new =
+            request.stack.is_none() && request.terraform_state.is_none() && !settings.destroy;
+        (is_supported && is_new && self.mode == Mode::Unspecified).then(|| {
             format!(
-                "the new stack does not publish its state to {name}, even if the deleted stack of \
-                 this name did.\nTo keep that backend up to date, pass --publish-state."
+                "the new stack does not publish its state to {name}.\nIf other tools read that \
+                 backend, pass --publish-state."
             )
         })
     }

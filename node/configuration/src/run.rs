@@ -45,8 +45,8 @@ use crate::record::{self, Record};
 use crate::remote_state::{FileSecrets, SourceStacks};
 use crate::stored::{self, Stored};
 use crate::{
-    actions, archives, document, load, lost_creates, namespace, pin, relocation, resources,
-    shared_objects, state_import, unfinished_imports,
+    actions, archives, document, load, lost_creates, namespace, outputs, pin, relocation,
+    resources, shared_objects, state_import, unfinished_imports,
 };
 
 const NO_REFRESH_NOTE: &str = "this plan relies on the last recorded drift check instead of reading \
@@ -139,8 +139,10 @@ impl Run<'_> {
         diagnostics.extend(stored.unknown_deletions().chain(stored.resolved_objects()));
         let mut environments =
             relocation::Environments::of(programs.keys(), self.request.sandbox, &plugins);
-        // The last drift check may have read another account.
-        if earlier.is_none() && environments.has_any_changed(stored) {
+        // The last drift check may have read another account, or another version of a file.
+        if earlier.is_none()
+            && (environments.has_any_changed(stored) || self.directory.reverts_files())
+        {
             record.run.trusts_observations = false;
         }
         let no_results = Results::new();
@@ -203,6 +205,7 @@ impl Run<'_> {
         diagnostics.extend(abandoned.iter().cloned().map(Diagnostic::warning));
         diagnostics.extend(shared_objects::spare(&mut plan, self.configuration.destroy));
         if self.directory.copies().is_some() {
+            self.check_inherited_variables(&plan)?;
             diagnostics.extend(pin::warn_about_programs(&loaded.config, &plan));
         }
         if let Some(upload) = &self.directory.view
@@ -246,6 +249,9 @@ impl Run<'_> {
             && self.request.stack.is_some()
             && late.is_none()
             && publishing.after == Destination::load(&stored.stack.parameters);
+        if pin::warn_about_programs(&loaded.config, &plan).is_some() {
+            (self.directory).carry_preview(&record.seed(), reviewed.is_some())?;
+        }
         let (mut document, mut resources) = (Vec::new(), Vec::new());
         let (mut extra_documents, mut reusable) = (Vec::new(), None);
         if let Some(reviewed) = reviewed {
@@ -309,6 +315,9 @@ impl Run<'_> {
         if only_reads && !finished.summary.has_changes {
             // A new declaration would create a revision, which makes saved plans stale.
             finished.compiled = None;
+        }
+        if !self.configuration.destroy {
+            finished.last_outputs = outputs::last_values(&finished, &plan, &loaded.config, stored);
         }
         finished.modules = modules;
         finished.resources = resources;
@@ -498,6 +507,7 @@ impl Run<'_> {
             resources: Vec::new(),
             blocks: changes.blocks,
             modules: None,
+            last_outputs: BTreeMap::new(),
             new_host,
             summary,
             document,

@@ -114,6 +114,8 @@ pub(crate) fn check_replacements(
                 .any(|all| all.contains(&change.address.config_resource()))
         {
             "the plan also replaces the object, which must outlive the update of a dependent"
+        } else if !STATE_ONLY_TYPES.contains(&&**type_name) && follows_rename(plan, change) {
+            "the plan also replaces the object, and renames an object that it depends on"
         } else {
             continue;
         };
@@ -124,6 +126,31 @@ pub(crate) fn check_replacements(
         ));
     }
     Ok(())
+}
+
+/// Returns whether `change` copies a string that the update of a dependency changes. That update
+/// precedes the import, after which the provider may no longer find the object.
+fn follows_rename(plan: &Plan, change: &ResourceChange) -> bool {
+    let Some(dependencies) = plan.dependencies.get(&change.address.config_resource()) else {
+        return false;
+    };
+    let own = BTreeSet::from_iter(changed_strings(change));
+    let updates = plan.resources.iter().filter(|other| {
+        other.action == Action::Update
+            && !STATE_ONLY_TYPES.contains(&&*other.address.resource.type_name)
+            && dependencies.contains(&other.address.config_resource())
+    });
+    updates
+        .flat_map(changed_strings)
+        .any(|strings| own.contains(&strings))
+}
+
+/// Returns the old and the new value of each string attribute that changes to a known value.
+fn changed_strings(change: &ResourceChange) -> impl Iterator<Item = (&str, &str)> {
+    change.before.entries().iter().filter_map(|(name, old)| {
+        let (old, new) = (old.as_str()?, change.after.get(name)?.as_str()?);
+        (old != new).then_some((old, new))
+    })
 }
 
 /// Refuses a plan that would create, update or replace an object.

@@ -44,6 +44,7 @@ pub fn encode_head(
         files: head.files.iter().map(write_file).collect(),
         written: head.written.clone(),
         modules: None,
+        last_outputs: Vec::new(),
     };
     blob(head.encode_to_vec())
 }

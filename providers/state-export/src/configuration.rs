@@ -84,9 +84,9 @@ impl ExportedConfiguration {
     }
 
     fn add_output(&mut self, output: &StoredOutput) {
-        let evaluated = output_value(output.body.as_bytes(), output).ok();
-        let encoded = evaluated.and_then(|marked| {
-            let (value, marks) = marked.unmark_deep();
+        let mut bodies = [&output.body].into_iter().chain(&output.last_body);
+        let encoded = bodies.find_map(|body| {
+            let (value, marks) = output_value(body.as_bytes(), output).ok()?.unmark_deep();
             let text = typed_json::encode_typed(&value, value.ty()).ok()?;
             Some(Output {
                 value: raw(text).ok()?,
@@ -199,6 +199,8 @@ pub(crate) struct StoredObject {
 struct StoredOutput {
     name: String,
     body: String,
+    /// The constant to which the output falls back after a failed apply.
+    last_body: Option<String>,
     /// The resource, name and value of each known attribute that `body` references.
     attributes: Vec<(String, String, Json)>,
 }

@@ -49,7 +49,7 @@ impl Graph<'_> {
 
     /// Returns a flag per node id, which is set for the nodes in `start` and their transitive
     /// dependencies.
-    fn with_dependencies(&self, start: impl IntoIterator<Item = NodeId>) -> Vec<bool> {
+    pub(crate) fn with_dependencies(&self, start: impl IntoIterator<Item = NodeId>) -> Vec<bool> {
         let mut included = vec![false; self.nodes.len()];
         start.into_iter().for_each(|id| included[id] = true);
         for id in self.order().rev() {

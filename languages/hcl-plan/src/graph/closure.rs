@@ -63,6 +63,19 @@ impl Graph<'_> {
         dependencies.filter(is_needed).collect()
     }
 
+    /// Returns the nodes whose values the resource `id` or its provider reads.
+    pub(crate) fn read_by(&self, id: NodeId) -> BTreeSet<NodeId> {
+        let node = &self.nodes[id];
+        let mut start = node.dependencies.clone();
+        start.retain(|dependency| !node.awaited.contains(dependency));
+        if let Some(resource) = node.resource() {
+            for body in resource.provisioning.iter().chain([&resource.body]) {
+                start.extend(self.referenced(node.module, &body.traversals()));
+            }
+        }
+        self.value_closure(start)
+    }
+
     /// Returns the outputs of child modules that have preconditions and feed the value of `id`.
     pub(crate) fn checked_outputs(&self, id: NodeId) -> Vec<(ModulePath, Name)> {
         let nodes = self.value_closure(vec![id]).into_iter();

@@ -94,6 +94,25 @@ impl Walk<'_> {
         false
     }
 
+    pub(super) fn list_provider_prerequisites(&mut self) {
+        let (graph, deferred) = (&self.graph, self.deferred.keys().copied());
+        let is_provider = |id: &NodeId| matches!(graph.nodes[*id].kind, NodeKind::Provider(_));
+        let providers = Vec::from_iter(deferred.clone().filter(is_provider));
+        if providers.is_empty() {
+            return;
+        }
+        let is_upstream = graph.with_dependencies(providers);
+        for (id, block) in deferred.filter_map(|id| Some((id, graph.config_resource(id)?))) {
+            let read = graph.read_by(id);
+            let dependencies = self.plan.dependencies[&block].iter();
+            let unread = dependencies.filter(|dependency| {
+                (graph.find_resource(dependency))
+                    .is_some_and(|node| is_upstream[node] && !read.contains(&node))
+            });
+            (self.plan.provider_prerequisites).insert(block, unread.cloned().collect());
+        }
+    }
+
     /// Defers the deletions that cannot be planned yet. A deletion must wait if the object's
     /// provider configuration or any of the object's dependents is deferred.
     pub(super) fn defer_deletions(&mut self) {

@@ -206,6 +206,7 @@ impl<'a> Walk<'a> {
             };
             refactorings.check_sources(&self.plan, instances, self.report);
             self.defer_deletions();
+            self.list_provider_prerequisites();
             self.plan_deletions(refactorings);
             self.plan_output_deletions();
             self.check_options();

@@ -224,6 +224,23 @@ impl OutputRenderer<'_> {
     }
 }
 
+/// Returns the value that the output `name` had before the stack's current revision, if applying
+/// that revision has failed. The body is empty if the output has never had a value.
+pub(super) fn last_output<'a>(
+    replica: &Replica,
+    stack: StackId,
+    head: &'a stored::Head,
+    name: &str,
+) -> Option<&'a stored::Output> {
+    let last = head.last_outputs.iter().find(|last| last.name == name)?;
+    let has_failed = replica.read(|state| {
+        state.stack(stack).is_some_and(|view| {
+            view.status == Status::Failed && view.row.settled_revision < view.row.revision
+        })
+    });
+    has_failed.then_some(last)
+}
+
 /// Returns a resource that `output` reads, and that an unfinished apply of a Terraform configuration
 /// has left tainted or with a false postcondition. An output must not lead to such an object.
 pub(super) fn rejected_reference<'a>(

@@ -15,6 +15,7 @@ use super::{
     explain::resource_not_found,
     object::ResourceObject,
     operations,
+    outputs::last_output,
     resource::{self, ResourceDetail, ResourceSnapshot, pending_resource},
     stack::{self, complete, parameters},
     stacks::stack_not_found,
@@ -77,14 +78,9 @@ impl Api {
         let head = head
             .ok_or_else(SubmitError::stack_changed)
             .map_err(to_status)?;
-        let outputs = match head {
-            Some(digest) => {
-                stored_head(&self.replica, digest)
-                    .map_err(to_status)?
-                    .outputs
-            }
-            None => Vec::new(),
-        };
+        let head = head.map(|digest| stored_head(&self.replica, digest));
+        let head = head.transpose().map_err(to_status)?.unwrap_or_default();
+        let outputs = &head.outputs;
         let unknown = message
             .names
             .iter()
@@ -95,7 +91,28 @@ impl Api {
         }
         let renderer = self.output_renderer(id, disclosure);
         let wanted = |name: &String| message.names.is_empty() || message.names.contains(name);
-        let outputs = renderer.outputs(outputs.iter().filter(|output| wanted(&output.name)));
+        let mut outputs = renderer.outputs(outputs.iter().filter(|output| wanted(&output.name)));
+        // As in Terraform, an output that a failed apply could not compute stays as it was.
+        outputs.retain_mut(|output| {
+            let last = last_output(&self.replica, id, &head, &output.name);
+            let Some(last) = last.filter(|_| !output.error.is_empty()) else {
+                return true;
+            };
+            if last.body.is_empty() {
+                return !message.names.is_empty();
+            }
+            // A redactor may no longer know the secrets that an old value contains.
+            if renderer.redactor.is_none()
+                && let Some(kept) = renderer.outputs([last]).pop()
+            {
+                let description = output.description.clone();
+                *output = v1::Output {
+                    description,
+                    ..kept
+                };
+            }
+            true
+        });
         Ok(v1::OutputsReply { outputs })
     }
 

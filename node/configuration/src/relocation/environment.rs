@@ -22,6 +22,8 @@ pub(crate) struct Environments {
     digests: Map<String, Json>,
     /// The values of each provider's variables that may name a credentials file.
     paths: BTreeMap<ProviderAddress, BTreeSet<String>>,
+    /// A digest of the namespace's `TF_VAR_*` secrets, which may feed a setting that is not stored.
+    inputs: String,
 }
 
 impl Environments {
@@ -51,14 +53,31 @@ impl Environments {
             Some((address.to_string(), hasher.finalize().to_string().into()))
         });
         let digests = digests.collect();
-        Self { digests, paths }
+        let mut hasher = blake3::Hasher::new_derive_key("anneal provider inputs");
+        for (name, value) in sandbox
+            .secrets()
+            .iter()
+            .filter(|(name, _)| name.starts_with("TF_VAR_"))
+        {
+            hasher.update(format!("{name}={value}\0").as_bytes());
+        }
+        let inputs = hasher.finalize().to_string();
+        Self {
+            digests,
+            paths,
+            inputs,
+        }
     }
 
-    /// Adds the digests of the credentials files. Some of their paths are known only from `plan`.
+    /// Adds the digests of the credentials files and of the ephemeral inputs that `plan` reveals.
     pub(crate) fn add_files(&mut self, plan: &Plan, files: &FileAccess, directory: &Path) {
         for (address, mut paths) in std::mem::take(&mut self.paths) {
             let configs = plan.provider_configs.iter();
             let own = configs.filter(|(provider, _)| provider.config.provider == address);
+            if own.clone().any(|(_, config)| config.deep_marks().ephemeral) {
+                self.digests
+                    .insert(inputs_key(&address), self.inputs.clone().into());
+            }
             let settings = own.flat_map(|(_, config)| config.entries().iter());
             for (_, value) in settings.filter(|(name, _)| may_name_credentials(name)) {
                 let values = value.children().chain([value]);
@@ -71,7 +90,7 @@ impl Environments {
     }
 
     pub(super) fn has_changed(&self, provider: &ProviderAddress, stored: &Stored<'_>) -> bool {
-        self.differs(&provider.to_string(), stored)
+        self.differs(&provider.to_string(), stored) || self.differs(&inputs_key(provider), stored)
     }
 
     pub(super) fn has_new_files(&self, provider: &ProviderAddress, stored: &Stored<'_>) -> bool {
@@ -112,6 +131,10 @@ impl Environments {
             values.insert(PARAMETER.to_owned(), hidden(digests.into()));
         }
     }
+}
+
+fn inputs_key(provider: &ProviderAddress) -> String {
+    format!("{provider} inputs")
 }
 
 fn files_key(provider: &ProviderAddress) -> String {

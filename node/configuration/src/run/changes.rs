@@ -137,7 +137,7 @@ impl Run<'_> {
         if self.import.is_some() {
             postponed = crate::edits::postponed(stored);
         } else {
-            actions::add_unfinished_deletions(plan, stored, context.providers, survives);
+            actions::add_unfinished_deletions(plan, stored, context, survives)?;
         }
         plan.deposed = document::deposed(context, plan, stored.stack, &postponed);
         let mut instances = actions::managed(plan, stored, imports_all)?;

@@ -100,6 +100,15 @@ fn unfinished_create_is_shown_again_or_deleted() {
     assert_eq!(actions(&project.preview().unwrap()), ["create a"]);
     project.write("main.tf", "");
     assert_eq!(actions(&project.preview().unwrap()), ["delete a"]);
+
+    let removed = "removed {\nfrom = terraform_data.a\nlifecycle { destroy = false }\n}";
+    project.write("main.tf", removed);
+    assert_eq!(
+        project.preview().unwrap().instances[0].action,
+        InstanceAction::Forget
+    );
+    project.write("main.tf", r#"resource "terraform_data" "a" { count = 1 }"#);
+    assert!(project.preview().unwrap().compiled.is_none());
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Converts a Terraform plan to explicit actions on instances, such as forced replacements. The
 //! state machine receives these actions together with the changed definitions.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use anneal_statemachine::{
     StateMachine,
@@ -112,11 +112,51 @@ pub(super) fn planned_actions(
         actions.skip.extend(edits::touched(stack, plan, difference));
     }
     if !plan.blocks.by_name.is_empty() {
-        let blocks = blocks::collect(replica, stack, plan, &removed, &created_first);
+        let mut blocks = blocks::collect(replica, stack, plan, &removed, &created_first);
+        blocks.extend(postconditions(stack, plan, is_declared));
         actions.order = order::steps(blocks);
     }
     check_size(&actions, has_permits(replica))?;
     Ok(actions)
+}
+
+/// Returns the postconditions of each changing block, as a dependent of that block. An object with
+/// `create_before_destroy` thus stays until its successor and its dependents have passed theirs.
+fn postconditions(
+    stack: &StoredStack,
+    plan: &ConfigurationPlan,
+    is_declared: impl Fn(&str) -> bool,
+) -> Vec<order::Block> {
+    let deposed = stack.instances.iter().filter(|stored| stored.is_deposed);
+    let planned = plan.instances.iter().map(|planned| &planned.name);
+    let mut checks = BTreeMap::<usize, BTreeSet<String>>::new();
+    for name in planned.chain(deposed.map(|stored| &stored.name)) {
+        let check = format!("{name}:postcondition");
+        if let Some(block) = plan
+            .blocks
+            .by_name
+            .get(name)
+            .filter(|_| is_declared(&check))
+        {
+            checks.entry(*block).or_default().insert(check);
+        }
+    }
+    let blocks = checks.into_iter().map(|(block, names)| order::Block {
+        dependencies: [block].into(),
+        successors_used: (plan.blocks.successors_used.get(&block).cloned()).unwrap_or_default(),
+        applied: names.iter().map(|name| name.as_str().into()).collect(),
+        ..order::Block::default()
+    });
+    let reads = plan.blocks.successors_read.iter().map(|(name, used)| {
+        let names = [name.clone(), format!("{name}:postcondition")];
+        let declared = names.iter().filter(|name| is_declared(name));
+        order::Block {
+            successors_used: used.clone(),
+            applied: declared.map(|name| name.as_str().into()).collect(),
+            ..order::Block::default()
+        }
+    });
+    blocks.chain(reads).collect()
 }
 
 /// Returns the instances that are being deleted, although the new plan keeps their objects or leaves

@@ -10,7 +10,7 @@ use anneal_definition::{
     Compiled, ParameterValues,
     provider::{PLUGIN_KEY, ProviderConfig, keep_provider_secrets},
 };
-use anneal_proto::stored::v1::Head;
+use anneal_proto::stored::v1::{Head, Output};
 use anneal_provider_core::{Registry, is_hosted};
 use anneal_statemachine::{
     command::{Blob, Difference, ExistingObject, Import, StackOptions},
@@ -23,6 +23,7 @@ use anneal_submission::{
     difference::{StackDeclaration, for_existing_stack, for_new_stack, is_unchanged, of_changes},
     disambiguate_ids, encode_head, encode_parameters,
 };
+use bytes::Bytes;
 use prost::Message as _;
 use serde_json::Value;
 
@@ -40,6 +41,7 @@ pub(super) struct Declarer<'a> {
     pub(super) instances: &'a [PlannedInstance],
     pub(super) retained: &'a BTreeSet<String>,
     pub(super) modules: Option<&'a ModuleRecords>,
+    pub(super) last_outputs: &'a BTreeMap<String, Bytes>,
 }
 
 impl Declarer<'_> {
@@ -84,7 +86,7 @@ impl Declarer<'_> {
         let Some((current, stack)) = self.base else {
             return Ok(Difference {
                 imports,
-                head: Some(self.with_modules(head, 1)),
+                head: Some(self.with_records(head, 1)),
                 ..for_new_stack(declared)
             });
         };
@@ -95,7 +97,7 @@ impl Declarer<'_> {
         // A plan that changes nothing must not change the head.
         let earlier = (stack.modules.as_ref()).filter(|_| difference.set.is_empty());
         let revision = earlier.map_or(stack.revision + 1, |records| records.revision);
-        let head = self.with_modules(head, revision);
+        let head = self.with_records(head, revision);
         difference.head = Some(head).filter(|head| current.head != Some(head.digest));
         difference.imports = imports;
         let moves = self.moves(stack, &names)?;
@@ -109,17 +111,21 @@ impl Declarer<'_> {
         Ok(difference)
     }
 
-    /// Adds the module records to an encoded head. No resource is redefined after `revision`.
-    fn with_modules(&self, head: Blob, revision: u64) -> Blob {
-        let Some(records) = self.modules.cloned() else {
-            return head;
-        };
+    /// Adds the module records and the last outputs to an encoded head. No resource is redefined
+    /// after `revision`.
+    fn with_records(&self, head: Blob, revision: u64) -> Blob {
+        let last_outputs = self.last_outputs.iter().map(|(name, body)| Output {
+            name: name.clone(),
+            body: body.clone(),
+            ..Output::default()
+        });
         // Concatenating protobuf messages merges them.
         let addition = Head {
-            modules: Some(ModuleRecords {
+            modules: (self.modules.cloned()).map(|records| ModuleRecords {
                 revision,
                 ..records
             }),
+            last_outputs: last_outputs.collect(),
             ..Head::default()
         };
         let bytes = [&head.bytes[..], &addition.encode_to_vec()].concat();

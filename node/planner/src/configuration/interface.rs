@@ -157,6 +157,8 @@ pub struct StoredStack {
     pub parameters: ParameterValues,
     /// The name and encoded body of each output.
     pub outputs: Vec<(String, Bytes)>,
+    /// The [`ConfigurationPlan::last_outputs`] of the last apply.
+    pub last_outputs: BTreeMap<String, Bytes>,
     /// The names of the resources that have a definition, whether or not they have an object.
     pub declared: BTreeSet<String>,
     /// The exported state of each object whose import has not finished, by resource name.
@@ -237,6 +239,9 @@ pub struct ConfigurationPlan {
     /// The drift that a refresh-only plan records. Such a plan permits no action.
     pub refreshed: Vec<RefreshedInstance>,
     pub blocks: BlockGraph,
+    /// The constant bodies that outputs fall back to if the apply fails, by name. A body is empty if
+    /// the output has never had a value.
+    pub last_outputs: BTreeMap<String, Bytes>,
     /// Describes the module instances that plans may skip once this plan has been applied. The
     /// caller sets the revision.
     pub modules: Option<ModuleRecords>,
@@ -280,6 +285,11 @@ pub struct PlannedEdit {
 /// resources of a block are ordered as a unit. May be empty if the plan deletes nothing.
 #[derive(Clone, Debug, Default)]
 pub struct BlockGraph {
+    /// For each block, the `create_before_destroy` blocks on which it depends in the new
+    /// configuration, directly or indirectly.
+    pub successors_used: BTreeMap<usize, BTreeSet<usize>>,
+    /// The same for each data source that the apply reads, by resource name.
+    pub successors_read: BTreeMap<String, BTreeSet<usize>>,
     /// Maps a resource name to the index of its block in `dependencies`. Covers every stored or
     /// planned resource that manages an object.
     pub by_name: BTreeMap<String, usize>,

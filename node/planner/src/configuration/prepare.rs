@@ -303,6 +303,7 @@ impl ConfigurationSources<'_> {
             instances: &plan.instances,
             retained: &plan.retained,
             modules: plan.modules.as_ref(),
+            last_outputs: &plan.last_outputs,
         };
         let mut difference = match (plan.compiled.take(), base.zip(plan.edit.as_ref())) {
             (Some(compiled), _) => declarer.difference(compiled, options)?,

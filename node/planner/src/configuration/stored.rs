@@ -56,6 +56,9 @@ pub(super) fn read(
         head: head.template,
         parameters: stored_parameters(replica, current)?,
         outputs: outputs.collect(),
+        last_outputs: (head.last_outputs.into_iter())
+            .map(|output| (output.name, output.body))
+            .collect(),
         ..StoredStack::default()
     };
     let cluster_id = &replica.addressee().cluster_id;

@@ -73,3 +73,37 @@ fn provider_is_configured_from_a_resource_of_the_same_stack() {
     project.destroy();
     assert_eq!(project.cloud.take_changes(), ["create app", "delete app"]);
 }
+
+#[test]
+fn unknown_provider_does_not_expose_a_create_first_object_to_early_deletion() {
+    let project = Project::new(
+        r#"
+        resource "terraform_data" "nodes" {
+          triggers_replace = "v1"
+          lifecycle { create_before_destroy = true }
+        }
+        resource "terraform_data" "db" {
+          triggers_replace = "v1"
+          lifecycle { create_before_destroy = true }
+        }
+        resource "terraform_data" "cluster" { input = ["@ENDPOINT@", terraform_data.nodes.id] }
+        provider "rehearsal" { endpoint = terraform_data.cluster.output[0] }
+        resource "rehearsal_thing" "app" {
+          name       = "app"
+          place      = terraform_data.db.id
+          depends_on = [terraform_data.nodes]
+        }
+        "#,
+    );
+    project.apply();
+    project.write("main.tf", &project.read("main.tf").replace("v1", "v2"));
+    assert_eq!(
+        project.actions(&[]),
+        [
+            "terraform_data.cluster: update",
+            "terraform_data.nodes: create,delete"
+        ]
+    );
+    project.ok(&["tofu", "apply", "-auto-approve"]);
+    project.assert_no_changes();
+}

@@ -305,12 +305,13 @@ fn failed_stack_lists_the_outputs_that_have_a_value() {
             .out
             .contains("missing")
     );
+    project.fails(&["apply", "--yes"]);
     let listing = project.ok(&["output", "-json"]).out;
     assert!(listing.contains("known") && !listing.contains("missing"));
 }
 
 #[test]
-fn output_that_has_lost_its_value_is_an_error() {
+fn output_keeps_its_value_until_an_apply_computes_a_new_one() {
     let project = Project::new(
         r#"
         variable "v" {}
@@ -326,13 +327,24 @@ fn output_that_has_lost_its_value_is_an_error() {
         output "o" { value = jsondecode(terraform_data.a.output) }
         "#,
     );
-    assert_fails(
-        &project,
-        "tofu apply -auto-approve -var v=x",
-        "output o has no value",
+    assert_fails(&project, "apply --yes -var v=x", "output o has no value");
+    project.ok(&["apply", "--yes", "-var=v=4711"]);
+    for _ in 0..2 {
+        project.fails(&["apply", "--yes", "-var=v=0", "-replace=terraform_data.a"]);
+        assert_eq!(project.output("o"), 4711);
+    }
+    assert!(
+        project
+            .ok(&["tofu", "state", "pull"])
+            .out
+            .contains(": 4711")
     );
-    project.fails(&["apply", "--yes", "-var=v=0"]);
-    assert_fails(&project, "output -json", "failed a postcondition");
+    project.edit(
+        "{ value = jsondecode(terraform_data.a.output) }",
+        "{\nvalue = terraform_data.a.output\nsensitive = true\n}",
+    );
+    project.fails(&["apply", "--yes", "-var=v=0", "-replace=terraform_data.a"]);
+    assert!(!project.ok(&["output"]).out.contains("4711"));
 }
 
 #[test]
@@ -353,4 +365,18 @@ fn failed_destroy_lists_the_outputs_that_have_a_value() {
     project.anneal().run(&["destroy", "--yes"]);
     let listing = project.ok(&["output", "-json"]).out;
     assert!(listing.contains("known") && !listing.contains("missing"));
+}
+
+#[test]
+fn abandoned_stack_is_not_created_again_in_any_namespace() {
+    let project = Project::new(r#"resource "terraform_data" "a" {}"#).served();
+    project.apply();
+    project.ok(&["apply", "--yes", "--namespace", "staging"]);
+    project.ok(&["stack", "abandon", "app", "--wait"]);
+    assert_fails(
+        &project,
+        "apply --yes --namespace default",
+        "then abandoned",
+    );
+    project.ok(&["apply", "--yes", "--start-empty"]);
 }

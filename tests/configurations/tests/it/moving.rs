@@ -253,6 +253,28 @@ fn import_refuses_a_replacement_that_must_outlive_the_update_of_a_dependent() {
 }
 
 #[test]
+fn import_refuses_to_rename_the_parent_of_a_replaced_object() {
+    let project = Project::new(
+        r#"
+        resource "rehearsal_thing" "user" {
+          name = "ann"
+        }
+        resource "rehearsal_thing" "login" {
+          name  = "login"
+          place = rehearsal_thing.user.name
+        }
+        "#,
+    )
+    .with_provider();
+    project.apply();
+    export(&project);
+    project.ok(&["stack", "abandon", "app", "--wait"]);
+    project.edit("ann", "anne");
+    let error = project.fails(&[&IMPORT[..], &["--accept-changes"]].concat());
+    assert!(error.contains("renames an object"), "{error}");
+}
+
+#[test]
 fn import_upgrades_objects_of_an_older_schema() {
     let (project, mut state) = moved_out();
     let base = &mut resource(&mut state, "base")["instances"][0];

@@ -94,6 +94,40 @@ fn update_of_a_dependency_does_not_delete_an_object_that_is_in_use() {
 }
 
 #[test]
+fn new_dependencies_order_the_deletions_of_the_same_apply() {
+    let db = |place: &str, more: &str| thing("db", &format!("place = \"{place}\"\n{more}"));
+    let project = applied(&[db("x", CREATE_FIRST)]);
+    let copy = |more: &str| {
+        thing(
+            "copy",
+            &format!("depends_on = [rehearsal_thing.db]\n{more}"),
+        )
+    };
+    let failing = copy(&fault(&project, "create"));
+    project.write("main.tf", &(db("y", CREATE_FIRST) + &failing));
+    project.fails(&["apply", "--yes", "--on-failure", "continue"]);
+    assert_eq!(project.cloud.take_changes(), ["create db"]);
+
+    let failing = fault(&project, "delete");
+    let other = applied(&[
+        db("x", ""),
+        thing("copy", &format!("place = \"x\"\n{failing}")),
+    ]);
+    other.write("main.tf", &(db("y", "") + &copy("place = \"y\"")));
+    other.fails(&["apply", "--yes", "--on-failure", "continue"]);
+    assert_eq!(other.cloud.take_changes(), [""; 0]);
+}
+
+#[test]
+fn depends_on_alone_does_not_postpone_a_deletion_past_the_update_of_its_dependency() {
+    let policy = thing("policy", "refs = [rehearsal_thing.role.id]");
+    let app = |on: &str| thing("app", &format!("depends_on = [rehearsal_thing.{on}]"));
+    let project = applied(&[thing("role", "value = 1"), policy, app("policy")]);
+    project.write("main.tf", &(thing("role", "value = 2") + &app("role")));
+    assert_applies(&project, &[], &["delete policy", "update role"]);
+}
+
+#[test]
 fn count_shift_deletes_the_old_objects_before_it_creates_new_ones() {
     let list = r#"
         locals { names = ["a", "b", "c"] }
@@ -409,4 +443,36 @@ fn failed_replacement_does_not_recreate_the_old_object() {
     assert_eq!(project.cloud.take_changes(), ["delete a"]);
     clear_fault(&project);
     assert_applies(&project, &[], &["create a"]);
+}
+
+#[test]
+fn create_first_object_stays_until_its_successor_passes_its_postcondition() {
+    let project = Project::new(
+        r#"
+        resource "terraform_data" "db" {
+          input            = "first"
+          triggers_replace = timestamp()
+          lifecycle {
+            create_before_destroy = true
+            postcondition {
+              condition     = self.output != upper("broken")
+              error_message = "unhealthy"
+            }
+          }
+        }
+        "#,
+    );
+    let has_first = || {
+        project
+            .ok(&["tofu", "state", "pull"])
+            .out
+            .contains("\"first\"")
+    };
+    project.apply();
+    project.edit("first", "BROKEN");
+    project.fails(&["apply", "--yes", "--on-failure", "continue"]);
+    assert!(has_first());
+    project.edit("BROKEN", "third");
+    project.apply();
+    assert!(!has_first());
 }

@@ -122,6 +122,7 @@ pub(super) async fn duplicate_risk(
 ) -> Outcome<Option<String>> {
     let (namespace, name) = (&last.namespace, &last.name);
     let cause = if *namespace == new.namespace {
+        let mut found = Vec::new();
         for deleted in [false, true] {
             let query = v1::ListStacksRequest {
                 namespace: namespace.clone(),
@@ -129,17 +130,15 @@ pub(super) async fn duplicate_risk(
                 deleted,
                 ..Default::default()
             };
-            if !client
-                .find_stacks(query)
-                .all()
-                .await
-                .map_err(failure)?
-                .is_empty()
-            {
-                return Ok(None);
-            }
+            found.extend(client.find_stacks(query).all().await.map_err(failure)?);
         }
-        ", but the cluster has no record of that stack, as after a restore".to_owned()
+        match found.iter().max_by_key(|stack| stack.id) {
+            None => ", but the cluster has no record of that stack, as after a restore".to_owned(),
+            Some(stack) if stack.abandoned && *name == new.name => {
+                ", which was then abandoned".to_owned()
+            }
+            Some(_) => return Ok(None),
+        }
     } else if names_namespace || matches!(find_stack(client, last).await, Ok(None)) {
         return Ok(None);
     } else {

@@ -235,10 +235,17 @@ impl PlanRequest {
         {
             let mut submission = self.submission.clone();
             submission.plan_id = Some(plan.summary.plan_id.clone());
-            // An apply without changes also succeeds for a user who may only plan.
-            let _ = session
-                .unless_interrupted(client.apply(&submission, &self.options))
-                .await?;
+            let submitted = client.apply(&submission, &self.options);
+            match session.unless_interrupted(submitted).await? {
+                Ok(_) => {}
+                // An apply without changes also succeeds for a user who may only plan, if reviews
+                // are required, and beside a concurrent apply.
+                Err(error @ (Error::Refused(_) | Error::BaseMoved(_))) => output::warn(&format!(
+                    "stack {} is not linked to its template yet: {error}",
+                    self.stack()
+                )),
+                Err(error) => return Err(failure(error)),
+            }
         }
         Ok(())
     }

@@ -141,7 +141,8 @@ impl Tofu<'_> {
             })
             .await?;
         }
-        if !ctx.has_endpoints() {
+        places.is_cluster = ctx.has_endpoints();
+        if !places.is_cluster {
             places.records = block_in_place(|| run::shared_workspace_records(&self.invocation()));
         }
         if run::is_configuration(Path::new(".")) {

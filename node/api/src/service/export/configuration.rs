@@ -21,7 +21,7 @@ use anneal_submission::{
 use serde_json::{Value, json};
 
 use super::{CHUNK_BYTES, ExportWriter};
-use crate::service::outputs::rejected_reference;
+use crate::service::outputs::{last_output, rejected_reference};
 
 /// An instance to export, because its object exists or may exist in the external system.
 struct ExportedInstance {
@@ -76,7 +76,7 @@ impl ExportWriter {
         self.buffer.push_str("],\"outputs\":[");
         comma = "";
         for output in &head.outputs {
-            self.push(&mut comma, &self.output(output))?;
+            self.push(&mut comma, &self.output(head, output))?;
         }
         self.check_revision()?;
         self.buffer.push_str("]}\n");
@@ -149,7 +149,7 @@ impl ExportWriter {
 
     /// Returns the export entry of an output: its compiled expression (`body`), and the known
     /// values of the attributes that the expression references.
-    fn output(&self, output: &stored::Output) -> Value {
+    fn output(&self, head: &stored::Head, output: &stored::Output) -> Value {
         let lookup = self.replica.lookup(&self.registry, self.stack);
         let rejected = rejected_reference(&self.replica, &self.registry, self.stack, output);
         let references = output.references.iter().filter(|_| rejected.is_none());
@@ -161,8 +161,10 @@ impl ExportWriter {
                 lookup.attribute(resource, name)?.value
             ]))
         });
+        let last = last_output(&self.replica, self.stack, head, &output.name);
         json!({
             "name": output.name,
+            "last_body": last.map(|last| String::from_utf8_lossy(&last.body)),
             "body": String::from_utf8_lossy(&output.body),
             "attributes": attributes.collect::<Value>(),
         })

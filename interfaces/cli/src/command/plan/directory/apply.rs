@@ -16,7 +16,7 @@ use anneal_tofu::text::Applied;
 use super::change::{Change, has_setting};
 use super::guard::{self, Source};
 use super::{compatible, print, running};
-use crate::cli::OutputFormat;
+use crate::cli::{OutputFormat, WaitMode};
 use crate::command::configuration::{self, PlanFlags, Variables, refused};
 use crate::command::plan::apply::{
     Execution, MAX_ATTEMPTS, REPLANNING_NOTE, check_cluster, check_stack,
@@ -81,7 +81,7 @@ pub(in crate::command::plan) async fn apply(
         applier
             .apply_deferred(&mut change.request, plan, source)
             .await?;
-        compatible::conclude(ctx, &session, &change.request, applier.total.get()).await
+        applier.conclude(&change.request).await
     }
     .await;
     session.close().await;
@@ -162,7 +162,7 @@ pub(in crate::command::plan) async fn apply_saved(
             Submitted::Applied => applier.apply_deferred(&mut request, plan, source).await?,
             Submitted::Stale(failure) => return Err(failure),
         }
-        compatible::conclude(ctx, &session, &request, applier.total.get()).await
+        applier.conclude(&request).await
     }
     .await;
     session.close().await;
@@ -289,6 +289,13 @@ impl<'a> Applier<'a> {
         }
     }
 
+    async fn conclude(&self, request: &ConfigurationRequest) -> Outcome {
+        if self.execution.wait.mode() == WaitMode::UntilCommitted {
+            return Ok(());
+        }
+        compatible::conclude(self.ctx, self.session, request, self.total.get()).await
+    }
+
     /// Plans `change`, asks for confirmation, and applies the plan. With `--yes`, plans again if
     /// the plan has become stale. Returns the plan that was applied, or `None` if a compatible
     /// command has nothing to destroy.
@@ -389,15 +396,19 @@ impl<'a> Applier<'a> {
     /// the first plan has been applied, so they get a plan of their own.
     ///
     /// `--yes` approves a follow-up plan only if the plan just creates objects. Any update,
-    /// replacement or deletion is an error, because the operator has not seen it.
+    /// replacement or deletion is an error, because the operator has not seen it. The compatible
+    /// `-auto-approve` also covers updates and replacements, which OpenTofu makes in its only plan.
     async fn review_deferred(
         &self,
         request: &ConfigurationRequest,
         plan: &ConfigurationPlan,
     ) -> Outcome {
         let summary = &plan.summary;
-        if self.execution.confirmation.yes && summary.update + summary.replace + summary.delete > 0
-        {
+        let may_change = self.ctx.compatible.is_some()
+            && has_setting(request, |settings| settings.is_auto_approved);
+        let is_covered =
+            summary.delete == 0 && (may_change || summary.update + summary.replace == 0);
+        if self.execution.confirmation.yes && !is_covered {
             self.show(plan)?;
             return Err(incomplete(
                 "--yes does not approve the remaining changes, because they were not in the \
@@ -460,6 +471,12 @@ impl<'a> Applier<'a> {
         let Some(source) = source else {
             return Ok(());
         };
+        if plan.summary.create > 0
+            && let Some(stack) =
+                configuration::find_stack(&self.session.client, &request.stack()).await?
+        {
+            source.0.check_revision(&stack).map_err(refused)?;
+        }
         let (session, stage) = (self.session, Stage::before_apply(&plan.summary));
         let check = guard::check(Some(&session.client), source, &request.header, stage);
         session.unless_interrupted(Box::pin(check)).await?.map(drop)
@@ -494,7 +511,7 @@ impl<'a> Applier<'a> {
                 return stale.ok_or_else(|| print::rejection(error));
             }
         };
-        note(source.and_then(|(origin, _)| origin.record(&request.header)));
+        note(source.and_then(|(origin, _)| origin.record(&request.header, Some(&reply))));
         let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
         // After waiting for a change, the CLI normally re-reads the stack's external objects, which
         // the stack uses but does not manage. Skip that step here, because finding drift could

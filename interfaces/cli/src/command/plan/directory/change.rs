@@ -219,6 +219,9 @@ impl Change {
             settings.publishing = Some(request.map_err(Failure::new)?);
         }
         let is_adopted = is_applicable && !settings.destroy;
+        if is_adopted && settings.publishing.is_none() && settings.state_edits.is_empty() {
+            publishing::check_unread(&settings.backend).map_err(Failure::new)?;
+        }
         let links =
             found.gains_identity && (!found.exists || settings.moves_identity || is_adopted);
         if links && found.exists {

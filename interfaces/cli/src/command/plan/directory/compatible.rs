@@ -98,31 +98,37 @@ pub(super) fn report_nothing_to_destroy() -> Outcome {
     ))
 }
 
-/// Prints the totals and the outputs, if the command is a compatible one.
+/// Fails if an output has no value. Otherwise, a compatible command prints the totals and outputs.
 pub(super) async fn conclude(
     ctx: &CliContext,
     session: &Session,
     request: &ConfigurationRequest,
     total: Applied,
 ) -> Outcome {
-    let Some(mode) = ctx.compatible else {
-        return Ok(());
-    };
     if !has_setting(request, |settings| settings.destroy) {
         let found = fetch_outputs(session, &request.stack(), None, false).await?;
-        // A limited plan may leave out the resources that an output reads.
+        // A limited plan may leave out the resources that an output reads, and a later apply may
+        // be replacing them.
         if !has_setting(request, |settings| {
             settings.is_partial() || settings.refresh_only
         }) && let Some(output) = found.iter().find(|output| !output.error.is_empty())
+            && (find_stack(&session.client, &request.stack()).await?)
+                .is_some_and(|stack| stack.status == "converged")
         {
             return Err(Failure::with_hint(
                 format!("output {} has no value: {}", output.name, output.error),
                 "the changes to the resources were applied; fix the output, and apply again",
             ));
         }
+        if ctx.compatible.is_none() {
+            return Ok(());
+        }
         finish_stream(total, false, &found)?;
         return print(&total.apply_lines(&outputs::listing(&found)));
     }
+    let Some(mode) = ctx.compatible else {
+        return Ok(());
+    };
     finish_stream(total, true, &[])?;
     print(&total.destroy_line())?;
     if total.forgotten > 0 && !mode.suppress_forget_errors {

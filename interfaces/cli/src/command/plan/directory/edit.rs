@@ -64,7 +64,7 @@ impl Plan {
                 let edited = try_edit(ctx, &session, &change, is_dry_run, is_last);
                 if let Some(resources) = edited.await? {
                     if !is_dry_run {
-                        note(change.origin.record(&change.request.header));
+                        note(change.origin.record(&change.request.header, None));
                     }
                     return Ok(Edited::Resources(resources));
                 }

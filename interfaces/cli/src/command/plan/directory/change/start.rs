@@ -27,22 +27,30 @@ pub(super) struct Start {
 
 impl Change {
     /// Makes [`Self::refuse_other_place`] fail if this checkout has applied the missing stack on
-    /// this cluster, and the stack was never deleted.
+    /// this cluster, and the stack was never destroyed.
     pub(super) async fn consult_record(&mut self, client: &Client) -> Outcome {
         if !self.stack_exists
             && self.precondition.start == StartMode::Unspecified
             && let Some(settings) = &self.request.header.configuration
-            && let Some((namespace, name)) = self.origin.last_applied(&settings.identity)
         {
-            let (new, last) = (self.request.stack(), StackName::within(namespace, name));
-            let risk = duplicate_risk(client, &new, self.start.names_namespace, &last).await?;
-            self.start.elsewhere = risk.map(|message| Refusal {
-                message,
-                hint:
-                    "nothing was changed; to create the stack, apply with --import-state, or with \
-                       --start-empty and an `import` block for each object that exists"
-                        .into(),
-            });
+            let (new, stacks) = (
+                self.request.stack(),
+                self.origin.applied_stacks(&settings.identity),
+            );
+            for (namespace, name) in stacks {
+                let last = StackName::within(namespace, name);
+                let risk = duplicate_risk(client, &new, self.start.names_namespace, &last).await?;
+                self.start.elsewhere = risk.map(|message| Refusal {
+                    message,
+                    hint:
+                        "nothing was changed; to create the stack, apply with --import-state, or \
+                           with --start-empty and an `import` block for each object that exists"
+                            .into(),
+                });
+                if self.start.elsewhere.is_some() {
+                    break;
+                }
+            }
         }
         Ok(())
     }
