@@ -181,9 +181,10 @@ fn source_texts(body: &Body, command: &str) -> [String; 2] {
 }
 
 /// Returns whether the keys of `environment` are computed, or `command` assigns the variable `name`
-/// or has a default for the variable.
+/// or tests, sources or has a default for the variable.
 fn may_set(command: &str, environment: &str, name: &str) -> bool {
     let is_literal = environment.starts_with('{') && !environment.contains("=>");
+    let command = command.replace(&format!("{{{name}-"), &format!("{{{name}:-"));
     let command = command.replace("$${", "$");
     let before_use = command
         .split(&format!("${name}"))
@@ -193,8 +194,20 @@ fn may_set(command: &str, environment: &str, name: &str) -> bool {
     // `NAME=$NAME` only passes the value on.
     let before_use = before_use.trim_end_matches(['"', '\\']);
     let before_use = before_use.trim_end_matches(&format!("{name}="));
+    let is_tested = ["[ -n ", "[ -z ", "test -n ", "test -z "]
+        .iter()
+        .any(|test| before_use.ends_with(*test));
+    let mut statements = before_use.split(['"', '\'', ';', '&', '(', '\n']);
+    let is_sourced = statements.any(|statement| {
+        matches!(
+            statement.split_whitespace().next(),
+            Some("." | "source" | "eval")
+        )
+    });
     !(environment.is_empty() || is_literal)
         || before_use.split(is_separator).any(|word| word == name)
+        || is_tested
+        || is_sourced
         || [":-", ":=", ":+"].iter().any(has_default)
 }
 
@@ -229,7 +242,14 @@ mod tests {
 
     #[test]
     fn variable_with_another_source_is_not_required() {
-        for command in ["A=1; rm $A", "for A in *; do rm $A; done", "rm $${A:-a}"] {
+        for command in [
+            "A=1; rm $A",
+            "for A in *; do rm $A; done",
+            "rm $${A:-a}",
+            "rm $${A-a}",
+            ". ./env && rm $A",
+            "[ -n \"$A\" ]",
+        ] {
             assert!(may_set(command, "", "A"), "{command}");
         }
         assert!(may_set("rm $A", "var.environment", "A"));

@@ -136,6 +136,7 @@ impl<'a> WorkingDirectory<'a> {
             files: request.files,
             metadata: &configuration.file_metadata,
             directories: inventory.map(complete_directories).unwrap_or_default(),
+            is_destroy: configuration.destroy,
             sandbox: request.sandbox,
             executables: configuration.executables.iter().map(|it| &**it).collect(),
         };
@@ -187,21 +188,34 @@ impl<'a> WorkingDirectory<'a> {
         (!copies.has_earlier_files()).then_some(&pin.host)
     }
 
-    /// Returns whether the upload differs from that of the last apply.
-    pub(crate) fn has_new_upload(&self) -> bool {
-        self.copies.as_ref().is_some_and(Copies::has_new_upload)
+    /// Returns whether `apply/` has another upload, or is not marked for a destroy provisioner.
+    pub(crate) fn needs_destroy_upload(&self) -> bool {
+        self.copies
+            .as_ref()
+            .is_some_and(Copies::needs_destroy_upload)
     }
 
     /// Returns whether the upload replaces a file that an earlier apply has modified.
     pub(crate) fn reverts_files(&self) -> bool {
         self.copies
             .as_ref()
-            .is_some_and(|copies| copies.reverts_files)
+            .is_some_and(|copies| !copies.reverted.is_empty())
     }
 
     /// Returns a note about the uploaded files that an earlier apply has modified.
     pub(crate) fn modified_files_note(&self) -> Option<String> {
-        let modified = &self.copies.as_ref()?.modified;
+        let Copies {
+            modified, reverted, ..
+        } = self.copies.as_ref()?;
+        if let Some(first) = reverted.first() {
+            return Some(format!(
+                "an earlier apply modified {} of the uploaded files, such as {}.\nApplying any change \
+                 restores this checkout's version, and moves the modified copy to retained/ in the \
+                 stack's directory on the member.",
+                reverted.len(),
+                first.display()
+            ));
+        }
         let (first, count) = (modified.first()?, modified.len());
         Some(format!(
             "an earlier apply modified {count} of the uploaded files, such as {first:?}.\nThe \

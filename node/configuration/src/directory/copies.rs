@@ -26,6 +26,7 @@ pub(super) struct Upload<'a> {
     pub(super) files: &'a Files,
     pub(super) metadata: &'a [v1::FileMetadata],
     pub(super) directories: BTreeSet<&'a Path>,
+    pub(super) is_destroy: bool,
     pub(super) sandbox: &'a Sandbox,
     pub(super) executables: BTreeSet<&'a str>,
 }
@@ -43,8 +44,8 @@ pub(super) struct Copies<'a> {
     inherited: Tree,
     /// The uploaded files in whose place `plan/` has the version that an apply has modified.
     pub(super) modified: Vec<String>,
-    /// Whether `plan/` has the uploaded version of a file that an apply has modified.
-    pub(super) reverts_files: bool,
+    /// The files that an apply has modified, and of which `plan/` has the uploaded version.
+    pub(super) reverted: Vec<PathBuf>,
     /// The inherited files that the client has touched or checked out again.
     touched: BTreeSet<PathBuf>,
     /// The entries of `plan/` before the plan started.
@@ -79,7 +80,7 @@ impl<'a> Copies<'a> {
             upload,
             inherited: Tree::new(),
             modified: Vec::new(),
-            reverts_files: false,
+            reverted: Vec::new(),
             touched: BTreeSet::new(),
             prepared: Tree::new(),
             _lock: lock,
@@ -94,7 +95,7 @@ impl<'a> Copies<'a> {
     pub(super) fn carry_preview(&self, seed: &[u8], is_apply: bool) -> io::Result<()> {
         let (id, sandbox) = (blake3::hash(seed).to_string(), self.upload.sandbox);
         if is_apply {
-            self.storage.restore_preview(&id, sandbox)
+            self.storage.restore_preview(&id, &self.prepared, sandbox)
         } else {
             self.storage.save_preview(&id, &self.prepared, sandbox)
         }
@@ -105,8 +106,10 @@ impl<'a> Copies<'a> {
         self.previous.is_some()
     }
 
-    pub(super) fn has_new_upload(&self) -> bool {
-        (self.previous.as_ref()).is_none_or(|previous| previous.files != self.manifest.files)
+    pub(super) fn needs_destroy_upload(&self) -> bool {
+        (self.previous.as_ref()).is_none_or(|previous| {
+            previous.files != self.manifest.files || !previous.has_destroy_provisioner
+        })
     }
 
     pub(super) fn layout(&self) -> &Layout {
@@ -186,12 +189,12 @@ impl<'a> Copies<'a> {
                     (None, Some(_)) => !is_modified,
                     (_, None) => false,
                 };
-                if !is_touched {
+                if !is_touched || (is_modified && self.upload.is_destroy) {
                     self.modified
                         .extend(is_modified.then(|| target.display().to_string()));
                     continue;
                 }
-                self.reverts_files |= is_modified;
+                self.reverted.extend(is_modified.then(|| target.clone()));
                 self.touched.insert(target);
             }
             names.push(name.as_str());
@@ -220,9 +223,10 @@ impl<'a> Copies<'a> {
         names.sort_by_cached_key(|name| metadata(name).map(|file| file.modified_ns));
         for name in names {
             let (mode, modified) = match metadata(name) {
-                // The member must be able to read its copy.
+                // The member must be able to read its copy. An archive's digest must not depend on
+                // whether a checkout has the umask 002 or 022.
                 Some(file) => (
-                    (file.mode & 0o777) | 0o400,
+                    (file.mode & 0o755) | 0o400,
                     UNIX_EPOCH + Duration::from_nanos(file.modified_ns),
                 ),
                 None if self.upload.executables.contains(name) => (0o755, SystemTime::now()),
@@ -251,10 +255,22 @@ impl<'a> Copies<'a> {
         let previous = previous.filter(|it| it.root == self.manifest.root);
         let sandbox = self.upload.sandbox;
         let mut entries = owner::run_as(sandbox, || tree::scan(&self.plan))?;
+        let mut metadata = self.manifest.metadata.clone();
         if let Some(previous) = previous {
             let uploaded = self.manifest.paths();
             let applied = owner::run_as(sandbox, || tree::scan(&self.apply))?;
-            let mut is_changed = previous.files != self.manifest.files;
+            let mut is_changed = previous.files != self.manifest.files
+                || (has_destroy_provisioner && !previous.has_destroy_provisioner);
+            // Only an action needs the uploaded version of a modified file.
+            for path in self.reverted.iter().filter(|_| !has_actions) {
+                entries.remove(path);
+                metadata.extend(
+                    previous
+                        .metadata
+                        .get(path)
+                        .map(|file| (path.clone(), *file)),
+                );
+            }
             entries.retain(|path, entry| {
                 let differs = match entry {
                     Entry::Directory if uploaded.contains(&**path) => !applied.contains_key(path),
@@ -270,11 +286,12 @@ impl<'a> Copies<'a> {
         }
         let manifest = Manifest {
             id: format!("{:032x}", rand::random::<u128>()),
-            is_disposable: !has_destroy_provisioner
-                && self
+            has_destroy_provisioner: has_destroy_provisioner
+                || self
                     .previous
                     .as_ref()
-                    .is_none_or(|previous| previous.is_disposable),
+                    .is_some_and(|previous| previous.has_destroy_provisioner),
+            metadata,
             is_complete: previous.is_none(),
             ..self.manifest.clone()
         };

@@ -51,8 +51,13 @@ impl Storage {
         fs::rename(partial, previews.join(id))
     }
 
-    /// Copies the saved files of the preview `id`, if any, over those in `plan/`.
-    pub(super) fn restore_preview(&self, id: &str, sandbox: &Sandbox) -> io::Result<()> {
+    /// Replaces the entries that `plan/` has gained since `before` with the preview `id`, if saved.
+    pub(super) fn restore_preview(
+        &self,
+        id: &str,
+        before: &tree::Tree,
+        sandbox: &Sandbox,
+    ) -> io::Result<()> {
         let _lock = self.lock_files()?;
         let preview = self.path(PREVIEWS).join(id);
         if !preview.try_exists()? {
@@ -62,7 +67,14 @@ impl Storage {
         owner::assign(&files, sandbox)?;
         owner::allow_passage(&preview, STAGED_LEVELS, sandbox)?;
         owner::run_as(sandbox, || {
-            copy_all(&files, &plan, &tree::scan(&files)?, sandbox)
+            let (saved, current) = (tree::scan(&files)?, tree::scan(&plan)?);
+            for path in current
+                .keys()
+                .filter(|path| !before.contains_key(*path) && !saved.contains_key(*path))
+            {
+                tree::remove(&plan.join(path))?;
+            }
+            copy_all(&files, &plan, &saved, sandbox)
         })
     }
 }
@@ -83,7 +95,12 @@ mod tests {
                 .save_preview(id, &tree::Tree::new(), &sandbox)
                 .unwrap();
         }
-        storage.restore_preview("first", &sandbox).unwrap();
+        let rerun = storage.path(PLAN).join("rerun");
+        fs::write(&rerun, "").unwrap();
+        storage
+            .restore_preview("first", &tree::Tree::new(), &sandbox)
+            .unwrap();
+        assert!(!rerun.exists());
         assert_eq!(fs::read_to_string(key).unwrap(), "first");
     }
 }

@@ -46,9 +46,9 @@ pub(super) struct Manifest {
     /// Directories that exist even if they hold no file.
     #[serde(default)]
     pub(super) directories: BTreeSet<PathBuf>,
-    /// Whether the stack has never had a destroy provisioner, which may write a final backup.
+    /// Whether the stack has ever had a destroy provisioner, which may write a final backup.
     #[serde(default)]
-    pub(super) is_disposable: bool,
+    pub(super) has_destroy_provisioner: bool,
     /// Whether the staged files replace all of `apply/`. If `false`, only the differences from the
     /// previous contents of `apply/` were staged.
     pub(super) is_complete: bool,
@@ -206,7 +206,7 @@ impl Storage {
                 .iter()
                 .any(|file| self.is_written(file, manifest, sandbox)))
         };
-        !manifest.is_disposable && owner::run_as(sandbox, has_written_file).unwrap_or(true)
+        manifest.has_destroy_provisioner && owner::run_as(sandbox, has_written_file).unwrap_or(true)
     }
 
     /// Returns whether an entry of `apply/` is a file whose content may not be that of the upload.

@@ -233,10 +233,14 @@ impl Candidate {
         let marked = read_json::<StackKey>(&storage.path(DESTROYED))?;
         if let Some(destroyed) = destroyed.filter(|stack| marked.as_ref() == Some(*stack)) {
             let sandbox = stacks.sandbox(&destroyed.namespace);
-            let is_removable = |manifest: Manifest| {
-                manifest.stack == *destroyed && !storage.may_hold_backup(&manifest, &sandbox)
-            };
-            if is_obsolete && storage.manifest()?.is_some_and(is_removable) {
+            let manifest = storage
+                .manifest()?
+                .filter(|manifest| manifest.stack == *destroyed);
+            let is_obsolete = is_obsolete
+                && !manifest
+                    .as_ref()
+                    .is_some_and(|manifest| storage.may_hold_backup(manifest, &sandbox));
+            if is_obsolete && manifest.is_some() {
                 tree::remove(&storage.path(APPLY))?;
                 tree::remove(&storage.path(MANIFEST))?;
             }

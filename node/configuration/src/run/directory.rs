@@ -16,7 +16,7 @@ impl Run<'_> {
     /// lost, or a destroy provisioner may need files that were never applied.
     pub(super) fn keeps_directory(&self, config: &Config) -> bool {
         let needs_upload = pin::has_removed_provisioner(config)
-            || (self.directory.has_new_upload() && has_destroy_provisioner(config));
+            || (self.directory.needs_destroy_upload() && has_destroy_provisioner(config));
         let runs_applied_files =
             self.configuration.refresh_only || (self.configuration.destroy && !needs_upload);
         runs_applied_files && self.directory.lost_on().is_none()

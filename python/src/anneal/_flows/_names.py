@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from anneal._steps import Step
 
 _NAME_FIELDS = ("id", "name")
+_UNCERTAIN = "uncertain"
 MatchKey = tuple[str, ...]
 KeyedCall = tuple[Call, list[MatchKey]]
 
@@ -147,7 +148,8 @@ def assign_names(calls: Sequence[Call], previous: Mapping[str, Any], *, submitte
 def _match_edited_calls(calls: Sequence[Call], unclaimed: Mapping[str, Any], taken: set[str]) -> None:
     """Give a new call the name of the removed call that may have the same object.
 
-    Under two names, the undo could follow the new call. Under one name, the undo comes first, and only if a value has changed.
+    Under two names, the undo could follow the new call. Under one name, the undo comes first. Raise `AnnealError` if a
+    wrong match could lose an object.
     """
     calls = [call for call in calls if call.step.undo and not call.item_parameter]
     steps = {name: call.step for call in calls for name in (call.step.type, *call.step.previous_names)}
@@ -162,23 +164,35 @@ def _match_edited_calls(calls: Sequence[Call], unclaimed: Mapping[str, Any], tak
             properties = resource.get("properties") or {}
             for key in _loose_keys(step, properties, ignores_references=not taken.issuperset(references(properties, "get_attr"))):
                 old[key].append(name)
-    for key in sorted(new, key=lambda key: key[1] not in _NAME_FIELDS):
-        if len(new[key]) == len(old[key]) == 1 and new[key][0].name.startswith("/") and old[key][0] not in taken:
-            new[key][0].name = old[key][0]
-            taken.add(old[key][0])
+    for key, (call, *others) in sorted(new.items(), key=lambda entry: entry[0][0] == _UNCERTAIN):
+        if others or len(old[key]) != 1 or not call.name.startswith("/") or (name := old[key][0]) in taken:
+            continue
+        if key[0] != _UNCERTAIN:
+            call.name = name
+            taken.add(name)
+        elif call.step.stateful:
+            raise AnnealError(
+                f"{call.label(None)} may have the same object as the removed step {name}, whose undo would then delete that object. "
+                f"To change that step, call {call.step.function.__name__}.named({name!r})(…). For a separate object, pass a new name"
+            )
 
 
 def _loose_keys(step: Step[Any], properties: Mapping[str, Any], *, ignores_references: bool) -> list[MatchKey]:
-    """Return a key for each string in a first argument that has fields, and a key for the literal arguments."""
-    first = plain(from_template(properties.get(next((name for name in step.parameters if name not in step.secret), ""))))
-    fields = first.items() if isinstance(first, dict) else ()
-    keys: list[MatchKey] = [(step.type, field, value) for field, value in fields if isinstance(value, str)]
-    if step.update:
-        # A wrong match would update another object.
-        names = [f"{field}={value}" for field, value in fields if field in _NAME_FIELDS and value]
-        return [(step.type, *sorted(names))] if names else []
-    literals = {name: value for name, value in properties.items() if not any(references({name: value}, "get_attr"))}
-    return [*keys, _match_keys(step, literals, None)[-1]] if ignores_references else keys
+    """Return keys for the names and the strings in a first argument that has fields, and a key for the literal arguments."""
+    literals = {
+        name: value for name, value in properties.items() if name not in step.secret and not any(references({name: value}, "get_attr"))
+    }
+    first = plain(from_template(literals.get(next((name for name in step.parameters if name not in step.secret), ""))))
+    fields = sorted(first.items()) if isinstance(first, dict) else []
+    names = [f"{field}={value}" for field, value in fields if field in _NAME_FIELDS and value]
+    strings = [f"{field}={value}" for field, value in fields if isinstance(value, str)]
+    keys: list[MatchKey] = [("strings", step.type, *names, *strings)] if names or (strings and not step.update) else []
+    if names:
+        # `update` would act on another object if, for example, the region has changed.
+        keys.append((_UNCERTAIN if step.update else "names", step.type, *names))
+    if ignores_references and literals:
+        keys.append((_UNCERTAIN, *_match_keys(step, literals, None)[-1]))
+    return keys
 
 
 def changes_stored_call(call: Call, stored: dict[str, Any]) -> bool:

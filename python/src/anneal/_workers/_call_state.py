@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import inspect
 import json
+import re
 from pathlib import PurePath
 from typing import TYPE_CHECKING, Any
 
@@ -19,6 +20,8 @@ if TYPE_CHECKING:
 _DEFAULTS = "$anneal defaults"
 # The idempotency key of an unconfirmed update, by the digest of its arguments. The cluster retries with a new key after a probe.
 _UPDATE_KEY = "$anneal update"
+# A stored credential would expire before the undo.
+_CREDENTIAL = re.compile(r"auth|cred|dsn|key|pass|pwd|secret|tok", re.IGNORECASE)
 
 
 def arguments_of(step: Step[Any], call: Any, properties_json: str) -> dict[str, Any]:
@@ -26,6 +29,12 @@ def arguments_of(step: Step[Any], call: Any, properties_json: str) -> dict[str, 
     defaults = _stored(call, _DEFAULTS)
     usable = {name: value for name, value in defaults.items() if name in step.parameters and name not in step.secret}
     return {**usable, **json.loads(properties_json or "{}")}
+
+
+def outdated_defaults(step: Step[Any], call: Any) -> list[str]:
+    """Return the parameters for which a call receives a stored default that differs from the current default."""
+    stored = arguments_of(step, call, "")
+    return [name for name, value in _current_defaults(step).items() if stored.get(name, value) != value] if stored else []
 
 
 def update_key(call: Any) -> str:
@@ -57,7 +66,9 @@ def store(step: Step[Any], call: Any, answer: Any) -> None:
 
 def _current_defaults(step: Step[Any]) -> dict[str, Any]:
     """Return the defaults by which `undo` could select an object."""
-    defaults = {name: parameter.default for name, parameter in step.parameters.items() if name not in step.secret}
+    defaults = {
+        name: parameter.default for name, parameter in step.parameters.items() if name not in step.secret and not _CREDENTIAL.search(name)
+    }
     defaults = {name: value for name, value in defaults.items() if type(value) in (str, int) or isinstance(value, PurePath)}
     if not (defaults and step.undo):
         return {}

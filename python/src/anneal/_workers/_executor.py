@@ -18,7 +18,7 @@ from anneal._stacks._stack import StackClient
 from anneal._wire import work
 
 from . import _maps
-from ._call_state import arguments_of, store, update_key
+from ._call_state import arguments_of, outdated_defaults, store, update_key
 from ._failures import CREATE, DELETE, EFFECT_NONE, EFFECT_UNKNOWN, PERMANENT, READ, UPDATE, to_failure
 from ._flow_hints import used_paths
 from ._outcomes import Outcome, OutcomeCache
@@ -136,6 +136,8 @@ class Executor:
         if not isinstance(error, Pending):
             self.errors[call.stack, call.resource] = error
         failure = self._failure(step, call, error, ctx.partial_result)
+        if names := outdated_defaults(step, call):
+            failure.message += f"; the call received the original default of {names[0]}: for the current one, list that name in `secret`"
         is_interrupted = self.is_shutting_down or isinstance(error, (Interrupted, TimedOut))
         is_probed = call.action == CREATE and failure.effect == EFFECT_UNKNOWN and not is_interrupted
         if is_probed and _needs_result(step, _cleanup_context(call, ctx), _parse_json(call.properties_json, {})):
