@@ -6,8 +6,8 @@
 
 use anneal_definition::PartlyEvaluated;
 use anneal_provider_core::{
-    AcceptRequest, CallContext, Failure, IgnoredPaths, Observed, Prior, PropertyDifference,
-    Provider, ReadRequest, TypeSchema, Values,
+    AcceptRequest, CallContext, ERROR_STATUS, Failure, IgnoredPaths, Observed, Prior,
+    PropertyDifference, Provider, ReadRequest, TypeSchema, Values,
 };
 use anneal_statemachine::command::Policy;
 use serde_json::Value as Json;
@@ -41,19 +41,30 @@ pub fn keep_values(paths: &IgnoredPaths, kept: &Values, desired: &mut PartlyEval
 ///
 /// # Errors
 ///
-/// Returns the provider's failure if the object cannot be read.
+/// Fails if the object cannot be read or has an error status. Such a status must not count as
+/// drift, because the failure of its repair would halt the stack.
 pub async fn read_drift(
     provider: &dyn Provider,
     ctx: &CallContext,
     request: ReadRequest<'_>,
     paths: &IgnoredPaths,
 ) -> Result<Observed, Failure> {
+    let mut observed = provider.read(ctx, request).await?;
+    if let Observed::Present(found) = &observed
+        && let Some(status) = (found.differences.iter())
+            .find(|difference| difference.path.top() == Some(ERROR_STATUS))
+    {
+        return Err(Failure::refused(format!(
+            "the object has status {}; repair it in the cloud, or mark the resource unhealthy to \
+             replace it",
+            status.found
+        )));
+    }
     if paths.is_empty() {
-        return provider.read(ctx, request).await;
+        return Ok(observed);
     }
     let schemas = provider.schemas();
     let schema = schemas.iter().find(|it| it.name == request.type_name);
-    let mut observed = provider.read(ctx, request).await?;
     let differs = remove_ignored(paths, schema, &mut observed);
     let Some(properties) = request.prior.properties.filter(|_| differs) else {
         return Ok(observed);

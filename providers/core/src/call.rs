@@ -91,6 +91,18 @@ pub trait Progress: Send + Sync {
     #[doc(hidden)]
     fn may_be_adopted(&self) {}
 
+    /// Returns whether the resource or its stack has `protect` set.
+    #[doc(hidden)]
+    fn is_protected(&self) -> bool {
+        false
+    }
+
+    /// Returns whether the call undoes a change without a plan.
+    #[doc(hidden)]
+    fn is_rollback(&self) -> bool {
+        false
+    }
+
     /// Returns `true` if this call may destroy another resource's object as a side effect, such as
     /// a file inside a directory that is being deleted. The argument is the other resource's
     /// [`CallContext::instance_id`].

@@ -30,6 +30,10 @@ pub const PLUGIN_SCOPE_KEY: &str = "$scope";
 /// check of a plugin's object without recorded drift, which may rely on an earlier check's plan.
 pub const BACKGROUND_READ_KEY: &str = "$background";
 
+/// The reserved path of a difference that reports an error status, which no update repairs.
+#[doc(hidden)]
+pub const ERROR_STATUS: &str = "$status";
+
 /// Separates a plugin's object id from the instance id in a physical id. The instance id is
 /// appended because plugins may give several objects the same id.
 const ID_SEPARATOR: &str = "@anneal:";

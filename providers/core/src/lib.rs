@@ -65,8 +65,8 @@ pub use failure::{Failure, FailureClass, FailureEffect, MESSAGE_MAX_BYTES};
 pub use handover::{HandoverRequest, HandoverStep};
 pub use host_lock::HostLock;
 pub use hosts::{
-    BACKGROUND_READ_KEY, DownloadOutcome, HOSTS, Hosts, PLUGIN_SCOPE_KEY, PluginDownload,
-    PluginPeers, hosted_id, is_hosted, own_id, shown_id,
+    BACKGROUND_READ_KEY, DownloadOutcome, ERROR_STATUS, HOSTS, Hosts, PLUGIN_SCOPE_KEY,
+    PluginDownload, PluginPeers, hosted_id, is_hosted, own_id, shown_id,
 };
 pub use http_client::{TlsSettings, choose_tls, client_for};
 pub use identity::{Duplicate, IdScope, IdScopeRequest, ObjectClaim, Occupant, OccupantRequest};

@@ -21,11 +21,8 @@ use crate::object::descriptor::{
     Field, PropertyFilter, TypeDescriptor, field_value, fields, id, is_wanted, string_set,
 };
 use crate::object::status::Status;
-use crate::object::tag::{self, TagLocation, format_tag, strip_tag};
+use crate::object::tag::{self, TagLocation, strip_tag};
 use crate::object::{Call, Leftovers, ResourceType, UpdateOutcome};
-
-/// Designate's limit on the length of a description, which includes the ownership tag.
-const DESCRIPTION_MAX_CHARS: usize = 160;
 
 /// The limit of DNS on the length of a label.
 const LABEL_MAX_BYTES: usize = 63;
@@ -62,13 +59,12 @@ pub(crate) fn resource_types() -> Vec<Box<dyn ResourceType>> {
     vec![Box::new(Zone), Box::new(RecordSet)]
 }
 
-/// Removes any ownership tag from `description`, and truncates the text so that the text plus a new
-/// tag fits within `DESCRIPTION_MAX_CHARS`.
+/// Removes any ownership tag from `description`, and leaves room for a new tag.
 fn shortened(call: &Call<'_>, description: Option<&Value>) -> Value {
-    let room = DESCRIPTION_MAX_CHARS.saturating_sub(format_tag(call.ctx).len() + 1);
     let text = strip_tag(description.and_then(Value::as_str).unwrap_or_default());
-    let text: String = text.chars().take(room).collect();
-    text.trim_end().into()
+    tag::shortened(call.ctx, Service::Dns, text)
+        .trim_end()
+        .into()
 }
 
 /// Converts the properties in `wanted` to request fields for a zone or record set. The description

@@ -301,6 +301,10 @@ impl Flow<'_> {
         self.drop_equivalent_references(&object, prior.properties, properties, &mut declared)
             .await?;
         self.refuse_unchangeable(&declared)?;
+        if let Some(previous) = prior.properties {
+            self.kind
+                .screen_changes(previous, properties, &mut declared)?;
+        }
         if let Some(record) = known.as_ref().filter(|record| record.imported)
             && declared.is_empty()
         {
@@ -499,14 +503,20 @@ impl Flow<'_> {
         let Some(object) = read_live(&self.call, self.kind, physical_id).await? else {
             return Ok(Observed::absent());
         };
-        let record = record.unwrap_or_else(|| self.incomplete_record());
+        let mut record = record.unwrap_or_else(|| self.incomplete_record());
         let Some(aim) = aim else {
-            let differences = self.drifted(&object, &record);
-            return Ok(Observed::present(
-                self.build_result_with(&object, record).await?,
+            let mut differences = self.drifted(&object, &record);
+            let as_aimed = differences.is_empty();
+            let may_recover = !as_aimed && self.descriptor().recovers_from_failure();
+            let status = (self.descriptor().status).filter(|_| record.whole && !may_recover);
+            differences.extend(status.and_then(|status| status.error_of(&object)));
+            return Ok(Observed::Present(Box::new(Found {
+                made: self.build_result_with(&object, record).await?,
+                as_aimed,
                 differences,
-            ));
+            })));
         };
+        self.record_interrupted_update(prior, aim, &object, &mut record);
         let completed_properties = aim.properties.filter(|properties| {
             aim.action == ActionKind::Create
                 && self.stage(&object) == Stage::Ready

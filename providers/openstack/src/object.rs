@@ -85,6 +85,13 @@ pub(crate) struct ObjectRecord {
     /// The properties that a failed update has modified, and that the next update must set again.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) half_applied: BTreeSet<String>,
+    /// The properties before the last change of a server's image or user data, if that change needed
+    /// no rebuild. A rollback to these values has nothing to undo.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unrebuilt: Option<PropertyDigests>,
+    /// Whether the server had another image after an update with an unknown outcome.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) may_be_rebuilt: bool,
     /// The properties of the last create or update, if the engine passed them with this call.
     #[serde(skip)]
     pub(crate) previous: Option<Values>,
@@ -181,6 +188,17 @@ pub(crate) trait ResourceType: Send + Sync {
     /// Changes `properties` to the values that the object should have while its stack is suspended.
     /// Overridden by types that are suspended through an ordinary property update.
     fn apply_suspension(&self, _properties: &mut Values) {}
+
+    /// Removes the `changed` properties that have no effect. Fails if a replacement is certain to
+    /// fail after it has destroyed data.
+    fn screen_changes(
+        &self,
+        _previous: &Values,
+        _properties: &Values,
+        _changed: &mut Vec<String>,
+    ) -> Result<(), Failure> {
+        Ok(())
+    }
 
     /// Applies the `changed` properties that erase the object's data. Returns whether there are any.
     async fn rebuild(
@@ -437,7 +455,7 @@ pub(crate) async fn update_fields<T: ResourceType + ?Sized>(
     // edited it.
     let tag_field = descriptor.tag.field();
     if tag_field.is_some_and(|field| body.contains_key(field)) {
-        descriptor.tag.add_to(call.ctx, &mut body);
+        tag::add_within_limit(call.ctx, descriptor, &mut body);
     }
     if !body.is_empty() {
         let collection = descriptor.collection;

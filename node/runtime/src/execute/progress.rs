@@ -123,6 +123,14 @@ impl Progress for CallProgress {
         self.is_adopted.store(true, Ordering::Relaxed);
     }
 
+    fn is_rollback(&self) -> bool {
+        self.tagged.is_undoing(self.assignment.stack)
+    }
+
+    fn is_protected(&self) -> bool {
+        self.tagged.is_protected(&self.assignment)
+    }
+
     fn is_disposable(&self, instance_id: &str) -> bool {
         self.tagged
             .is_disposable(self.assignment.stack, instance_id)

@@ -204,6 +204,26 @@ pub(super) struct TaggedObjects {
 }
 
 impl TaggedObjects {
+    pub(super) fn is_protected(&self, assignment: &AssignmentView) -> bool {
+        self.replica.read(|state| {
+            let policy = state
+                .resource(assignment.resource)
+                .and_then(|resource| resource.policy);
+            policy.is_some_and(|policy| policy.protect)
+                || state
+                    .stack(assignment.stack)
+                    .is_some_and(|stack| stack.row.options.protect)
+        })
+    }
+
+    pub(super) fn is_undoing(&self, stack: StackId) -> bool {
+        self.replica.read(|state| {
+            state
+                .stack(stack)
+                .is_some_and(|stack| stack.row.permits.is_undoing)
+        })
+    }
+
     pub(super) fn new(shared: &Executor) -> Self {
         Self {
             replica: shared.replica.clone(),

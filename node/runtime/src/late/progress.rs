@@ -40,6 +40,14 @@ impl Progress for MaskingProgress {
         self.inner.may_be_adopted();
     }
 
+    fn is_rollback(&self) -> bool {
+        self.inner.is_rollback()
+    }
+
+    fn is_protected(&self) -> bool {
+        self.inner.is_protected()
+    }
+
     fn is_disposable(&self, instance_id: &str) -> bool {
         self.inner.is_disposable(instance_id)
     }

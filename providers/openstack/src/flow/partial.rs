@@ -2,14 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider_core::{Applied, Failure, FailureClass, FailureEffect, Prior, Values};
+use anneal_provider_core::{
+    ActionKind, Aim, Applied, Failure, FailureClass, FailureEffect, Prior, Values,
+};
 use serde_json::Value;
 
-use super::{Flow, needs_replace};
+use super::{Flow, needs_replace, top_level_name};
 use crate::object::descriptor::id;
 use crate::object::status::{Stage, read_live};
 use crate::object::{ObjectRecord, UpdateOutcome};
 use crate::ownership::require_not_imported;
+
+/// The properties that a rebuild applies.
+const REBUILT: [&str; 2] = ["image", "user_data"];
 
 impl Flow<'_> {
     /// Applies the `changed` properties. A rebuild erases data, so it follows every other request
@@ -22,6 +27,25 @@ impl Flow<'_> {
         before: &ObjectRecord,
     ) -> Result<Applied, Failure> {
         let (call, kind) = (&self.call, self.kind);
+        let mut changed = changed.clone();
+        if let Some(earlier) = &before.unrebuilt
+            && !before.may_be_rebuilt
+            && call
+                .ctx
+                .progress
+                .as_ref()
+                .is_some_and(|progress| progress.is_rollback())
+        {
+            let differing = earlier.changed(call.schema, properties);
+            changed.retain(|name| {
+                !REBUILT.contains(&name.as_str())
+                    || before.half_applied.contains(name)
+                    || differing
+                        .iter()
+                        .any(|path| path.top() == Some(name.as_str()))
+            });
+        }
+        let changed = &changed;
         let mut current = object.clone();
         if !changed.is_empty() {
             if let UpdateOutcome::NeedsReplace(because) =
@@ -37,7 +61,8 @@ impl Flow<'_> {
         let mut current = self
             .finish(current, properties, changed, Some(before))
             .await?;
-        if kind.rebuild(call, object, properties, changed).await? {
+        let is_rebuilt = kind.rebuild(call, object, properties, changed).await?;
+        if is_rebuilt {
             let Some(rebuilt) = read_live(call, kind, id(object)?).await? else {
                 return Ok(Applied::Gone);
             };
@@ -47,9 +72,14 @@ impl Flow<'_> {
                 current[field] = value.clone();
             }
         }
-        let state = self
-            .build_result(&current, properties, Some(before))
-            .await?;
+        let mut record = self.build_record(&current, properties, Some(before));
+        let affects_disk =
+            |names: &BTreeSet<String>| REBUILT.iter().any(|name| names.contains(*name));
+        if !(is_rebuilt || before.may_be_rebuilt || affects_disk(&before.half_applied)) {
+            let earlier = affects_disk(changed).then(|| before.made_of.clone());
+            record.unrebuilt = earlier.or_else(|| before.unrebuilt.clone());
+        }
+        let state = self.build_result_with(&current, record).await?;
         Ok(Applied::Done(state))
     }
 
@@ -73,16 +103,8 @@ impl Flow<'_> {
             let Some(after) = read_live(&self.call, self.kind, id(before)?).await? else {
                 return Ok(FailureEffect::Unknown);
             };
-            let values = |object: &Value, name: &str| {
-                (
-                    self.kind
-                        .observed_value(object, name)
-                        .or_else(|| object.get(name).cloned()),
-                    self.kind.watched_value(object, name, &record.own),
-                )
-            };
             let mut modified = changed.clone();
-            modified.retain(|name| values(before, name) != values(&after, name));
+            modified.retain(|name| self.may_differ(name, [before, &after], &record));
             if modified.is_empty() {
                 return Ok(FailureEffect::NothingDone);
             }
@@ -96,6 +118,45 @@ impl Flow<'_> {
             _ => effect.await.unwrap_or(FailureEffect::Unknown),
         };
         Failure { verdict, ..failure }
+    }
+
+    /// Records what an update with an unknown outcome has modified, so that a rollback undoes it.
+    pub(super) fn record_interrupted_update(
+        &self,
+        prior: Prior<'_>,
+        aim: Aim<'_>,
+        object: &Value,
+        record: &mut ObjectRecord,
+    ) {
+        if aim.action == ActionKind::Update
+            && record.whole
+            && let Some(properties) = aim.properties
+            && let Some(before) = prior.attributes.and_then(|stored| stored.get("show"))
+        {
+            let changed = record.changed(self.call.schema, properties);
+            for name in changed.iter().map(top_level_name) {
+                // `before` may be old, and undoing an operator's rebuild would erase the server.
+                if self.is_hidden(object, &name) {
+                    record.may_be_rebuilt |= self.may_differ(&name, [before, object], record);
+                } else if self.may_differ(&name, [before, object], record) {
+                    record.half_applied.insert(name);
+                    record.imported = false;
+                }
+            }
+        }
+    }
+
+    /// Returns whether a property may have changed between two `reads` of an object.
+    fn may_differ(&self, name: &str, reads: [&Value; 2], record: &ObjectRecord) -> bool {
+        let [before, after] = reads.map(|object| {
+            let observed = self.kind.observed_value(object, name);
+            (
+                observed.or_else(|| object.get(name).cloned()),
+                self.kind.watched_value(object, name, &record.own),
+            )
+        });
+        // A read omits a server's tags, which are safe to set again.
+        before != after || (name == "tags" && after.0.is_none())
     }
 
     /// Like [`Self::update`], for a stack that is being suspended or resumed. Unless a property has

@@ -10,6 +10,8 @@
 
 use anneal_provider_core::{Failure, FailureClass, Kind, Prior, TypeSchema, Values};
 use async_trait::async_trait;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use http::StatusCode;
 use serde_json::{Value, json};
 use ssh_key::private::{Ed25519Keypair, PrivateKey};
@@ -166,6 +168,24 @@ fn text<'a>(properties: &'a Values, name: &str) -> &'a str {
         .unwrap_or_default()
 }
 
+/// Checks the structure that the keys of all algorithms share: the algorithm's name, and then that
+/// name and further fields in Base64, each after its length.
+fn is_ssh_key(key: &str) -> bool {
+    let mut words = key.split_whitespace();
+    let algorithm = words.next().unwrap_or_default();
+    let bytes = BASE64
+        .decode(words.next().unwrap_or_default())
+        .unwrap_or_default();
+    let (mut rest, mut fields) = (&bytes[..], Vec::new());
+    while let Some((length, tail)) = rest.split_first_chunk::<4>()
+        && let Some((field, tail)) = tail.split_at_checked(u32::from_be_bytes(*length) as usize)
+    {
+        fields.push(field);
+        rest = tail;
+    }
+    rest.is_empty() && fields.len() > 1 && fields[0] == algorithm.as_bytes()
+}
+
 /// Separates the user from the key pair name in a physical ID. Neither part can contain this
 /// character.
 const USER_SEPARATOR: char = '/';
@@ -220,6 +240,24 @@ impl ResourceType for KeyPair {
                 attribute.kind = Kind::String;
             }
         }
+    }
+
+    fn screen_changes(
+        &self,
+        previous: &Values,
+        properties: &Values,
+        changed: &mut Vec<String>,
+    ) -> Result<(), Failure> {
+        let is_ssh = |properties: &Values| text(properties, "type") != "x509";
+        changed.retain(|name| name != "type" || is_ssh(previous) != is_ssh(properties));
+        let key = text(properties, "public_key").trim();
+        let was_generated = text(previous, "public_key").trim().is_empty();
+        if was_generated && is_ssh(properties) && !key.is_empty() && !is_ssh_key(key) {
+            return Err(Failure::refused(
+                "`public_key` is not an OpenSSH public key, so the generated key pair was kept",
+            ));
+        }
+        Ok(())
     }
 
     async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {

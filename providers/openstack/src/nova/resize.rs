@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider_core::{Failure, FailureClass, Values};
+use anneal_provider_core::{Failure, FailureClass, FailureEffect, Values};
 use serde_json::{Value, json};
 
 use super::agent::AgentConfig;
@@ -17,6 +17,9 @@ use crate::object::{Call, ResourceType, restore};
 
 /// First Nova microversion in which a rebuild accepts new user data.
 const REBUILD_USER_DATA_VERSION: &str = "2.57";
+
+/// The field of a server that Nova renews at the end of a rebuild or resize.
+const LAUNCHED_AT: &str = "OS-SRV-USG:launched_at";
 
 fn policy<'a>(properties: &'a Values, name: &str) -> &'a str {
     properties
@@ -178,7 +181,23 @@ pub(super) async fn rebuild(
         rebuild["user_data"] = user_data::encoded(properties, agent.map(|it| it.part))?.into();
         version = Some(REBUILD_USER_DATA_VERSION);
     }
-    send_action(call, server_id, &json!({ "rebuild": rebuild }), version).await?;
+    let before = poll_until(call, kind, server_id, |_| true).await?;
+    match send_action(call, server_id, &json!({ "rebuild": rebuild }), version).await {
+        // Nova hides the user data from most users, so a retry would erase the disk a second time.
+        Err(failure)
+            if failure.verdict == FailureEffect::Unknown
+                && failure.class != FailureClass::Aborted =>
+        {
+            let after = poll_until(call, kind, server_id, |_| true).await;
+            let has_begun = after.is_ok_and(|after| {
+                after["status"] == "REBUILD" || after[LAUNCHED_AT] != before[LAUNCHED_AT]
+            });
+            if !has_begun {
+                return Err(failure);
+            }
+        }
+        sent => sent?,
+    }
     poll_until(call, kind, server_id, |server| {
         server["status"] != "REBUILD" && server["OS-EXT-STS:task_state"].is_null()
     })

@@ -277,6 +277,19 @@ impl ResourceType for Server {
             return Ok(UpdateOutcome::NeedsReplace(because));
         }
         let server = id(object)?;
+        if resize::needs_rebuild(properties, changed)
+            && !changed.contains(restore::PROPERTY)
+            && call
+                .ctx
+                .progress
+                .as_ref()
+                .is_some_and(|progress| progress.is_protected())
+        {
+            return Err(Failure::refused(format!(
+                "a new `image` or `user_data` would rebuild the protected server {server}, and \
+                 erase its disk; undo the change, or remove `protect`"
+            )));
+        }
         if changed.contains("name") {
             let mut named = Values::new();
             set_name_and_tag(call, &SERVER, properties, &mut named);

@@ -69,6 +69,9 @@ pub(crate) async fn by_fields<T: ResourceType + ?Sized>(
     }
     Ok(body.iter().find_map(|(field, desired)| {
         if let Some(found) = object.get(field) {
+            if super::tag::is_shortened(kind.descriptor().collection.service, desired, found) {
+                return None;
+            }
             return mismatch(field, desired, &kind.descriptor().tag.strip(field, found));
         }
         // The object lacks this field, so try the plural form. For example, Octavia takes `pool_id`

@@ -12,7 +12,7 @@ use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
 use crate::object::Call;
 use crate::object::status::Status;
-use crate::object::tag::TagLocation;
+use crate::object::tag::{TagLocation, add_within_limit};
 
 /// Describes how a resource type maps to a REST collection.
 #[derive(Clone, Copy, Debug)]
@@ -285,7 +285,7 @@ pub(crate) fn set_name_and_tag(
         let label = physical_name(call.ctx);
         body.entry("description").or_insert_with(|| label.into());
     }
-    descriptor.tag.add_to(call.ctx, body);
+    add_within_limit(call.ctx, descriptor, body);
 }
 
 /// Returns whether objects of this type keep their generated name in the `description` field. Only

@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use anneal_provider_core::{Failure, FailureClass};
+use anneal_provider_core::{ERROR_STATUS, Failure, FailureClass, PropertyDifference, PropertyPath};
 use serde_json::{Value, json};
 
 use crate::cloud::exchange::ServiceRequest;
@@ -58,6 +58,15 @@ impl Status {
         } else {
             Stage::InProgress
         }
+    }
+
+    /// Describes the status of a failed object for a drift check.
+    pub(crate) fn error_of(&self, object: &Value) -> Option<PropertyDifference> {
+        (self.stage(object) == Stage::Failed).then(|| PropertyDifference {
+            path: PropertyPath::property(ERROR_STATUS),
+            desired: json!(self.ready.first()),
+            found: object[self.field].clone(),
+        })
     }
 
     /// Polls until the object is ready, and returns the ready object.

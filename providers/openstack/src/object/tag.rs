@@ -36,6 +36,9 @@ pub(crate) const KEY: &str = "anneal";
 /// Prefix of the ownership tag in a description.
 const TAG_PREFIX: &str = "[anneal ";
 
+/// Maximum digits of an instance's number, and so the most by which an import shortens a tag.
+const MAX_ID_DIGITS: usize = 20;
+
 /// Formats the ownership tag of the calling instance.
 pub(crate) fn format_tag(ctx: &CallContext) -> String {
     format!("{TAG_PREFIX}{}]", ctx.instance_id)
@@ -47,6 +50,44 @@ pub(crate) fn strip_tag(text: &str) -> &str {
         Some(at) if text.ends_with(']') => text[..at].trim_end(),
         _ => text,
     }
+}
+
+/// Returns the service's limit on the characters of a description, which includes the ownership tag.
+fn description_limit(service: Service) -> Option<usize> {
+    match service {
+        Service::Dns => Some(160),
+        Service::Network | Service::LoadBalancer => Some(255),
+        _ => None,
+    }
+}
+
+/// Returns the longest start of `text` that leaves room for the ownership tag.
+pub(crate) fn shortened<'a>(ctx: &CallContext, service: Service, text: &'a str) -> &'a str {
+    let room =
+        description_limit(service).map(|limit| limit.saturating_sub(format_tag(ctx).len() + 1));
+    let end = room.and_then(|room| text.char_indices().nth(room));
+    end.map_or(text, |(end, _)| &text[..end])
+}
+
+/// Returns whether `found` is the `declared` description, shortened for any instance's tag.
+pub(crate) fn is_shortened(service: Service, declared: &Value, found: &Value) -> bool {
+    let texts = declared.as_str().zip(found.as_str());
+    texts.is_some_and(|(declared, found)| {
+        description_limit(service)
+            .is_some_and(|limit| found.chars().count() + MAX_ID_DIGITS >= limit)
+            && instance_in(found).is_some()
+            && declared.starts_with(strip_tag(found))
+    })
+}
+
+/// Like [`TagLocation::add_to`], but shortens a description that leaves no room for the tag.
+pub(crate) fn add_within_limit(ctx: &CallContext, descriptor: &TypeDescriptor, body: &mut Values) {
+    if descriptor.tag == TagLocation::Description
+        && let Some(Value::String(text)) = body.get_mut("description")
+    {
+        *text = shortened(ctx, descriptor.collection.service, text).to_owned();
+    }
+    descriptor.tag.add_to(ctx, body);
 }
 
 /// Extracts the instance ID from the ownership tag at the end of `text`.
@@ -311,7 +352,12 @@ pub(crate) async fn tag_existing(
         TagLocation::Description => {
             let description = descriptor.tag.strip("description", &object["description"]);
             body.insert("description".to_owned(), description);
-            descriptor.tag.add_to(call.ctx, &mut body);
+            // An import shortens a description only to replace another instance's tag.
+            if descriptor.tag.instance_on(object).is_some() {
+                add_within_limit(call.ctx, descriptor, &mut body);
+            } else {
+                descriptor.tag.add_to(call.ctx, &mut body);
+            }
             let body = json!({ collection.key: body });
             call.send(ServiceRequest::partial_update(
                 collection.service,

@@ -151,6 +151,52 @@ async fn rebuild_waits_for_the_other_requests_of_an_update() {
     let failure = resource.try_update().await.unwrap_err();
     assert!(failure.message.contains("/tags"), "{failure}");
     fake.clear_faults();
+
+    // A gateway's timeout fails the update only if the rebuild has not begun.
+    fake.fault(Fault::on("compute", "POST", "/action").refused(504));
+    assert!(resource.try_update().await.is_err());
+    fake.clear_faults();
+    fake.fault(Fault::on("compute", "POST", "/action").fail_after(504));
+    resource.update().await;
+    fake.clear_faults();
+
+    // A rollback rebuilds the server only if the update did.
+    for (policy, rebuilds) in [("IGNORE", 0), ("REBUILD", 1)] {
+        let old = resource.declared.clone();
+        resource.declared["user_data"] = "newer".into();
+        resource.declared["user_data_update_policy"] = policy.into();
+        resource.update().await;
+        let writes = crate::support::writes_during(&cloud, resource.roll_back(old)).await;
+        assert_eq!(writes.len(), rebuilds, "{writes:?}");
+    }
+    resource.protect();
+    resource.declared["user_data"] = "newest".into();
+    assert!(resource.try_update().await.is_err());
+    resource.delete().await;
+}
+
+#[tokio::test]
+async fn rollback_undoes_an_update_with_an_unknown_outcome() {
+    let cloud = Cloud::start().await;
+    let Some(fake) = &cloud.fake else {
+        return;
+    };
+    let old = server(&json!([{ "network": "private" }]));
+    let mut resource = Resource::create(&cloud, "server", SERVER, old.clone()).await;
+    resource.declared["metadata"] = json!({ "release": "2" });
+    resource.declared["tags"] = json!(["new"]);
+    fake.fault(Fault::on("compute", "PUT", "/tags").fail_after(500));
+    assert!(resource.try_update().await.is_err());
+    fake.clear_faults();
+    resource.probe_update().await;
+    resource.declared = old;
+    resource.update().await;
+    assert!(resource.attribute("show").await["metadata"]["release"].is_null());
+    assert!(
+        fake.journal()
+            .iter()
+            .any(|request| request.body == json!({ "tags": [] }))
+    );
     resource.delete().await;
 }
 
@@ -192,4 +238,23 @@ async fn server_is_suspended_while_its_stack_is_suspended() {
     assert_eq!(resumed.attributes, object.attributes);
     assert_eq!(status(&object).await, "ACTIVE");
     cloud.delete("server", SERVER, &object).await;
+}
+
+#[tokio::test]
+async fn generated_key_pair_survives_its_default_type_and_a_malformed_key() {
+    let cloud = Cloud::start().await;
+    let declared = json!({ "name": "screened", "save_private_key": true });
+    let mut pair = Resource::create(&cloud, "pair", "OS::Nova::KeyPair", declared).await;
+    let private_key = pair.attribute("private_key").await;
+    pair.declared["type"] = "ssh".into();
+    pair.update().await;
+    assert_eq!(pair.attribute("private_key").await, private_key);
+    pair.declared["public_key"] = "ssh-rsa AAAA".into();
+    assert!(pair.try_update().await.is_err());
+    pair.declared["public_key"] = pair.attribute("public_key").await;
+    assert!(matches!(
+        pair.try_update().await,
+        Ok(Applied::NeedsReplace { .. })
+    ));
+    pair.delete().await;
 }

@@ -28,9 +28,13 @@ async fn group_with_a_full_description_is_imported_unchanged() {
     let Some(fake) = &cloud.fake else {
         return;
     };
-    let original = Resource::create(&cloud, "group", GROUP, json!({})).await;
+    let declared = json!({ "description": "x".repeat(255) });
+    let original = Resource::create(&cloud, "group", GROUP, declared).await;
+    let mut moved = original.in_new_stack();
+    moved.import(&original.id()).await;
+    assert_eq!(moved.drift().await, NO_DRIFT);
+
     let mut group = original.in_new_cluster();
-    group.declared = json!({ "description": "x".repeat(255) });
     let path = format!("/network/v2.0/security-groups/{}", original.id());
     let body = json!({ "security_group": group.declared });
     send(fake, Method::PUT, &path, body).await;

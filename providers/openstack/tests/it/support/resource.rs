@@ -2,8 +2,9 @@
 //! properties with each call.
 
 use anneal_provider::{
-    Applied, ApplyRequest, CallContext, Failure, HandoverRequest, HandoverStep, ImportRequest,
-    LookUpRequest, ObjectState, PlanRequest, PlannedAction, Prior, Provider, ReadRequest, Values,
+    ActionKind, Aim, Applied, ApplyRequest, CallContext, Failure, HandoverRequest, HandoverStep,
+    ImportRequest, LookUpRequest, ObjectState, PlanRequest, PlannedAction, Prior, Provider,
+    ReadRequest, Values,
 };
 use serde_json::Value;
 
@@ -124,6 +125,45 @@ impl<'a> Resource<'a> {
         assert_eq!(object.physical_id, self.made.physical_id);
         self.made = object;
         self.applied = Some(values(&self.declared));
+    }
+
+    /// Reads and stores the object, as the engine does after an update with an unknown outcome.
+    pub(crate) async fn probe_update(&mut self) {
+        let properties = values(&self.declared);
+        let request = ReadRequest {
+            type_name: self.type_name,
+            prior: self.prior(),
+            aim: Some(Aim::new(ActionKind::Update, Some(&properties))),
+        };
+        self.made = found(self.cloud.provider.look(&self.ctx, request).await.unwrap()).made;
+    }
+
+    /// Returns to the properties in `declared`, as a rollback does.
+    pub(crate) async fn roll_back(&mut self, declared: Value) {
+        struct Rollback;
+        impl anneal_provider::Progress for Rollback {
+            fn physical_id(&self, _physical_id: &str) {}
+
+            fn is_rollback(&self) -> bool {
+                true
+            }
+        }
+        let progress = self.ctx.progress.replace(std::sync::Arc::new(Rollback));
+        self.declared = declared;
+        self.update().await;
+        self.ctx.progress = progress;
+    }
+
+    pub(crate) fn protect(&mut self) {
+        struct Protected;
+        impl anneal_provider::Progress for Protected {
+            fn physical_id(&self, _physical_id: &str) {}
+
+            fn is_protected(&self) -> bool {
+                true
+            }
+        }
+        self.ctx.progress = Some(std::sync::Arc::new(Protected));
     }
 
     pub(crate) async fn leftover(&self) -> Result<Option<String>, Failure> {

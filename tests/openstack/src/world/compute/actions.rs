@@ -207,6 +207,7 @@ fn rebuild(world: &mut World, request: &ApiRequest, id: &str, args: &Value) -> A
         }
     }
     server.fault = Value::Null;
+    server.rebuilds += 1;
     let fails = text(&server.name).to_owned();
     let fails = world
         .failing_servers

@@ -52,6 +52,8 @@ pub(super) struct Server {
     pub(super) created: String,
     pub(super) updated: String,
     pub(super) launched: Option<String>,
+    /// Advances the launch time, even if a rebuild ends within the same second.
+    pub(super) rebuilds: u32,
 }
 
 impl Server {
@@ -131,7 +133,7 @@ impl Server {
             "config_drive": if self.spec["config_drive"].as_str().is_some_and(|word| word.eq_ignore_ascii_case("true"))
                 || self.spec["config_drive"] == true { "True" } else { "" },
             "key_name": self.spec["key_name"],
-            "OS-SRV-USG:launched_at": self.launched.as_ref().map(|time| format!("{}.000000", time.trim_end_matches('Z'))),
+            "OS-SRV-USG:launched_at": self.launched.as_ref().map(|time| format!("{}.{:06}", time.trim_end_matches('Z'), self.rebuilds)),
             "OS-SRV-USG:terminated_at": null,
             "OS-EXT-STS:task_state": self.task,
             "OS-EXT-STS:vm_state": self.state,
