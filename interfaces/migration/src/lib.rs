@@ -22,6 +22,7 @@ mod export;
 mod heat;
 mod migration;
 mod plan;
+mod scaling_groups;
 mod software;
 
 pub use error::Error;

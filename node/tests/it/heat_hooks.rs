@@ -170,3 +170,29 @@ async fn restricted_replacement_also_forbids_a_change_of_type() {
     until_status(&world, &stack, "UPDATE_COMPLETE").await;
     assert_ne!(native(&world, "it").await.instance, before);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn resume_does_not_continue_a_cancelled_update() {
+    let world = TestServer::new().await;
+    let guards = json!({ "after": { "hooks": "pre-update" } });
+    let stack = create_stack(&world, "s", group(0, guards.clone()), "CREATE_COMPLETE").await;
+    update(&world, &stack, group(1, guards)).await;
+    until_paused(&world, &stack, "after", "pre-update").await;
+    let actions = format!("POST {stack}/actions");
+    call(&world, &actions, json!({ "cancel_without_rollback": null })).await;
+    until_status(&world, &stack, "UPDATE_FAILED").await;
+    let (status, response) = call(&world, &actions, json!({ "resume": null })).await;
+    assert_eq!(status, 400, "{response}");
+    assert!(response.to_string().contains("was cancelled"), "{response}");
+
+    // Cancelling the next update undoes only that update.
+    update(
+        &world,
+        &stack,
+        group(2, json!({ "after": { "hooks": "pre-update" } })),
+    )
+    .await;
+    call(&world, &actions, json!({ "cancel_update": null })).await;
+    let template = get(&world, &format!("{stack}/template")).await;
+    assert_eq!(template["resources"]["group"]["properties"]["count"], 1);
+}

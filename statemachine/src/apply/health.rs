@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use crate::apply::planned::has_successor;
 use crate::command::{
-    Consent, ConsentScope, Difference, DriftPolicy, ReplacementPolicy, StackAction,
+    Consent, ConsentScope, Difference, DriftPolicy, OnFailure, ReplacementPolicy, StackAction,
 };
 use crate::context::ApplyContext;
 use crate::event::EventKind;
@@ -237,16 +237,32 @@ impl ApplyContext<'_> {
         } else {
             Message::ReplacingUnhealthy
         };
+        let creates_first = is_kept_for_rollback(self.state, id);
         self.edit_metadata(id, |row| row.drift = None);
         self.track_drift(id, false);
         let has_external_object = !self.state.instance(id).row.traits.derived_id;
-        self.replace(permit, reason, has_external_object);
+        self.replace(permit, reason, has_external_object && !creates_first);
         if self.state.has(Feature::NestedResourcesAreMarked) {
             let dependents = marked_dependents(self.state, id);
             self.start_cascade(id, &dependents);
         }
         true
     }
+}
+
+/// Returns whether a marked server stays until its successor exists, as in Heat, so that a rollback
+/// can return to that server. A server hands over its ports, but not its volumes.
+fn is_kept_for_rollback(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    let has_type = |id: InstanceId, name: &str| **state.type_name_of(id) == *name;
+    let required = state.resource(row.resource).row.requires.iter();
+    state.has(Feature::Permits)
+        && state.stack(state.stack_of(id)).row.options.on_failure == OnFailure::Rollback
+        && !row.has_planned_replacement()
+        && has_type(id, "OS::Nova::Server")
+        && !required
+            .filter_map(|id| state.resource(*id).current)
+            .any(|id| has_type(id, "OS::Cinder::Volume"))
 }
 
 /// Returns the paths of the groups in which a scaling signal adds or removes members.

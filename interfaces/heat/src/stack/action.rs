@@ -36,7 +36,7 @@ pub(crate) async fn run_action(call: Call) -> ApiResult {
         namespace,
         name: name.clone(),
         rollback,
-        lets_finish: !rollback,
+        lets_finish: true,
         ..Default::default()
     };
     let mut stacks = call.member.stacks();

@@ -64,6 +64,7 @@ async fn update(call: Call, mode: SubmitMode) -> ApiResult {
     if stack.is_nested() {
         return super::nested_update::update(&call, stack, mode).await;
     }
+    ensure_nothing_is_missing(&call, &stack).await?;
     let submission = Submission::from_body(&call, body, &stack.name, mode)?;
     let updated = call.member.stacks().submit(submission.chunks()).await;
     updated.map_err(ApiError::for_stack(&stack.name))?;
@@ -84,6 +85,43 @@ fn ensure_can_converge(stack: &HeatStack, body: &JsonObject) -> Result<(), ApiEr
          mark it unhealthy and update the stack. To repair all drift, run `anneal apply --stack {} \
          --refresh --drift heal`",
         stack.root_name
+    );
+    Err(ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text))
+}
+
+/// Rejects the update after a check that found an object missing. In Heat, that update recreates
+/// the object, whereas a stack that only reports drift would complete without the object.
+async fn ensure_nothing_is_missing(call: &Call, stack: &HeatStack) -> Result<(), ApiError> {
+    let policy = stack.options.as_ref().map(v1::StackOptions::drift);
+    if stack.state.action != "CHECK"
+        || !stack.state.has_failed()
+        || policy != Some(v1::DriftPolicy::Report)
+    {
+        return Ok(());
+    }
+    let request = v1::ListResourcesRequest {
+        stack: Some(stack.reference()),
+        brief: true,
+        drifted: true,
+        ..Default::default()
+    };
+    let drifted = call.list_resources(stack, request).await?;
+    let Some(missing) = drifted
+        .iter()
+        .find(|resource| resource.observed == "absent")
+    else {
+        return Ok(());
+    };
+    let mut owner = stack.clone();
+    let mut name = &*missing.name;
+    while let Some((parent, rest)) = name.split_once('/') {
+        (owner, name) = (owner.child_named(call.uids, parent), rest);
+    }
+    let text = format!(
+        "The last check found that {} no longer exists, and the stack only reports drift. To \
+         recreate or remove the resource, run `openstack stack resource mark unhealthy {} {name}`, \
+         and update again. If the object is back, check the stack again.",
+        missing.name, owner.uid
     );
     Err(ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text))
 }

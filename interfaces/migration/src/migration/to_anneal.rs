@@ -98,6 +98,7 @@ impl Migration<'_> {
         }
         plan.warnings = checks::stale_endpoints(&backup.export, "Heat");
         software::add_outputs(&self.heat, &mut backup.export).await?;
+        crate::scaling_groups::sort_members(&self.heat, &mut backup.export).await?;
         self.preview(&backup, &mut plan).await?;
         let updated = plan
             .resources

@@ -74,6 +74,22 @@ fn summary(name: &str, stack: &Stack) -> Value {
     })
 }
 
+/// Lists the resources of the nested stack `id`, as if they were created in the template's order.
+fn list_resources(export: &Value, id: &str) -> Option<Value> {
+    if export["id"] != id {
+        let mut nested = export["resources"].as_object()?.values();
+        return nested.find_map(|stack| list_resources(stack, id));
+    }
+    let names = export["template"]["resources"]
+        .as_object()?
+        .keys()
+        .enumerate();
+    let listed = names.map(
+        |(time, name)| json!({ "resource_name": name, "creation_time": format!("{time:03}") }),
+    );
+    Some(json!({ "resources": listed.collect::<Value>() }))
+}
+
 impl State {
     fn respond(&mut self, method: &str, path: &str, body: &Value) -> Option<Value> {
         let path = path.split('?').next().unwrap();
@@ -85,6 +101,9 @@ impl State {
             ("POST", ["stacks", "preview"]) => Some(json!({})),
             ("POST", ["stacks"]) => Some(self.adopt(body)),
             ("GET", ["stacks", name, _]) => self.show(name),
+            ("GET", ["stacks", _, id, "resources"]) => {
+                (self.stacks.values()).find_map(|stack| list_resources(&stack.export, id))
+            }
             ("GET", ["stacks", name, _, part]) => {
                 let export = &self.stacks.get(*name)?.export;
                 Some(match *part {

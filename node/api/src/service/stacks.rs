@@ -246,9 +246,14 @@ impl Stacks for Api {
         let target = parse_target(&message.request_id, &message.namespace, &message.name, None)?;
         let target = with_author(&message.by, target)?;
         if message.rollback {
-            let rollback = Unplanned::Rollback(None);
+            // The Heat API sets both flags. As in Heat, only the cancelled update is then undone.
+            let current = self.replica.stack(&target.namespace, &target.name);
+            let to = current
+                .filter(|_| message.lets_finish)
+                .map(|current| current.undo_target);
+            let rollback = Unplanned::Rollback(to.map(|to| to.0));
             self.check_unplanned(&target, rollback).await?;
-            return self.start_undo(&target, self.submitter.rollback(&target, None).await);
+            return self.start_undo(&target, self.submitter.rollback(&target, to).await);
         }
         let allow_finish = message.lets_finish;
         let change = Change::Cancel { allow_finish };

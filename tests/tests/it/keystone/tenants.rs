@@ -299,6 +299,50 @@ fn heat_stacks_report_drift_unless_configured_and_a_check_never_repairs() {
             .ok_or(String::new())
     });
     assert!(networks(&cloud, "reports").is_empty());
+
+    // A missing object blocks the update after a check, until its resource is marked.
+    let object = format!(
+        "/network/v2.0/networks/{}",
+        networks(&cloud, "by hand")[0].0
+    );
+    demo.cloud_call(&cloud, Method::DELETE, &object, Value::Null);
+    assert_eq!(demo.check(&reports).0, "CHECK_FAILED");
+    let (status, body) = demo.call(Method::PATCH, &reports, json!({}));
+    assert_eq!(status, StatusCode::BAD_REQUEST, "{body}");
+    let mark = json!({ "mark_unhealthy": true });
+    demo.call(Method::PATCH, &format!("{reports}/resources/net"), mark);
+    demo.update(&reports, &network("reports"));
+
+    let id = &networks(&cloud, "reports")[0].0;
+    let failed = json!({ "network": { "id": id, "name": "reports", "status": "ERROR" } });
+    cloud.fault(anneal_openstack_fake::Fault::on("network", "GET", id).responds(200, failed));
+    let (_, reason) = demo.check(&reports);
+    assert!(reason.contains("has status \"ERROR\""), "{reason}");
+}
+
+#[test]
+fn marked_server_is_replaced_create_first_if_the_update_can_roll_back() {
+    let cloud = start_cloud();
+    let cluster = start_cluster(&cloud);
+    let demo = KeystoneUser::log_in(&cloud, "demo", cluster.members[0].address());
+    let template = "heat_template_version: 2021-04-16
+resources:
+  web:
+    type: OS::Nova::Server
+    properties: { image: tiny, flavor: m1.nano, networks: [{ network: private }] }
+";
+    let path = demo.created("shop", template);
+    demo.call(
+        Method::PATCH,
+        &format!("{path}/resources/web"),
+        json!({ "mark_unhealthy": true }),
+    );
+    demo.call(Method::PATCH, &path, json!({ "disable_rollback": false }));
+    demo.wait_for("shop", "UPDATE_COMPLETE");
+    let mut requests = cloud.journal();
+    requests.retain(|request| request.service == "compute" && request.method != "GET");
+    let methods = Vec::from_iter(requests.iter().map(|request| &*request.method));
+    assert_eq!(methods, ["POST", "POST", "DELETE"]);
 }
 
 #[test]
