@@ -7,10 +7,11 @@ use crate::command::{Definition, Difference, ExistingObject, Import, TypeTraits}
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::holder::holder_of_object;
-use crate::id::{ResourceId, StackId, Text};
+use crate::id::{InstanceId, ResourceId, StackId, Text};
+use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
-use crate::row::{ID_SUFFIX_SEPARATOR, PendingStep};
+use crate::row::{ID_SUFFIX_SEPARATOR, PendingStep, ReportedDrift};
 use crate::rules::placement::required_host;
 use crate::state::State;
 use crate::state::physical_ids::{display_id, is_same_object};
@@ -110,10 +111,11 @@ impl ApplyContext<'_> {
         let current = self.state.resource(id).current;
         if let Some(current) = current {
             let row = &self.state.instance(current).row;
-            if row.is_present() && self.state.wanted(current) {
+            if succeeds_vanished(self.state, current, &object) {
+                self.repair_drift(current, ReportedDrift::Vanished);
+            } else if row.is_present() && self.state.wanted(current) {
                 return;
-            }
-            if row.is_unknown() && (row.on_hold || !row.traits.can_probe) {
+            } else if row.is_unknown() && (row.on_hold || !row.traits.can_probe) {
                 // An interrupted action is waiting for the operator to state whether it created an
                 // object. Treat the import request as a statement that it did not.
                 self.resolve_as_absent(current);
@@ -223,6 +225,23 @@ fn is_object_owned(
     !id.contains(ID_SUFFIX_SEPARATOR) && holder.is_some()
 }
 
+/// Returns whether `object`, such as a restored backup, takes the place of a template's object that
+/// a drift check found missing.
+fn succeeds_vanished(state: &State, id: InstanceId, object: &ExistingObject) -> bool {
+    let row = &state.instance(id).row;
+    let held = row.physical_id.clone().unwrap_or_default();
+    state.has(Feature::Permits)
+        && row.drift == Some(ReportedDrift::Vanished)
+        && row.is_present()
+        && state.wanted(id)
+        && !state
+            .stack(state.resource(row.resource).row.stack)
+            .row
+            .is_configuration()
+        && !object.is_leftover()
+        && !is_same_object(state.type_name_of(id), &held, &object.physical_id)
+}
+
 fn check_import(state: &State, id: ResourceId, object: &ExistingObject) -> Result<(), Rejection> {
     let resource = state.resource(id);
     let name = || resource.row.name.clone();
@@ -246,7 +265,7 @@ fn check_import(state: &State, id: ResourceId, object: &ExistingObject) -> Resul
             return Err(Rejection::ActionInFlight { name: name() });
         }
         let held = row.physical_id.as_ref().filter(|_| row.is_present());
-        if state.wanted(current) && row.is_present() {
+        if state.wanted(current) && row.is_present() && !succeeds_vanished(state, current, object) {
             let physical_id = held.cloned().unwrap_or_default();
             let type_name = state.type_name_of(current);
             return if is_same_object(type_name, &physical_id, &object.physical_id) {

@@ -72,6 +72,8 @@ impl Planner<'_> {
             || row.observed != HEALTHY
             || definition.policy.always_update
             || self.stops_ignoring(name, definition)
+            || (self.imported_ids.contains_key(name)
+                && self.drift(*id, row) == Some(ReportedDrift::Vanished))
             || (self.drift(*id, row).is_some() && self.repairs_drift(definition))
     }
 

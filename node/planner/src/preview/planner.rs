@@ -59,6 +59,7 @@ pub(super) struct Planner<'a> {
     pub(super) parameters: ParameterValues,
     /// The objects to import for which the submission supplies provider state.
     imported: ImportedObjects,
+    pub(super) imported_ids: super::import_by_id::ImportedIds,
     /// The objects to import as a dry run. `Some` only when previewing the adoption of an exported
     /// stack.
     pub(super) rehearsed: Option<DryRunImports>,
@@ -94,6 +95,7 @@ impl<'a> Planner<'a> {
         };
         let order = difference.set.iter().map(|set| set.name.clone()).collect();
         let old_names = super::renames(&difference);
+        let imported_ids = super::import_by_id::imported_ids(&difference);
         let set = difference.set.into_iter();
         let mut imports = difference.imports;
         let mut planner = Self {
@@ -102,6 +104,7 @@ impl<'a> Planner<'a> {
             order,
             remove: difference.remove,
             old_names,
+            imported_ids,
             ..stored
         };
         if difference.action == Some(StackAction::Adopt) {
@@ -156,6 +159,7 @@ impl<'a> Planner<'a> {
             planned: BTreeMap::new(),
             parameters,
             imported: ImportedObjects::new(),
+            imported_ids: Default::default(),
             rehearsed: None,
             refreshed: Some(RefreshCache::default()),
             value_budget: Cell::new(MAX_VALUES_BYTES),
