@@ -18,6 +18,7 @@ pub(crate) use self::member::Embedded;
 #[cfg(not(feature = "server"))]
 pub(crate) use self::no_server::Embedded;
 use crate::cli::WaitMode;
+use crate::exit::{Failure, Outcome};
 
 /// State directory, relative to the working directory.
 const DIRECTORY: &str = ".anneal";
@@ -26,6 +27,8 @@ const DIRECTORY: &str = ".anneal";
 const SHARED_DIRECTORY: &str = "anneal-state";
 /// File whose presence marks an initialized data directory.
 const VERSION_FILE: &str = "VERSION";
+/// File with a random id and the path of the state directory, which tell a copy from a move.
+const LOCATION_FILE: &str = "location";
 
 /// Controls whether, and when, the embedded member may read and change real objects. The embedded
 /// member is the cluster member that runs inside the CLI process to serve local state.
@@ -70,7 +73,28 @@ impl Purpose {
     }
 }
 
+/// Returns the state directory that `LOCATION_FILE` names, if that directory has the same file.
+fn original_directory() -> Option<PathBuf> {
+    let read = |directory: &Path| std::fs::read_to_string(directory.join(LOCATION_FILE)).ok();
+    let own = read(&Embedded::directory())?;
+    let original = Path::new(own.split_once(' ')?.1).canonicalize().ok()?;
+    (read(&original)? == own).then_some(original)
+}
+
 impl Embedded {
+    /// Rejects a deletion in a copy of the local state, which refers to the original's objects.
+    pub(crate) fn refuse_copy() -> Outcome {
+        match (original_directory(), Self::directory().canonicalize()) {
+            (Some(original), Ok(own)) if original != own => Err(Failure::new(format!(
+                "the local state is a copy of {}, so this command would delete the original's \
+                 objects; nothing was deleted\n  to delete them anyway, first remove {}",
+                original.display(),
+                own.join(LOCATION_FILE).display()
+            ))),
+            _ => Ok(()),
+        }
+    }
+
     /// Returns the state directory.
     pub(crate) fn directory() -> PathBuf {
         state_directory().map_or_else(|| DIRECTORY.into(), |path| path.join(SHARED_DIRECTORY))

@@ -135,6 +135,9 @@ pub(super) async fn delete(
     base: &BaseRevision,
     wait_mode: WaitMode,
 ) -> Outcome {
+    if !ctx.has_endpoints() {
+        crate::embedded::Embedded::refuse_copy()?;
+    }
     let (client, request) = (&session.client, RequestId::fresh());
     let protected = ProtectedResources::find(ctx, client, stack, file).await?;
     protected.check_unplanned(client, stack).await?;

@@ -43,6 +43,16 @@ const ELECTION: (Duration, Duration) = (Duration::from_millis(100), Duration::fr
 /// feature level). This step is needed if an older release created the local state.
 const LEVEL_UPGRADE_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Records the path of new or moved state. After a failed write, a copy goes unnoticed.
+fn record_location() {
+    if super::original_directory().is_none()
+        && let Ok(own) = Embedded::directory().canonicalize()
+    {
+        let text = format!("{} {}", anneal_client::RequestId::fresh(), own.display());
+        let _ = std::fs::write(own.join(super::LOCATION_FILE), text);
+    }
+}
+
 /// A handle to a running embedded member.
 pub(crate) struct Embedded {
     address: String,
@@ -89,7 +99,10 @@ impl Embedded {
         let mut attempts = 0;
         let error = loop {
             match start(purpose, templates).await {
-                Ok(embedded) => return Ok(embedded),
+                Ok(embedded) => {
+                    record_location();
+                    return Ok(embedded);
+                }
                 Err(error @ MemberError::Directory(DirectoryError::InUse { .. }))
                     if state_directory().is_some() && !shared_file().exists() =>
                 {
