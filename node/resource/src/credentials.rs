@@ -11,10 +11,10 @@ use anneal_statemachine::{
     record::{Record, RecordKey, RecordKind, RecordWrite},
 };
 
-/// Name of an empty marker record that is rewritten whenever a secret is rotated or deleted.
+/// Name of a marker record that is rewritten whenever a secret is rotated or deleted.
 ///
-/// The record's metadata shows which logs predate that change. Such logs may contain the previous
-/// secret, which is no longer stored and so cannot be masked.
+/// The record's metadata shows which logs predate that change. Its value holds the latest former
+/// secrets, each followed by NUL, because attributes may still contain them.
 pub const ROTATION_MARKER: &str = "$rotation";
 /// Name of an empty marker record that is rewritten whenever a policy changes the OS user or the
 /// environment of the namespace's processes. The record's metadata shows when that last happened.
@@ -22,7 +22,7 @@ pub const ROTATION_MARKER: &str = "$rotation";
 /// The policy's own record cannot serve this purpose, because it can be deleted.
 pub const IDENTITY_MARKER: &str = "$identity";
 
-/// Returns a write that touches a marker record, such as `ROTATION_MARKER`. The record stays empty,
+/// Returns a write that touches a marker record, such as `IDENTITY_MARKER`. The record stays empty,
 /// but its metadata shows when it was last written.
 pub fn renew_marker(namespace: &str, marker: &str) -> RecordWrite {
     RecordWrite {
@@ -33,6 +33,41 @@ pub fn renew_marker(namespace: &str, marker: &str) -> RecordWrite {
         },
         value: Some(Default::default()),
         expected_version: None,
+    }
+}
+
+/// Maximum size of a namespace's former secrets, which every redacted response loads.
+const MAX_FORMER_BYTES: usize = 64 * 1024;
+
+/// Returns the rotated and deleted secrets of `namespace` that are still masked, newest first.
+pub fn former(state: &StateMachine, namespace: &str) -> Vec<String> {
+    let marker = state.record(RecordKind::Secret, namespace, ROTATION_MARKER);
+    let text = marker
+        .map(|record| String::from_utf8_lossy(&record.value))
+        .unwrap_or_default();
+    text.split_terminator('\0').map(str::to_owned).collect()
+}
+
+/// Returns the write of `ROTATION_MARKER` that accompanies `writes` to the namespace's secrets.
+pub fn record_rotation(
+    state: &StateMachine,
+    namespace: &str,
+    writes: &[RecordWrite],
+) -> RecordWrite {
+    let mut current = of_namespace(state, namespace);
+    let replaced = writes
+        .iter()
+        .filter_map(|write| current.remove(&*write.key.name));
+    let mut text = String::new();
+    for secret in replaced.chain(former(state, namespace)) {
+        if text.len() + secret.len() < MAX_FORMER_BYTES {
+            text.push_str(&secret);
+            text.push('\0');
+        }
+    }
+    RecordWrite {
+        value: Some(text.into()),
+        ..renew_marker(namespace, ROTATION_MARKER)
     }
 }
 

@@ -23,6 +23,7 @@ pub(crate) mod prepare;
 mod renamed;
 pub(crate) mod revert;
 pub(crate) mod rollback;
+mod secret_parameters;
 pub(crate) mod sources;
 pub(crate) mod suspend;
 pub(crate) mod workers;

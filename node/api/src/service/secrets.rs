@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anneal_proto::v1::{self, secrets_client::SecretsClient, secrets_server::Secrets};
-use anneal_resource::credentials::{self, ROTATION_MARKER};
+use anneal_resource::credentials;
 use anneal_statemachine::{
     StateMachine,
     command::CommandKind,
@@ -178,7 +178,9 @@ impl Api {
             ..RecordAudit::default()
         };
         if writes.iter().any(|write| write.expected_version != Some(0)) {
-            writes.push(credentials::renew_marker(&audit.namespace, ROTATION_MARKER));
+            let rotation = (self.replica)
+                .read(|state| credentials::record_rotation(state, &audit.namespace, &writes));
+            writes.push(rotation);
         }
         self.commit(CommandKind::WriteRecords {
             request,

@@ -136,9 +136,13 @@ fn retained_parameters(
     };
     let is_declared = |name: &String| declared.as_ref().is_none_or(|known| known.contains(name));
     let retained = values
-        .into_iter()
-        .filter(|(name, value)| value.given && !clear.contains(name) && is_declared(name));
-    Ok(retained.map(|(name, value)| (name, value.value)).collect())
+        .iter()
+        .filter(|&(name, value)| value.given && !clear.contains(name) && is_declared(name))
+        .map(|(name, kept)| {
+            let secret = super::secret_parameters::rotated(&values, name);
+            (name.clone(), secret.unwrap_or_else(|| kept.value.clone()))
+        });
+    Ok(retained.collect())
 }
 
 /// Returns the parameters that `template` declares, or `None` if parsing fails. The compiler

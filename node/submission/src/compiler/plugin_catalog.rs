@@ -142,8 +142,7 @@ impl Catalog for PluginCatalog<'_> {
     }
 
     fn secret_parameter(&self, name: &str) -> Option<String> {
-        let sandbox = anneal_provider_core::Sandbox::current();
-        sandbox.secrets().get(&format!("PARAM_{name}")).cloned()
+        super::secret_parameters::secret(name)
     }
 
     fn load_plugin(&self, source: &str, versions: &str) -> Result<Value, String> {

@@ -385,6 +385,7 @@ impl Compiler {
             compiled.head.written.clear();
         }
         let values = &mut compiled.parameters;
+        super::secret_parameters::record(values, &before.parameters);
         plugins.sources.store(values, &before.parameters)?;
         template::provider::keep_provider_secrets(values, &before.parameters, before.converged);
         let registry = plugins.registry(&self.registry);

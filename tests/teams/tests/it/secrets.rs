@@ -68,6 +68,22 @@ fn secret_sets_a_parameter_of_its_namespace_and_is_never_stored_in_plain_text() 
     );
     anneal.ok(&["stack", "check", "db", "--wait=60s"]);
     assert_eq!(address(), "first-value@north");
+    let keep = ["apply", "--stack", "db", "--yes"];
+    anneal.ok(&keep);
+    assert_eq!(address(), "second-value@north");
+    anneal.ok(&["up", "db.yaml", "-p", "password=explicit"]);
+    anneal.ok(&keep);
+    assert_eq!(address(), "explicit@north");
+    let mut destroy = anneal.command(&["destroy", "db.yaml", "--yes", "-p", "password=other"]);
+    assert!(!destroy.output().unwrap().status.success());
+    fs::write(
+        cluster.dir().join("east.yaml"),
+        "parameters: {region: east}",
+    )
+    .unwrap();
+    let mut destroy = anneal.command(&["destroy", "db.yaml", "--yes", "-e", "east.yaml"]);
+    assert!(!destroy.output().unwrap().status.success());
+    anneal.ok(&["plan", "--destroy", "db.yaml", "-p", "password=explicit"]);
     anneal.ok(&["up", "db.yaml"]);
     assert_eq!(address(), "second-value@north");
 
@@ -92,6 +108,15 @@ fn secret_sets_a_parameter_of_its_namespace_and_is_never_stored_in_plain_text() 
     };
     assert_eq!([delete(), delete()], [true, false]);
     assert_eq!(address(), "second-value@north");
+
+    // An attribute that is not marked as sensitive may hold a former secret.
+    let unmarked = TEMPLATE.replace("hidden: true", "hidden: false");
+    fs::write(cluster.dir().join("old.yaml"), unmarked).unwrap();
+    anneal.ok(&["up", "old.yaml", "-p", "password=first-value"]);
+    let token = anneal.ok(&["token", "create", "eve", "--role", "viewer"]);
+    fs::write(cluster.dir().join("eve.token"), token.out).unwrap();
+    let shown = anneal.ok(&["stack", "outputs", "old", "--token-file", "eve.token"]);
+    assert!(!shown.out.contains("first-value"), "{shown:?}");
 }
 
 #[test]

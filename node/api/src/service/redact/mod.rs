@@ -159,11 +159,13 @@ impl Redactor {
         // then be incomplete, so they must not count towards `has_parameters`.
         let credentials = self.replica.read(|state| {
             let namespace = &state.stack(self.stack)?.row.namespace;
-            Some(credentials::of_namespace(state, namespace))
+            let mut secrets = credentials::former(state, namespace);
+            secrets.extend(credentials::of_namespace(state, namespace).into_values());
+            Some(secrets)
         });
         let mut loaded = self.loaded.borrow_mut();
         loaded.has_parameters |= history.is_some() && credentials.is_some();
-        for (_, value) in credentials.iter().flatten() {
+        for value in credentials.iter().flatten() {
             loaded.secrets.add(value);
         }
         loaded.batch = batch;
