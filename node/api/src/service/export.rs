@@ -3,6 +3,7 @@
 //! module.
 
 mod configuration;
+mod omitted;
 mod resource_data;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -170,6 +171,14 @@ impl ExportWriter {
         }
         if row.options.observe_interval_ms == 0 {
             header["observe_interval_ms"] = 0.into();
+        }
+        // List these before the resources, because a create may finish while they are written.
+        if self.requested_revision.is_none() {
+            let omitted =
+                (self.replica).read(|state| omitted::list(state, self.stack, self.show_secrets));
+            if !omitted.is_empty() {
+                header["omitted_objects"] = omitted.into();
+            }
         }
         // Omit the closing brace, because more fields follow.
         let header = header.to_string();

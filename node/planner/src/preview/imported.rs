@@ -47,8 +47,8 @@ impl Planner<'_> {
         let reads = with_state.into_iter().filter_map(|(name, object)| {
             let definition = self.declared(&name)?;
             // A type with `derived_id` exists only in Anneal's state, and has no external object to
-            // read.
-            if definition.traits.derived_id {
+            // read. A plan must not run a command that nobody has confirmed yet.
+            if definition.traits.derived_id || *definition.type_name == *"Anneal::Command" {
                 return None;
             }
             let is_owned = self.is_owned(definition, &object);

@@ -22,7 +22,7 @@ use super::duplicates::DuplicateSearch;
 use super::executor::Executor;
 use super::prior_state::PriorState;
 use super::request::ProviderRequest;
-use super::{late_create, missing, overwritten};
+use super::{late_create, missing, overwritten, partial_create};
 
 /// An old instance that a newer instance of the same resource is replacing.
 struct Predecessor {
@@ -51,6 +51,9 @@ pub(super) async fn call(
     if let Some(response) = overwritten::check(&shared.replica, ctx, request).await {
         return response;
     }
+    if let Some(response) = request.keep_adopted_drift(ctx).await {
+        return response;
+    }
     let handover = Handover {
         shared,
         ctx,
@@ -68,6 +71,8 @@ pub(super) async fn call(
     };
     if let ProviderOperation::Probe(read) = operation {
         response = late_create::await_timeout(&shared.replica, ctx, request, read, response).await;
+        let instance = request.snapshot.assignment.instance;
+        response = partial_create::check(&shared.replica, instance, read, response);
     }
     if leaves_no_object(operation, &response) {
         handover.restore().await;

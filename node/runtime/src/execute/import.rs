@@ -3,8 +3,8 @@
 use anneal_definition::body::TERRAFORM_PROPERTY;
 use anneal_provider_core::{
     Applied, ApplyRequest, CallContext, Failure, FailureClass, FailureEffect, IgnoredPaths,
-    ImportRequest, LookUpRequest, PlanRequest, PlannedAction, Prior, PropertyPath, Provider,
-    TypeSchema, Values, shown_id,
+    ImportRequest, LookUpRequest, ObjectState, PlanRequest, PlannedAction, Prior, PropertyPath,
+    Provider, TypeSchema, Values, shown_id,
 };
 use anneal_statemachine::command::{ActionResult, ProbeResult};
 use anneal_statemachine::row::Action;
@@ -135,6 +135,18 @@ pub(super) async fn import_object(
     }
 }
 
+/// Adds the attributes in an export's `resource_data` that the import has not read.
+fn add_exported_attributes(object: &mut ObjectState, resource_data: &[u8]) {
+    let data: serde_json::Value = serde_json::from_slice(resource_data).unwrap_or_default();
+    let [plain, secret] = ["attributes", "secret_attributes"].map(|key| {
+        serde_json::from_str::<Values>(data[key].as_str().unwrap_or_default()).unwrap_or_default()
+    });
+    object.secret_attributes.extend(secret.keys().cloned());
+    for (name, value) in plain.into_iter().chain(secret) {
+        object.attributes.entry(name).or_insert(value);
+    }
+}
+
 async fn checked_import(
     provider: &dyn Provider,
     ctx: &CallContext,
@@ -142,7 +154,7 @@ async fn checked_import(
     mismatch: Mismatch<'_>,
 ) -> Result<Applied, Failure> {
     let id = shown_id(request.physical_id);
-    let object = provider
+    let mut object = provider
         .import(ctx, request)
         .await
         .map_err(|failure| Failure {
@@ -150,6 +162,9 @@ async fn checked_import(
             verdict: FailureEffect::NothingDone,
             ..failure
         })?;
+    if request.type_name == "Anneal::Command" {
+        add_exported_attributes(&mut object, request.private);
+    }
     let Mismatch::Ignored(ignored) = mismatch else {
         return Ok(Applied::Done(object));
     };

@@ -10,7 +10,9 @@ use std::time::Duration;
 use anneal_provider_core::IgnoredPaths;
 use anneal_resource::{ignore::ignored_paths, values::ChunkValues};
 use anneal_statemachine::StateMachine;
-use anneal_statemachine::command::{ExistingObject, Reference, TypeTraits};
+use anneal_statemachine::command::{
+    DriftPolicy, ExistingObject, Reference, StackAction, TypeTraits,
+};
 use anneal_statemachine::digest::{Digest, Input, fingerprint};
 use anneal_statemachine::id::{InstanceId, Text};
 use anneal_statemachine::row::{Action, InstanceRow, ObservedState};
@@ -112,6 +114,8 @@ pub(crate) struct ActionSnapshot {
     pub(crate) is_intact: bool,
     /// Whether an applied plan or the operator has approved the object's replacement.
     pub(crate) is_approved: bool,
+    /// Whether the stack is adopting a stateful object whose drift is only reported.
+    pub(crate) adopts_drift: bool,
     /// Capabilities of the resource type.
     pub(crate) traits: TypeTraits,
     /// Whether the instance's create failed or was interrupted, so that its object may be
@@ -278,6 +282,10 @@ pub(crate) fn check_and_snapshot(
             && row.observed == ObservedState::Present { healthy: true }
             && row.signal_wait.is_none(),
         is_approved: machine.is_replacement_approved(instance),
+        adopts_drift: (stack.row.last_action).is_some_and(|last| last.action == StackAction::Adopt)
+            && !stack.row.is_configuration()
+            && machine.is_stateful(instance)
+            && machine.drift_policy(instance) == Some(DriftPolicy::Report),
         traits: row.traits,
         tainted: row.tainted,
         is_untainted: row.marked_healthy,

@@ -67,9 +67,11 @@ impl PriorState {
     /// that is no longer an input.
     pub(super) fn secrets(&self, type_name: &str, has_secret_inputs: bool) -> PriorSecrets {
         let keeps_results = !anneal_provider_core::is_hosted(type_name);
+        let imported = (self.is_fresh_import && keeps_results).then(Default::default);
         let arguments = self
             .properties
             .as_ref()
+            .or(imported.as_ref())
             .filter(|_| has_secret_inputs || keeps_results);
         let computed = self.secret_attributes.iter().filter_map(|name| {
             let value = self.attributes.get(&**name)?;

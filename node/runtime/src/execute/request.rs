@@ -4,6 +4,7 @@
 //! This module reads storage. The `preflight` module checks whether the action may start, and the
 //! `call` module performs the call.
 
+mod adopted;
 mod computed;
 mod evaluation;
 mod ignored;

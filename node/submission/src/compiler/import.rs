@@ -20,8 +20,12 @@ use crate::{
 
 /// The `resource_data` of an exported object for which only the id is known.
 const EMPTY_RESOURCE_DATA: &[u8] = b"{}";
-/// OpenStack types whose `resource_data` holds a secret that the cloud cannot return.
-const WITH_SECRET_DATA: [&str; 2] = ["OS::Nova::KeyPair", "OS::Heat::SwiftSignalHandle"];
+/// Built-in types whose `resource_data` holds a secret that a read cannot return.
+const WITH_SECRET_DATA: [&str; 3] = [
+    "Anneal::Command",
+    "OS::Nova::KeyPair",
+    "OS::Heat::SwiftSignalHandle",
+];
 
 /// Converts the imports of a request.
 ///

@@ -34,22 +34,36 @@ pub(crate) struct Export {
     observe_interval_ms: Option<u64>,
     #[serde(default)]
     resources: Option<BTreeMap<String, Value>>,
+    /// The stateful objects of an unfinished change that `resources` lacks.
+    #[serde(default)]
+    omitted_objects: Vec<Value>,
 }
 
 impl Export {
     /// Parses an exported stack.
     ///
     /// # Errors
-    /// Returns an error if `text` is not JSON in the export format.
+    /// Returns an error if `text` is not JSON in the export format, or omits objects.
     pub(crate) fn parse(text: &SubmittedFile) -> Result<Self, SubmitError> {
         let read: Result<Self, _> = serde_json::from_slice(&text.data);
-        read.map_err(|error| {
+        let export = read.map_err(|error| {
             SubmitError::Argument(format!(
                 "{} is not a stack export as written by `openstack stack export` or `anneal \
                  stack export`: {error}",
                 text.name
             ))
-        })
+        })?;
+        if let Some(first) = export.omitted_objects.first() {
+            return Err(SubmitError::Argument(format!(
+                "{} was exported during an unfinished change, so adopting it could duplicate or \
+                 leave behind an object of resource {}: finish or roll back the change, and export \
+                 again. If the stack is already abandoned, look up each object in \
+                 `omitted_objects`, enter those that you need as `resource_id` under `resources`, \
+                 and remove `omitted_objects`",
+                text.name, first["name"]
+            )));
+        }
+        Ok(export)
     }
 
     /// Returns the template as a document called `name`.

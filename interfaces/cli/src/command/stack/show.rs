@@ -110,7 +110,7 @@ impl Export {
             if status.status != "converged" && !is_configuration(&text) {
                 output::warn(&format!(
                     "stack {0} has not converged, so this export may omit objects that are being \
-                     created, replaced or deleted; adopting the export could duplicate them\n  \
+                     created, replaced or deleted; `stack adopt` refuses it if any are stateful\n  \
                      before you abandon the stack, finish or roll back its change and export \
                      again; see: anneal stack explain {0}",
                     stack.name
@@ -134,7 +134,7 @@ impl Export {
 fn warn_about_adoption(stack: &v1::Stack, export: &[u8]) {
     if stack.drifted > 0 {
         output::warn(&format!(
-            "adopting this export resets the drifted objects to the template\n  to list those \
+            "adopting this export may reset drifted objects to the template\n  to list those \
              objects, run: anneal stack check {} --report-only",
             stack.name
         ));

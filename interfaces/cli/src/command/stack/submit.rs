@@ -139,7 +139,7 @@ impl Update {
 #[derive(Debug, Args)]
 #[command(
     after_help = "FILE is the output of `anneal stack export` or `openstack stack export`. Each \
-        resource adopts its existing object, which is then updated to match the template. \
+        resource adopts its existing object, which may be updated to match the template. \
         Resources without an object are created. Abandon the original stack first, so that two \
         stacks do not manage the same objects."
 )]

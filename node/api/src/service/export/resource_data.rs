@@ -36,6 +36,7 @@ pub(super) fn read(
         "OS::Heat::SoftwareDeployment" | "OS::Heat::StructuredDeployment" => {
             return deployment(rows, instance);
         }
+        "Anneal::Command" => return command(rows, instance),
         _ => {
             let private = rows.private(instance)?.unwrap_or_default();
             let provider = registry.provider(type_name);
@@ -56,6 +57,23 @@ fn deployment(rows: &Rows<'_>, instance: InstanceId) -> io::Result<Value> {
     Ok(as_strings([
         ("output_values", Value::Object(outputs.collect())),
         ("server", properties["server"].clone()),
+    ]))
+}
+
+/// `read` need not print again what `create` printed, such as a generated password.
+fn command(rows: &Rows<'_>, instance: InstanceId) -> io::Result<Value> {
+    let (mut plain, mut secret) = (Map::new(), Map::new());
+    for (name, row) in rows.attributes(instance)? {
+        let values = if row.sensitive {
+            &mut secret
+        } else {
+            &mut plain
+        };
+        values.insert(name.to_string(), parse(&row.bytes));
+    }
+    Ok(as_strings([
+        ("attributes", Value::Object(plain)),
+        ("secret_attributes", Value::Object(secret)),
     ]))
 }
 
