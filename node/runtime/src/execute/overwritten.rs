@@ -10,7 +10,7 @@ use anneal_provider_core::{
     Applied, CallContext, Failure, FailureEffect, Observed, Prior, PropertyPath, ReadRequest,
     Values, is_hosted, own_id,
 };
-use anneal_statemachine::id::{InstanceId, Text};
+use anneal_statemachine::id::{InstanceId, ResourceId, Text};
 use anneal_statemachine::{StateMachine, digest::Digest, row::Action, view::InstanceView};
 use anneal_store::replica::{Replica, Rows};
 use serde_json::Value as Json;
@@ -19,13 +19,14 @@ use super::call::{ProviderResponse, query};
 use super::prior_state::PriorState;
 use super::request::ProviderRequest;
 
-/// The most objects of other resources that a deletion reads. More equal ids than that are a
-/// constant, such as the `none` of every generated password.
+/// The most objects of other resources that a deletion reads. More equal ids than that are
+/// probably a constant.
 const MAX_NAMESAKES: usize = 4;
 
 /// An instance whose object may also be that of another instance.
 struct Candidate {
     id: InstanceId,
+    resource: ResourceId,
     definition: Digest,
     physical_id: Text,
     /// A `.tf` stack reaches all of a resource's objects through the latest `provider` block.
@@ -82,6 +83,7 @@ fn with_same_id(state: &StateMachine, id: InstanceId) -> Option<(Candidate, Vec<
     let candidate = |instance: &InstanceView<'_>| {
         Some(Candidate {
             id: instance.id,
+            resource: instance.row.resource,
             definition: instance.row.definition,
             physical_id: instance.row.physical_id.clone()?,
             is_configuration: stack.row.is_configuration(),
@@ -93,7 +95,11 @@ fn with_same_id(state: &StateMachine, id: InstanceId) -> Option<(Candidate, Vec<
     // with `create_before_destroy`.
     let policy = state.resource(own.row.resource)?.policy;
     let deletes_last = policy.is_some_and(|policy| !policy.replacement.deletes_first(true));
-    let may_be_shared = !stack.row.deleting && (deletes_last || !stack.row.is_configuration());
+    // These ids are values, which two resources may have by chance.
+    let provider = type_name(own.row.definition)?.split('_').next();
+    let is_value = matches!(provider, Some("random" | "time"));
+    let may_be_shared =
+        !(stack.row.deleting || is_value) && (deletes_last || !stack.row.is_configuration());
     let namesakes = may_be_shared.then(|| state.namesakes(id, shared_id));
     let namesakes = (namesakes.into_iter().flatten())
         .filter_map(|other| state.instance(other))
@@ -114,22 +120,9 @@ async fn is_shared(
     own: &Candidate,
     others: &[Candidate],
 ) -> Result<bool, Failure> {
-    let arn = |instance: &Candidate| {
-        let stored = PriorState::load(&replica.rows().newest(), instance.id);
-        stored.map(|stored| {
-            stored
-                .attributes
-                .get("arn")
-                .filter(|arn| arn.is_string())
-                .cloned()
-        })
-    };
     for other in others {
-        // Reading another account's object with this call's credentials would fail the deletion.
-        if arn(own)?
-            .zip(arn(other)?)
-            .is_some_and(|(own, other)| own != other)
-        {
+        // Both objects are read with this call's credentials, which may not be another resource's.
+        if own.resource != other.resource && config(replica, own)? != config(replica, other)? {
             continue;
         }
         if (own.is_configuration || endpoint(replica, own)? == endpoint(replica, other)?)
@@ -143,10 +136,14 @@ async fn is_shared(
     Ok(false)
 }
 
+fn config(replica: &Replica, instance: &Candidate) -> std::io::Result<Option<ProviderConfig>> {
+    let definition = replica.rows().newest().definition(instance.definition)?;
+    Ok(definition.and_then(|definition| ProviderConfig::of(&definition.body).ok()?))
+}
+
 /// Returns the literal and the computed settings that select the server of a template's object.
 fn endpoint(replica: &Replica, instance: &Candidate) -> std::io::Result<Vec<Option<Json>>> {
-    let definition = replica.rows().newest().definition(instance.definition)?;
-    let config = definition.and_then(|definition| ProviderConfig::of(&definition.body).ok()?);
+    let config = config(replica, instance)?;
     let pointers = possible_location_pointers();
     let literal = pointers.map(|pointer| config.as_ref()?.public.pointer(pointer).cloned());
     let name = Text::from(Rows::LOCATION_ATTRIBUTE);
