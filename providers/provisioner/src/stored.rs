@@ -13,6 +13,9 @@ use serde_json::Value;
 
 use crate::transcript::Transcript;
 
+/// Shortest field of a JSON secret that is masked. A port or a user name would mask unrelated text.
+const MIN_FIELD_BYTES: usize = 6;
+
 #[derive(Deserialize)]
 pub(crate) struct Provisioner {
     #[serde(rename = "type")]
@@ -128,6 +131,7 @@ impl Block {
             .any(|text| text.contains('\\') && is_quoted(text) && !wraps_secret(text));
         is_complete |= sensitive.is_empty();
         texts.extend(sensitive);
+        texts.extend(json_fields(&texts));
         Secrets { texts, is_complete }
     }
 }
@@ -136,6 +140,18 @@ struct Secrets {
     texts: Vec<String>,
     /// Whether masking `texts` hides every secret of the arguments.
     is_complete: bool,
+}
+
+/// Returns the fields of the `secrets` that are JSON documents, which a script may take apart.
+fn json_fields(secrets: &[String]) -> Vec<String> {
+    let mut fields = Vec::new();
+    for secret in secrets {
+        if let Ok(document) = serde_json::from_str::<Value>(secret) {
+            collect_scalars(&document, &mut fields);
+        }
+    }
+    fields.retain(|field| field.len() >= MIN_FIELD_BYTES);
+    fields
 }
 
 fn collect_scalars(value: &Value, texts: &mut Vec<String>) {
@@ -179,5 +195,14 @@ impl Lookup for Scope<'_> {
             value: input.value.clone(),
             sensitive: input.sensitive,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn fields_of_a_json_secret_are_secret() {
+        let secret = r#"{"port": 5432, "login": {"password": "swordfish"}}"#;
+        assert_eq!(super::json_fields(&[secret.to_owned()]), ["swordfish"]);
     }
 }

@@ -34,7 +34,7 @@ const KEY_MARKERS: [&str; 5] = [
 /// The parts of a file name that suggest credentials, as in `prod.env` or `id_rsa`.
 const CREDENTIAL_WORDS: &str = "credential creds ecdsa ed25519 env jks key kubeconfig openrc p12 \
     password pem pfx private rsa secret token";
-/// What counts as credentials inside an ignored directory. [`CREDENTIAL_WORDS`] would also match
+/// The names of credentials inside an ignored directory. [`CREDENTIAL_WORDS`] would also match
 /// parts of a build product, such as `token.js`.
 const CREDENTIAL_FILES: &str = ".env .env.local .netrc .pgpass credentials kubeconfig";
 const CREDENTIAL_EXTENSIONS: &str = "env key p12 pfx";

@@ -17,8 +17,8 @@ pub(crate) fn warn_about_unused_variables(ctx: &CliContext, usage: &Usage) {
     );
     if ctx.has_endpoints() && !names.is_empty() {
         output::warn(&format!(
-            "local-exec commands run on the cluster's members, where your {} may be empty\n  to pass \
-             a value, set the provisioner's `environment`\n",
+            "commands run on the cluster's members, where your {} may be empty\n  to pass \
+             a value, set the provisioner's `environment` or the program's `query`\n",
             names.join(", ")
         ));
     }
@@ -38,7 +38,7 @@ pub(crate) fn warn_about_local_effects(ctx: &CliContext, usage: &Usage) {
     if ctx.compatible.is_some() && ctx.has_endpoints() && usage.has_local_effects {
         output::note(
             "warning: local files are written, and local-exec commands run, on a member of the \
-             cluster, not in this directory\n",
+             cluster, not in this directory\n  commands see only the uploaded files\n",
         );
     }
 }
