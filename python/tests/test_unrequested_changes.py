@@ -263,9 +263,9 @@ def roster(group: str, users: str) -> list[str]:
 
 def test_edited_lookup_with_the_same_result_keeps_the_object() -> None:
     run(lambda: enrol(roster("main", "club")[0], "ann"))
-    with pytest.raises(anneal.AnnealError, match="same object"):
-        run(lambda: enrol(roster("primary", "club")[0], "ann"))
-    assert run(lambda: enrol.named("enrol(roster(main).0)")(roster("primary", "club")[0], "ann")) == []
+    assert run(lambda: enrol(roster("primary", "club")[0], "ann")) == []
+    assert run(lambda: enrol(roster("other", "team")[0], "ann")) == ["+ann", "-ann"]
+    assert run(lambda: enrol(roster("other", "team")[0], "ann")) == []
 
 
 def enrol_literal(users: str) -> None:

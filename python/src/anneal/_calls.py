@@ -45,6 +45,8 @@ class Call:
         self.step = step
         self.type = step.type
         """The resource type, which is a previous name of the step if the flow was stored under that name."""
+        self.creates_first = False
+        """Whether the call has the name of a step that may manage another object, which must not be undone early."""
         self.explicit_name = explicit_name
         self.encoded = {name: _encode_argument(self, name, value) for name, value in arguments.items()}
         """The stored form of each argument, with `Result` objects in place of references."""

@@ -148,8 +148,8 @@ def assign_names(calls: Sequence[Call], previous: Mapping[str, Any], *, submitte
 def _match_edited_calls(calls: Sequence[Call], unclaimed: Mapping[str, Any], taken: set[str]) -> None:
     """Give a new call the name of the removed call that may have the same object.
 
-    Under two names, the undo could follow the new call. Under one name, the undo comes first. Raise `AnnealError` if a
-    wrong match could lose an object.
+    Under two names, the undo could follow the new call. Under one name, equal values cause no call at all. Raise
+    `AnnealError` if a wrong match would update another object.
     """
     calls = [call for call in calls if call.step.undo and not call.item_parameter]
     steps = {name: call.step for call in calls for name in (call.step.type, *call.step.previous_names)}
@@ -167,8 +167,8 @@ def _match_edited_calls(calls: Sequence[Call], unclaimed: Mapping[str, Any], tak
     for key, (call, *others) in sorted(new.items(), key=lambda entry: entry[0][0] == _UNCERTAIN):
         if others or len(old[key]) != 1 or not call.name.startswith("/") or (name := old[key][0]) in taken:
             continue
-        if key[0] != _UNCERTAIN:
-            call.name = name
+        if key[0] != _UNCERTAIN or not call.step.update:
+            call.name, call.creates_first = name, key[0] == _UNCERTAIN
             taken.add(name)
         elif call.step.stateful:
             raise AnnealError(
