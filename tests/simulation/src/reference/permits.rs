@@ -111,10 +111,13 @@ impl ReferenceModel<'_> {
             && !row.traits.derived_id
             && !self.is_desired(id)
             && self.is_rolled_back(id);
+        // Every simulated type counts as a plugin's, whose failed create may return an older object.
+        let is_retained = row.tainted && self.policy(id).deletion == DeletionPolicy::Retain;
         !(holds_data || is_undone_import)
             || self.allows(id, actions)
             || (is_repairing && self.allows_destructive_repair(id))
             || (is_leftover
+                && !is_retained
                 && !self.is_configuration(id)
                 && !self.is_protected(id)
                 && !is_recreating)
