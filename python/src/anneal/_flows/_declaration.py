@@ -71,9 +71,7 @@ class Declaration:
         reject_rotated_secrets(self._flow, self.calls[self.submitted :], previous, stored.has_object)
         reject_possible_items(self._flow, self.calls[self.submitted :], previous.resources)
         resources = {call.name: {"type": call.type, "properties": call.properties()} for call in self.calls}
-        for call in self.calls:
-            if call.creates_first:
-                resources[call.name]["replacement_policy"] = "create_first"
+        resources |= {call.name: resources[call.name] | {"replacement_policy": "create_first"} for call in self.calls if call.creates_first}
         add_barriers(self.calls, resources)
         template = Template(description, resources, {name: (kind, text) for call in self.calls for name, kind, text in call.secrets()})
         _map_template.keep_items_hidden(template, previous)
