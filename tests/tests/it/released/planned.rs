@@ -69,6 +69,7 @@ fn finish_everything(recording: &mut Recording, objects: &ObjectDirectory) {
     let anneal = Anneal::against(&recording.listen, &sources);
     let anneal = anneal.with_variables(recording.variables.clone());
 
+    resolve_killed_command(&anneal, objects);
     for stack in ["killed", "tf-killed"] {
         eventually("the interrupted apply finishes", TEST_TIMEOUT, || {
             let shown = anneal.json(&["stack", "show", stack])?;
@@ -113,6 +114,19 @@ fn finish_everything(recording: &mut Recording, objects: &ObjectDirectory) {
     assert_eq!(left, [""; 0]);
     assert_prevent_destroy_stops_a_mark(&anneal, &sources);
     recording.stop();
+}
+
+/// The crash has killed a `create` script halfway, so the old object stays until an operator accepts
+/// the new one.
+fn resolve_killed_command(anneal: &Anneal, objects: &ObjectDirectory) {
+    eventually("the killed create is held", TEST_TIMEOUT, || {
+        let shown = anneal.json(&["resource", "show", "killed", "first"])?;
+        let is_held = shown["phase"] == "on_hold";
+        is_held.then_some(()).ok_or(shown.to_string())
+    });
+    let is_old = |name: &String| name.starts_with("killed-first-1.");
+    assert!(objects.names().iter().any(is_old));
+    anneal.ok(&["resource", "resolve", "killed", "first", "--present=new"]);
 }
 
 fn assert_prevent_destroy_stops_a_mark(anneal: &Anneal, sources: &Path) {
