@@ -117,7 +117,7 @@ fn deletion_that_was_pending_at_the_backup_needs_confirmation() {
     restore(&mut cluster, "restored", &[]);
     wait_for_whoami(&anneal, "");
     let refused = anneal.run(&["cluster", "resume"]);
-    let warning = "disk in stack shop will be deleted";
+    let warning = "disk in stack shop may be deleted";
     assert!(
         refused.code == 1 && refused.err.contains(warning),
         "{refused:?}"
