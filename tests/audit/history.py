@@ -223,6 +223,8 @@ class History:
     def _recover(self) -> None:
         for attempt in range(RECOVERY_ROUNDS):
             declaration = self._user.accepted
+            if attempt == RECOVERY_ROUNDS - 1 and declaration != unprotected(declaration):
+                declaration = self._user.current()  # Protection must be lifted without any other edit.
             if self._apply(unprotected(declaration) if attempt else declaration) and self._user.is_converged:
                 return
             self._answer()
