@@ -246,6 +246,14 @@ pub(crate) fn is_retained_leftover(state: &State, id: InstanceId) -> bool {
         && is_plugin_type(state.type_name_of(id))
 }
 
+/// Returns whether the leftover of a failed create is deleted only at a user's request. The create of
+/// a Terraform type, such as `aws_sqs_queue`, may return an object that existed before.
+pub(crate) fn is_unproven_leftover(state: &State, id: InstanceId) -> bool {
+    let type_name = state.type_name_of(id);
+    is_retained_leftover(state, id)
+        || (state.instance(id).row.tainted && is_plugin_type(type_name) && type_name.contains('_'))
+}
+
 fn rollback_grant(state: &State, id: ResourceId) -> Option<Grant> {
     live_grant(state, id).filter(|grant| grant.source() == GrantSource::Rollback)
 }
@@ -287,7 +295,7 @@ fn may_destroy(state: &State, id: InstanceId, actions: ActionSet) -> bool {
     let is_own_leftover = || {
         is_failed_create(row)
             && !stack.is_configuration()
-            && !is_retained_leftover(state, id)
+            && !is_unproven_leftover(state, id)
             && !is_protected(state, row.resource)
             && !resource.deposed().any(is_missing)
     };

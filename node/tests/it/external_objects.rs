@@ -309,6 +309,7 @@ async fn imported_object_is_replaced_if_a_plan_permits_it() {
         consent: Consent::Permits(Box::new(Plan {
             items: vec![item],
             configuration: None,
+            template_order: Vec::new(),
         })),
         ..Difference::default()
     };

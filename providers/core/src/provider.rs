@@ -96,6 +96,11 @@ pub trait Provider: Send + Sync {
         false
     }
 
+    /// Returns whether an object can be deleted although parts of `property` are no longer known.
+    fn deletes_without(&self, _property: &str) -> bool {
+        false
+    }
+
     /// Returns the action that `apply` would take, without side effects. Used for previews.
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure>;
 

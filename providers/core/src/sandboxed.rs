@@ -122,6 +122,10 @@ impl Provider for SandboxedProvider {
         self.inner.is_same_place(previous, now)
     }
 
+    fn deletes_without(&self, property: &str) -> bool {
+        self.inner.deletes_without(property)
+    }
+
     fn probes_with_partial_values(&self) -> bool {
         self.inner.probes_with_partial_values()
     }

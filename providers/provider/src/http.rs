@@ -273,6 +273,10 @@ impl Provider for HttpProvider {
         diagnostics
     }
 
+    fn deletes_without(&self, property: &str) -> bool {
+        property == "body"
+    }
+
     fn probes_with_partial_values(&self) -> bool {
         true
     }

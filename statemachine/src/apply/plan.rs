@@ -25,6 +25,8 @@ impl ApplyContext<'_> {
             }
             self.set_plan(stack, &steps.order, &steps.skip);
             self.cancel_planned_replacements(stack);
+        } else {
+            self.set_template_order(stack, &plan.template_order);
         }
         self.wake_cascades(stack);
     }

@@ -7,7 +7,7 @@ use crate::level::Feature;
 use crate::outcome::HoldReason;
 use crate::permit::inherit::automatic_trigger;
 use crate::permit::{
-    GrantUpdate, Permit, is_protected, is_retained_leftover, is_shielded, is_spared_by_rollback,
+    GrantUpdate, Permit, is_protected, is_shielded, is_spared_by_rollback, is_unproven_leftover,
 };
 use crate::row::{Hold, ReportedDrift};
 use crate::rules::cascade::cascade_source;
@@ -17,7 +17,7 @@ use crate::state::State;
 const FAILED_RECREATE: &str =
     "a failed create, whose cleanup would delete the missing object if that object still exists";
 
-const RETAINED_LEFTOVER: &str =
+const UNPROVEN_LEFTOVER: &str =
     "a failed create, whose cleanup would delete an object that may have existed before";
 
 const UNFINISHED_DELETION: &str = "an unfinished deletion; if the object is intact, keep it with \
@@ -60,7 +60,7 @@ pub(crate) fn hold_reason(state: &State, id: InstanceId) -> Option<HoldReason> {
         let is_held = !is_kept && Permit::to_delete(state, id).is_none();
         return is_held.then(|| match cascade_source(state, id) {
             _ if is_shielded(state, id) => HoldReason::Protected,
-            _ if is_retained_leftover(state, id) => replacement(RETAINED_LEFTOVER.into()),
+            _ if is_unproven_leftover(state, id) => replacement(UNPROVEN_LEFTOVER.into()),
             _ if row.tainted => replacement(FAILED_RECREATE.into()),
             _ if is_spared_by_rollback(state, id) => replacement(UNFINISHED_DELETION.into()),
             Some(source) => HoldReason::Cascade(name(source)),

@@ -155,6 +155,25 @@ impl ApplyContext<'_> {
     /// Stores the step order and the skipped instances of a newly applied plan. Re-evaluates the
     /// resources that appear in the new plan or in the previous plan.
     pub(crate) fn set_plan(&mut self, id: StackId, order: &[PlannedStep], skip: &[InstanceId]) {
+        self.replace_plan(id, order, skip, false);
+    }
+
+    /// Like `set_plan`, for a template. Stores nothing unless an order begins or ends.
+    pub(crate) fn set_template_order(&mut self, id: StackId, order: &[PlannedStep]) {
+        let row = &self.state.stack(id).row;
+        let has_order = !order.is_empty() || !row.planned_steps().is_empty();
+        if has_order && !row.is_configuration() {
+            self.replace_plan(id, order, &[], true);
+        }
+    }
+
+    fn replace_plan(
+        &mut self,
+        id: StackId,
+        order: &[PlannedStep],
+        skip: &[InstanceId],
+        is_template: bool,
+    ) {
         let mut skipped = skip.to_vec();
         skipped.retain(|instance| self.state.belongs_to(*instance, id));
         skipped.sort();
@@ -162,7 +181,11 @@ impl ApplyContext<'_> {
         let (order, index) = admissible_steps(self.state, id, order);
         self.wake_plan(id);
         self.state.stack_mut(id).order = index;
-        let plan = Arc::new(AppliedPlan { order, skipped });
+        let plan = Arc::new(AppliedPlan {
+            order,
+            skipped,
+            is_template,
+        });
         let before = self.edit_stack(id).consent.plan.replace(Arc::clone(&plan));
         self.wake_plan(id);
         let before = before.iter().flat_map(|before| &before.skipped);
@@ -188,7 +211,7 @@ impl ApplyContext<'_> {
     pub(crate) fn cancel_order(&mut self, id: StackId) {
         let plan = self.state.stack(id).row.consent.plan.clone();
         if let Some(plan) = plan.filter(|plan| !plan.order.is_empty()) {
-            self.set_plan(id, &[], &plan.skipped);
+            self.replace_plan(id, &[], &plan.skipped, plan.is_template);
         }
     }
 

@@ -246,6 +246,7 @@ impl State {
                 && resource.policy().is_some_and(|it| it.restricted.update)
         };
         let plan = self.stack(resource.row.stack).row.consent.plan.as_ref();
+        let plan = plan.filter(|plan| !plan.is_template);
         plan.is_some_and(|plan| plan.skipped.binary_search(&id).is_ok() || is_only_imported())
             && self.has(anneal_model::level::Feature::Permits)
     }

@@ -469,6 +469,7 @@ fn step_of_a_plan_is_scheduled_once_and_over_several_entries() {
         ),
     ];
     let plan = Plan {
+        template_order: Vec::new(),
         items: Vec::new(),
         configuration: Some(ConfigurationSteps {
             order,

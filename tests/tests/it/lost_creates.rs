@@ -86,21 +86,30 @@ fn object_that_was_resolved_as_present_is_deleted_as_declared() {
     let (cluster, service) = (Cluster::start(1, &[]), RestService::start());
     let url = json!({"value": format!("{}/items", service.url)});
     service.fail_next_create(StatusCode::GATEWAY_TIMEOUT);
-    let resources = json!({
+    let properties = json!({
+        "url": {"get_attr": ["url", "value"]},
+        "body": {"name": "db", "network": {"get_resource": "network"}},
+    });
+    let mut resources = json!({
         "url": {"type": "OS::Heat::Value", "properties": url},
-        "db": service.resource("items", "db", json!({"url": {"get_attr": ["url", "value"]}})),
+        "network": {"type": "OS::Heat::RandomString", "replacement_policy": "delete_first"},
+        "db": service.resource("items", "db", properties),
     });
     submit(&cluster, &resources);
     wait_for_event(&cluster, "cannot determine the outcome");
     service.complete_failed_create("items", 7);
 
     let anneal = cluster.anneal();
-    anneal.ok(&["stack", "delete", "shop"]);
+    // The network is deleted first, so the deletion of `db` cannot know the whole body.
+    resources["network"]["properties"] = json!({"length": 8});
+    resources["db"]["properties"]["url"] = format!("{}/others", service.url).into();
+    resources["db"]["properties"]["body"]["name"] = "successor".into();
+    let file = write_template(&cluster, "shop", &resources);
+    anneal.ok(&["stack", "update", "shop", "-f", &file]);
+    wait_for_event(&cluster, "replacing");
     anneal.ok(&["resource", "resolve", "shop", "db", "--present=7"]);
     eventually("the object is deleted", TEST_TIMEOUT, || {
-        service
-            .names()
-            .is_empty()
+        (service.names() == ["successor"])
             .then_some(())
             .ok_or_else(|| anneal.run(&["stack", "explain", "shop"]).out)
     });

@@ -97,6 +97,7 @@ pub(super) fn to_plan(
     Plan {
         items,
         configuration,
+        template_order: Vec::new(),
     }
 }
 

@@ -5,7 +5,9 @@
 
 use anneal_statemachine::{
     StateMachine,
-    command::{Approval, Definition, DeletionPolicy, DriftObservation, ObserveItem, PlanItem},
+    command::{
+        Approval, Definition, DeletionPolicy, DriftObservation, ObserveItem, PlanItem, PlannedStep,
+    },
     id::{InstanceId, Text},
     view::InstanceView,
 };
@@ -19,6 +21,10 @@ pub(crate) struct PlanEffects {
     /// The permits and directives of the plan. Below feature level 3, the lists of instances in the
     /// other fields are committed instead.
     pub(crate) items: Vec<PlanItem>,
+    /// The steps that delay the deletion of replaced objects.
+    pub(crate) order: Vec<PlannedStep>,
+    /// The stateful instances that may be deleted although their resources stay.
+    replaced: Vec<(Text, InstanceId)>,
     /// The actions that the user approves by applying the plan: deleting or replacing stateful
     /// instances, and repairing drift. Resources removed from the template are not listed, because
     /// the removal already authorizes their deletion.
@@ -71,6 +77,7 @@ impl Planner<'_> {
             }
         }
         self.planned = planned;
+        effects.order = self.order_replaced(&effects.replaced);
         effects
     }
 
@@ -103,6 +110,9 @@ impl Planner<'_> {
             }
             if !is_destroyed || !instance.is_stateful || instance.is_exempt {
                 continue;
+            }
+            if change.action != "delete" && !is_kept {
+                effects.replaced.push((name.clone(), instance.id));
             }
             if is_removed_now {
                 effects.removed.push(instance.id)

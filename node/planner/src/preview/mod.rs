@@ -17,6 +17,7 @@ mod import;
 mod import_by_id;
 mod imported;
 mod leftover;
+mod new_dependents;
 mod observe;
 mod options;
 mod pending;

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use anneal_definition::KnownValue;
 use anneal_proto::v1;
-use anneal_provider_core::{PropertyPath, Values};
+use anneal_provider_core::{PropertyPath, Values, is_hosted};
 use anneal_statemachine::{
-    command::Definition,
+    command::{Definition, DeletionPolicy},
     digest::Digest,
     id::{InstanceId, Text},
     outcome::HoldReason,
@@ -167,6 +167,24 @@ impl PlannedChange {
             if self.may_be_replaced {
                 self.action = "update";
             }
+        }
+    }
+
+    /// Turns a create into a replacement if a plugin's failed create left an object that only a
+    /// user may delete. A retained object needs an approval instead.
+    pub(super) fn note_held_leftover(
+        &mut self,
+        definition: &Definition,
+        instances: &ResourceInstances,
+    ) {
+        let mut current = instances.current.iter();
+        if current.any(|(_, row, type_name)| row.tainted && is_hosted(type_name))
+            && matches!(instances.hold, Some(HoldReason::Replacement { .. }))
+            && definition.policy.deletion == DeletionPolicy::Delete
+        {
+            self.action = "replace";
+            "a failed create returned this object, which may have existed before"
+                .clone_into(&mut self.reason);
         }
     }
 

@@ -49,7 +49,11 @@ impl Planner<'_> {
                 (None, Some(read)) => self.plan_import(definition, read, lookup),
                 (None, None) => match self.rehearse(name, definition, lookup)? {
                     Some(rehearsed) => Ok(rehearsed),
-                    None => self.plan_create(definition, is_being_deleted, lookup),
+                    None => {
+                        let mut change = self.plan_create(definition, is_being_deleted, lookup)?;
+                        change.note_held_leftover(definition, instances);
+                        Ok(change)
+                    }
                 },
             };
         };

@@ -89,10 +89,10 @@ impl Submitter {
         let (mut before, mut after) = (effects.observed_before, effects.observed_after);
         before.retain(is_undirected);
         after.retain(is_undirected);
-        let configuration = None;
         difference.consent = Consent::Permits(Box::new(Plan {
             items,
-            configuration,
+            configuration: None,
+            template_order: effects.order,
         }));
         self.commit_observations(&before).await?;
         let outcome = self.propose(context, kind, difference).await?;

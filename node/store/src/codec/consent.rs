@@ -115,6 +115,7 @@ pub(super) fn applied_plan(plan: &AppliedPlan) -> proto::AppliedPlan {
     proto::AppliedPlan {
         order: plan.order.iter().map(step).collect(),
         skipped: instance_ids(&plan.skipped),
+        is_template: plan.is_template,
     }
 }
 
@@ -122,6 +123,7 @@ pub(super) fn read_applied_plan(plan: proto::AppliedPlan) -> Result<Arc<AppliedP
     Ok(Arc::new(AppliedPlan {
         order: read_steps(plan.order)?,
         skipped: read_instance_ids(plan.skipped).into(),
+        is_template: plan.is_template,
     }))
 }
 

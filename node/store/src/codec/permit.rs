@@ -72,6 +72,7 @@ pub(super) fn read_stack_permits(permits: Option<proto::StackPermits>) -> StackP
 pub(super) fn plan(plan: &Plan) -> proto::Plan {
     proto::Plan {
         items: plan.items.iter().map(item).collect(),
+        template_order: plan.template_order.iter().map(consent::step).collect(),
         configuration: (plan.configuration.as_ref()).map(|steps| proto::ConfigurationSteps {
             order: steps.order.iter().map(consent::step).collect(),
             skip: instance_ids(&steps.skip),
@@ -90,6 +91,7 @@ pub(super) fn read_plan(plan: proto::Plan) -> Result<Plan, DecodeError> {
     };
     Ok(Plan {
         items: read_items(plan.items)?,
+        template_order: consent::read_steps(plan.template_order)?,
         configuration: plan.configuration.map(read_steps).transpose()?,
     })
 }

@@ -3,7 +3,7 @@
 use anneal_client::{Ended, Read, ResourceName, StackName, Submission, v1};
 use serde_json::json;
 
-use super::{Fixture, STACK, object, rejection, submission};
+use super::{Fixture, STACK, cloud::IMPOSSIBLE, id_of, object, rejection, submission};
 use crate::service::id;
 
 async fn outcome(fixture: &Fixture, reply: v1::ChangeReply) -> Ended {
@@ -121,4 +121,26 @@ async fn rollback_keeps_protection_of_a_revision_with_unfinished_deletions() {
 
     let (_, message) = rejection(client.rollback(&id(), &stack, Some(1), None).await);
     assert!(message.contains("`protect` from resource net"), "{message}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replaced_object_outlives_the_creates_of_new_dependents() {
+    let fixture = Fixture::with(&json!({"disk": object(json!({"zone": "a"}))})).await;
+    let with_copy = |zone| {
+        json!({
+            "disk": object(json!({"zone": "b"})),
+            "mount": object(json!({"size": id_of("disk")})),
+            "copy": object(json!({"size": id_of("mount"), "zone": zone})),
+        })
+    };
+    // The second plan must keep the order, although `mount` exists by then.
+    for expected in [&["create disk", "create mount"][..], &[]] {
+        let plan = fixture.plan(&with_copy(IMPOSSIBLE)).await;
+        let reply = fixture.submit(&plan).await.unwrap();
+        let ended = fixture.server.wait_for_outcome(STACK, &reply).await;
+        assert!(matches!(ended, Ended::Failed(_)), "{ended:?}");
+        assert_eq!(fixture.cloud.take_effects(), expected);
+    }
+    let plan = fixture.plan(&with_copy("b")).await;
+    assert_eq!(fixture.apply(&plan).await, ["create copy", "delete disk"]);
 }

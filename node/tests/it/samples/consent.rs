@@ -172,11 +172,12 @@ fn stack() -> Row {
     (RowKey::Stack(StackId(9)), RowValue::Stack(row.into()))
 }
 
-fn stack_with_plan() -> Row {
+fn stack_with_plan(is_template: bool) -> Row {
     let mut row = rows::stack(None, None);
     row.consent.plan = Some(Arc::new(AppliedPlan {
         order: steps(),
         skipped: vec![InstanceId(8)],
+        is_template,
     }));
     (RowKey::Stack(StackId(9)), RowValue::Stack(row.into()))
 }
@@ -224,7 +225,8 @@ pub(super) fn rows() -> Vec<Sample<Row>> {
         ),
         ("resource_with_cause", resource()),
         ("stack_with_consent", stack()),
-        ("stack_with_plan", stack_with_plan()),
+        ("stack_with_plan", stack_with_plan(false)),
+        ("stack_with_template_plan", stack_with_plan(true)),
         ("resource_recreating", recreating_resource()),
         ("stack_drifted", drifted_stack()),
     ];

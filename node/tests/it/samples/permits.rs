@@ -73,6 +73,23 @@ fn report(result: ActionResult) -> CommandKind {
     CommandKind::Report { items: vec![item] }
 }
 
+fn ordered_template_change() -> CommandKind {
+    let step = PlannedStep {
+        actions: StepActions::DeleteLast(vec![InstanceId(2)]),
+        after: Vec::new(),
+    };
+    let plan = Plan {
+        template_order: vec![step],
+        ..Plan::default()
+    };
+    let difference = Difference {
+        consent: Consent::Permits(Box::new(plan)),
+        ..Difference::default()
+    };
+    let base = Revision(4);
+    CommandKind::ChangeStack(change(Change::Update { base, difference }))
+}
+
 pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
     let steps = ConfigurationSteps {
         order: vec![PlannedStep {
@@ -86,6 +103,7 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
         consent: Consent::Permits(Box::new(Plan {
             items: items(),
             configuration: Some(steps),
+            template_order: Vec::new(),
         })),
         ..Difference::default()
     };
@@ -141,6 +159,7 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
             CommandKind::RegisterEngine(worker),
         ),
         ("change_with_permits", update),
+        ("change_with_template_order", ordered_template_change()),
         ("stage_part_with_plan", part),
         ("stage_part_with_refresh", refresh_part()),
         (

@@ -13,6 +13,8 @@ pub struct Plan {
     pub items: Vec<PlanItem>,
     /// Present if the stack is a Terraform configuration.
     pub configuration: Option<ConfigurationSteps>,
+    /// The order of a template's actions, beyond what their dependencies imply.
+    pub template_order: Vec<PlannedStep>,
 }
 
 /// What a plan does to one resource. Takes effect after the plan's definitions are applied.

@@ -69,8 +69,7 @@ pub struct StackConsent {
     pub drifted_at: u64,
     /// The number of objects that were recently found missing, per provider.
     pub vanished: Vec<VanishCount>,
-    /// The last applied plan. Stored only if the plan lists explicit actions, as the plan of a
-    /// Terraform configuration does.
+    /// The last applied plan. A template's plan is stored only if it orders actions.
     pub plan: Option<Arc<AppliedPlan>>,
 }
 
@@ -85,6 +84,8 @@ pub struct AppliedPlan {
     /// The instances that were left out of the plan, sorted by id. They are not updated when a
     /// value that they reference changes.
     pub skipped: Vec<InstanceId>,
+    /// Whether the stack is a template instead of a Terraform configuration.
+    pub is_template: bool,
 }
 
 /// Counts how many objects of one provider have vanished since `since_ms`. Once the count reaches a

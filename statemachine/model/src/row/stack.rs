@@ -173,7 +173,7 @@ impl StackRow {
 
     /// Returns whether the stack is a Terraform configuration, which changes only through plans.
     pub fn is_configuration(&self) -> bool {
-        self.consent.plan.is_some()
+        (self.consent.plan.as_ref()).is_some_and(|plan| !plan.is_template)
     }
 
     /// Returns whether a later log entry must examine any instance or resource.

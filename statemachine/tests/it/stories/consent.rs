@@ -76,6 +76,7 @@ pub(crate) fn parse(word: &str) -> Option<Consent> {
         (kind @ ("permits" | "tf"), list) => Some(Consent::Permits(Box::new(Plan {
             items: list.split_terminator(',').map(plan_item).collect(),
             configuration: (kind == "tf").then(Default::default),
+            template_order: Vec::new(),
         }))),
         ("scaling", _) => Some(Consent::Removals),
         ("withheld", _) => Some(Consent::Withheld),

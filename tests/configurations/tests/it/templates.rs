@@ -382,16 +382,27 @@ resources:
     project.write("app.yaml", &renamed);
     project.ok(&["apply", "app.yaml", "--yes"]);
     assert_eq!(project.cloud.take_changes(), ["create file-a"]);
-    // A failed create deletes neither another resource's object nor a retained one.
-    for (name, policy) in [("file-a", "delete"), ("file-b", "retain")] {
+    // A failed create deletes no object, because the object may have existed before.
+    for (name, policy) in [
+        ("file-a", "delete"),
+        ("file-b", "retain"),
+        ("file-c", "delete"),
+    ] {
         let copy = format!(
-            "  {policy}: {{ type: rehearsal_thing, deletion_policy: {policy}, properties: \
+            "  {name}: {{ type: rehearsal_thing, deletion_policy: {policy}, properties: \
              {{ name: {name}, place: north, fault: fail_after@create }} }}\n"
         );
         project.write("app.yaml", &format!("{renamed}{copy}"));
         project.fails(&UP);
         assert!(project.cloud.names().contains(&name.to_owned()), "{name}");
     }
+    assert!(project.cloud.names().contains(&"file-a".to_owned()));
+    project.cloud.take_changes();
+    edit(&project, ", fault: fail_after@create", "");
+    project.ok(&["apply", "app.yaml", "--yes"]);
+    let mut changes = project.cloud.take_changes();
+    changes.retain(|change| change.ends_with("file-c"));
+    assert_eq!(changes, ["delete file-c", "create file-c"]);
 }
 
 #[test]

@@ -16,7 +16,10 @@ impl ReferenceModel<'_> {
 
     /// Returns whether the resource belongs to a Terraform configuration.
     pub fn is_configuration(&self, resource: ResourceId) -> bool {
-        (self.stack_of(resource)).is_some_and(|stack| stack.consent.plan.is_some())
+        let plan = self
+            .stack_of(resource)
+            .and_then(|stack| stack.consent.plan.as_ref());
+        plan.is_some_and(|plan| !plan.is_template)
     }
 
     /// Returns whether retention also covers the resource's tainted objects.

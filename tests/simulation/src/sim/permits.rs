@@ -35,6 +35,7 @@ pub(super) fn complete_plan(model: &ReferenceModel, stack: &str) -> Consent {
     Consent::Permits(Box::new(Plan {
         items: names(stack, model).map(item).collect(),
         configuration: Some(ConfigurationSteps::default()),
+        template_order: Vec::new(),
     }))
 }
 
@@ -109,6 +110,7 @@ impl Sim {
         difference.consent = Consent::Permits(Box::new(Plan {
             items,
             configuration,
+            template_order: Vec::new(),
         }));
     }
 

@@ -16,16 +16,8 @@ pub(super) struct Affected {
 }
 
 impl Planner<'_> {
-    /// Returns `seeds` and their transitive dependents in the dependency order of the new revision.
-    pub(super) fn affected_in_order(&self, seeds: &[Text]) -> Vec<Affected> {
-        let Some(stack) = self.stack() else {
-            // For a new stack, `seeds` already lists every resource in dependency order.
-            let alone = |name: &Text| Affected {
-                name: name.clone(),
-                dependents: Vec::new(),
-            };
-            return seeds.iter().map(alone).collect();
-        };
+    /// Maps each resource to its direct dependents among the definitions that the change sets.
+    pub(in crate::preview) fn declared_dependents(&self) -> HashMap<&Text, Vec<&Text>> {
         let mut declared: HashMap<&Text, Vec<&Text>> = HashMap::new();
         for name in &self.order {
             let Some(definition) = self.declared(name) else {
@@ -36,6 +28,20 @@ impl Planner<'_> {
                 declared.entry(required).or_default().push(name);
             }
         }
+        declared
+    }
+
+    /// Returns `seeds` and their transitive dependents in the dependency order of the new revision.
+    pub(super) fn affected_in_order(&self, seeds: &[Text]) -> Vec<Affected> {
+        let Some(stack) = self.stack() else {
+            // For a new stack, `seeds` already lists every resource in dependency order.
+            let alone = |name: &Text| Affected {
+                name: name.clone(),
+                dependents: Vec::new(),
+            };
+            return seeds.iter().map(alone).collect();
+        };
+        let declared = self.declared_dependents();
         let removed: HashSet<&Text> = self.remove.iter().collect();
         topological_order(seeds, |name| {
             let mut dependents = self.replica.dependents(stack, name);

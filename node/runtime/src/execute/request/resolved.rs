@@ -50,8 +50,8 @@ impl ActionSnapshot {
 
 impl ProviderRequest {
     /// Uses the declared properties as the prior state of an object that has none. Does nothing if
-    /// a value is no longer known, because an incomplete request could address the wrong object. An
-    /// update then ends with the returned result.
+    /// a necessary value is no longer known, because an incomplete request could address the wrong
+    /// object. An update then ends with the returned result.
     pub(super) fn assume_declared_properties(
         &mut self,
         rows: &Rows<'_>,
@@ -65,7 +65,11 @@ impl ProviderRequest {
         }
         if let Some(created) = rows.definition(self.snapshot.applied_definition)?
             && let Ok(values) = self.values(rows, progress)?
-            && let Ok(evaluated) = self.evaluator.evaluate(&created.body, &values)
+            && let Ok(evaluated) = self.evaluator.evaluate_partial(&created.body, &values)
+            && evaluated.unknown.iter().all(|pointer| {
+                let property = pointer.split('/').nth(1).unwrap_or_default();
+                !is_edited && self.provider.deletes_without(property)
+            })
         {
             self.prior_state.properties = Some(evaluated.properties);
         }

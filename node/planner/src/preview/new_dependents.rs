@@ -1,0 +1,73 @@
+//! Keeps a replaced object until the new dependents of its successor have settled.
+//!
+//! The state machine waits only for the instances that depend on the old object. A dependent that
+//! the same change adds, such as a command that copies the data, has no such instance.
+
+use std::collections::BTreeSet;
+
+use anneal_statemachine::{
+    command::{PlannedStep, StepActions},
+    id::{InstanceId, StackId, Text},
+};
+use anneal_submission::StackReader as _;
+
+use super::planner::Planner;
+
+impl Planner<'_> {
+    /// Returns the steps that delay the deletion of the `replaced` stateful objects. An object that
+    /// must be deleted before its successor is created ignores these steps.
+    pub(super) fn order_replaced(&self, replaced: &[(Text, InstanceId)]) -> Vec<PlannedStep> {
+        let Some(stack) = self.stack().filter(|_| !replaced.is_empty()) else {
+            return Vec::new();
+        };
+        let declared = self.declared_dependents();
+        let action = |name: &Text| self.planned.get(name).map(|(change, _)| change.action);
+        let earlier = self.awaited_by_earlier_plan(stack);
+        let new_dependents = |name: &Text| {
+            let stored = BTreeSet::from_iter(self.replica().dependents(stack, name));
+            let declared = declared.get(name).into_iter().flatten().copied();
+            let is_new = |dependent: &&Text| {
+                action(dependent) == Some("create")
+                    || !stored.contains(*dependent)
+                    || earlier.contains(*dependent)
+            };
+            let unedited = stored.iter().filter(|name| !self.set.contains_key(*name));
+            Vec::from_iter(unedited.chain(declared).filter(is_new).cloned())
+        };
+        let (mut delayed, mut open) = (Vec::new(), Vec::new());
+        for (name, instance) in replaced {
+            let dependents = new_dependents(name);
+            if !dependents.is_empty() {
+                delayed.push(*instance);
+            }
+            open.extend(dependents);
+        }
+        if delayed.is_empty() {
+            return Vec::new();
+        }
+        let mut awaited = BTreeSet::new();
+        while let Some(name) = open.pop() {
+            if awaited.insert(name.clone()) {
+                open.extend(new_dependents(&name));
+            }
+        }
+        let step = |actions, after| PlannedStep { actions, after };
+        vec![
+            step(StepActions::Apply(Vec::from_iter(awaited)), Vec::new()),
+            step(StepActions::DeleteLast(delayed), vec![0]),
+        ]
+    }
+
+    /// Returns the dependents that an unfinished plan has added.
+    fn awaited_by_earlier_plan(&self, stack: StackId) -> BTreeSet<Text> {
+        self.replica().read(|state| {
+            let first = state
+                .stack(stack)
+                .and_then(|stack| stack.row.planned_steps().first());
+            match first.map(|step| &step.actions) {
+                Some(StepActions::Apply(names)) => names.iter().cloned().collect(),
+                _ => BTreeSet::new(),
+            }
+        })
+    }
+}
