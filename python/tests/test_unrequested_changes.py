@@ -109,6 +109,22 @@ def test_item_that_moves_between_computed_maps_is_updated(end: Any) -> None:
     assert block("a", "a b", lambda: disk.named("disk(c)")("c", 3)) == ["c=3"]
 
 
+@pytest.mark.parametrize("pause", [wait, lambda: anneal.sleep(0)])
+def test_item_that_moves_across_a_wait_keeps_its_object(pause: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    def block(small: str, large: str) -> list[str]:
+        return sorted(run(lambda: (disk.map(roster("s", small), size=1), pause(), disk.map(roster("l", large), size=2))))
+
+    block("a", "b c d")
+    assert block("b", "a c d") == ["+b", "a=2"]
+    assert block("", "a c d") == ["-b"]
+    monkeypatch.setattr(disk, "undo", lambda name, result: JOURNAL.append(f"-{name}{result}"))
+    for _ in range(2):
+        with pytest.raises(anneal.StepFailed, match="could delete the object"):
+            block("c", "a d")
+    monkeypatch.setattr(disk, "stateful", False)
+    assert block("c", "a d") == ["-c2"]
+
+
 def test_item_that_moves_to_another_first_argument_is_a_new_step() -> None:
     run(lambda: (disk.map([1, 2], name="a"), disk.map([3], name="b")))
     assert sorted(run(lambda: (disk.map([1], name="a"), disk.map([2, 3], name="b")))) == ["+b", "-a"]
@@ -179,6 +195,20 @@ def test_rollback_keeps_an_object_that_the_step_refused_to_create() -> None:
     assert JOURNAL == []
 
 
+def test_undo_removes_only_the_object_that_a_failed_step_created() -> None:
+    objects = {"removed", "kept"}
+
+    @anneal.step(read=lambda name: name in objects, undo=lambda name: objects.difference_update({name}), update=lambda size: size + 1)
+    def claim(name: str, size: int) -> int:
+        objects.add(name)
+        raise ValueError(size)
+
+    run(lambda: [claim(name, 1) for name in ("removed", "kept", "own")])
+    run(lambda: [claim(name, 2) for name in ("kept", "own")])
+    anneal.flow("job").undo(TIMEOUT_SECONDS)
+    assert objects == {"removed", "kept"}
+
+
 def test_step_that_is_declared_again_after_a_refused_undo_is_kept() -> None:
     refusals = [PermissionError("protected")]
 
@@ -239,6 +269,19 @@ def test_items_that_contain_a_secret_stay_out_of_the_template(anneal_member: Any
     assert run(lambda: block("ab")) == []
     assert sorted(run(lambda: block("bc"))) == ["+c?swordfish", "-a?swordfish"]
     assert run(lambda: [enrol("club", f"{page}?swordfish") for page in "bc"]) == []
+
+
+def test_secret_from_an_inner_wait_stays_out_of_the_template(anneal_member: Any) -> None:
+    def block() -> None:
+        signed = sign("abc", 'sword"fish')
+        first, second, third = anneal.Flow.present().wait(TIMEOUT_SECONDS)[signed]
+        enrol(enrol(first, f"<{first}>"), "ann")
+        enrol.map([second], group=third)
+
+    assert sorted(run(block)) == ['+<a?sword"fish>', "+ann", '+b?sword"fish']
+    assert "sword" not in repr(StackClient(anneal_member.cluster, "job").load(with_secrets=True).document())
+    assert run(block) == []
+    assert sorted(run(lambda: enrol('a?sword"fish', '<a?sword"fish>'))) == ["-ann", '-b?sword"fish']
 
 
 def test_caught_failure_does_not_repeat_rolled_back_run() -> None:

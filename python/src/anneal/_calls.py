@@ -6,9 +6,11 @@ import contextlib
 import functools
 import hashlib
 import json
+import secrets
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast, overload
 
+from ._stacks._secret_copies import contains_secret
 from ._values._codecs import is_named_tuple, is_pydantic_secret
 from ._values._decode import decode_stored
 from ._values._encode import Encoder, encode
@@ -55,8 +57,15 @@ class Call:
         self.previous: Mapping[str, Any] | None = None
         """The properties of this call in the previous run."""
         self.name = explicit_name or ""
+        self._masks: dict[str, str] = {}
         # Cached, because each label in a long chain of steps contains the label of the previous step.
         self.short_label = self.label()
+
+    def mask_label(self, hidden: frozenset[str]) -> None:
+        """Label the arguments that contain a `hidden` string randomly. A digest would let a reader verify guesses."""
+        self._masks = {name: f"secret {secrets.token_hex(4)}" for name, data in self.encoded.items() if contains_secret(data, hidden)}
+        if self._masks:
+            self.short_label = self.label()
 
     def is_hidden(self, argument: str) -> bool:
         """Return whether an argument is passed as a hidden parameter instead of appearing in the template.
@@ -119,7 +128,8 @@ class Call:
     def label(self, max_arguments: int | None = 1) -> str:
         """Return a label built from the first `max_arguments` non-secret arguments, which usually identify the object."""
         shown = [name for name in self.arguments if name not in self.step.secret][:max_arguments]
-        text = f"{self.step.function.__name__}({', '.join(_label(self.arguments[name], self.encoded.get(name)) for name in shown)})"
+        labels = [self._masks.get(name) or _label(self.arguments[name], self.encoded.get(name)) for name in shown]
+        text = f"{self.step.function.__name__}({', '.join(labels)})"
         sanitized = "".join(char if char.isprintable() and char != "/" else "_" for char in text)
         if sanitized == text and len(text) <= _MAX_NAME_LENGTH:
             return text

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import secrets
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from anneal._calls import Call, results_in
 from anneal._errors import AnnealError
 from anneal._stacks import _map_template
-from anneal._stacks._template import OPEN, Resource, Template, is_internal
+from anneal._stacks._hidden_moves import UNDO_KEY
+from anneal._stacks._secret_copies import COPY_PREFIX, contains_secret, strings_in
+from anneal._stacks._template import EXPANDER_PREFIX, OPEN, Resource, Template, is_internal
 
 from ._barriers import WAIT_TYPE, add_barriers
 from ._map_calls import MapCall
@@ -23,6 +26,8 @@ if TYPE_CHECKING:
 # `_END_OF_BLOCK` for a step that was submitted when the block ended.
 _WAIT_KEY = "anneal:wait"
 _END_OF_BLOCK = 0
+# In characters. A shorter secret occurs in unrelated arguments by chance.
+_MIN_SECRET_LENGTH = 4
 
 
 @dataclass
@@ -49,6 +54,15 @@ class Declaration:
         self.submitted = 0
         """The number of leading calls that were submitted, and whose names are therefore final."""
         self._wait_numbers: list[int] = []
+        self._secrets: set[str] = set()
+        self.returned_secrets: frozenset[str] = frozenset()
+        """The secrets that the program has received in results, and may pass to later calls."""
+
+    def record_results(self, results: dict[str, Any]) -> None:
+        """Record the secrets in results that the program receives."""
+        if candidates := self._secrets - self.returned_secrets:
+            text = "\0".join(strings_in(results))
+            self.returned_secrets |= {secret for secret in candidates if len(secret) >= _MIN_SECRET_LENGTH and secret in text}
 
     @property
     def maps(self) -> list[MapCall]:
@@ -76,9 +90,7 @@ class Declaration:
         template = Template(description, resources, {name: (kind, text) for call in self.calls for name, kind, text in call.secrets()})
         _map_template.keep_items_hidden(template, previous)
         maps = self.maps
-        for position, call in enumerate(maps):
-            first = next(iter(call.step.parameters))
-            _map_template.declare(template, call.name, call.item_call(), position=position, stage=call.stage, first_parameter=first)
+        self._declare_maps(template)
         if any(self._wait_numbers):
             for declared, number in zip(self.calls, self._wait_numbers, strict=True):
                 if not declared.explicit_name and declared.step.type != WAIT_TYPE:
@@ -93,7 +105,27 @@ class Declaration:
             types = {name for call in maps for name in (call.step.type, *call.step.previous_names)}
             if undecided := template.retain(previous, [name for name, item in previous.resources.items() if item.get("type") in types]):
                 _map_template.hold_until_expanded(template, undecided)
+        self._secrets = _map_template.secret_strings(template)
+        if self.returned_secrets or previous.copies:
+            template.copies = self._copies(template, previous)
         return template
+
+    def _declare_maps(self, template: Template) -> None:
+        for position, call in enumerate(self.maps):
+            first = next(iter(call.step.parameters))
+            _map_template.declare(template, call.name, call.item_call(), position=position, stage=call.stage, first_parameter=first)
+            if (inputs := call.undo_inputs()) is not None:
+                template.resources[EXPANDER_PREFIX + call.name].setdefault("metadata", {})[UNDO_KEY] = inputs
+
+    def _copies(self, template: Template, previous: Template) -> dict[str, str]:
+        """Return the strings to hide. A stored string stays hidden or visible, because a change would repeat its step."""
+        calls = _map_template.collectors(template.resources).values()
+        shared = {call["properties"]["call"]: _map_template.ItemCall.of(call).shared for call in calls}
+        used = {*_property_strings(template), *strings_in(shared)}
+        new = set(strings_in([call.encoded for call in self.calls[self.submitted :]])) - _property_strings(previous)
+        hidden = {text for text in used if text in previous.copies or (text in new and contains_secret(text, self.returned_secrets))}
+        hidden |= {text for text, arguments in shared.items() if not hidden.isdisjoint(strings_in(arguments))}
+        return {text: previous.copies.get(text) or COPY_PREFIX + secrets.token_hex(8) for text in sorted(hidden)}
 
     def _reject_early_replacements(self, previous: dict[str, Resource], wait: int) -> None:
         """Reject a call that would replace a step which the previous run declared later in the `with` block.
@@ -136,3 +168,7 @@ class Declaration:
                 if result.path:
                     used.setdefault(result.name, set()).add(result.path)
         return used
+
+
+def _property_strings(template: Template) -> set[str]:
+    return set(strings_in([resource.get("properties") for resource in template.resources.values()]))

@@ -122,14 +122,15 @@ class Flow:
 
     def add(self, step: Step[Any], name: str | None, arguments: dict[str, Any]) -> Result[Any]:
         """Add a step call and return a reference to its result."""
-        call = Call(step, name, arguments)
-        self._calls.append(call)
-        return Result(call)
+        return self._append(Call(step, name, arguments))
 
     def add_map(self, step: Step[Any], items: Any, shared: Mapping[str, Any]) -> Result[Any]:
         """Add a call of a step for each item, and return a reference to the list of their results. See `Step.map`."""
         waits = sum(call.step.type not in REGISTRY for call in self._calls)
-        call = MapCall(step, items, shared, stage=self._partial_starts + waits)
+        return self._append(MapCall(step, items, shared, stage=self._partial_starts + waits))
+
+    def _append(self, call: Call) -> Result[Any]:
+        call.mask_label(self._declaration.returned_secrets)
         self._calls.append(call)
         return Result(call)
 
@@ -320,11 +321,15 @@ class Flow:
 
     def _finish(self, outputs: _watch.Outputs | None) -> Results:
         set_used_paths(self.cluster, self.name, {})
-        return Results(outputs or {}, self._calls)
+        return self._results(outputs or {})
+
+    def _results(self, outputs: _watch.Outputs) -> Results:
+        self._declaration.record_results(outputs)
+        return Results(outputs, self._calls)
 
     def results(self) -> Results:
         """Return the results that the steps have produced so far."""
-        return Results(self._stack.outputs(), self._calls)
+        return self._results(self._stack.outputs())
 
     def signal(self, name: str, payload: Any = None) -> None:
         """Send a signal to the flow, which must have been started."""

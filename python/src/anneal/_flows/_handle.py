@@ -139,7 +139,11 @@ class FlowHandle:
         """Start a worker if this process defines steps of the flow, whose own process may have exited."""
         stack = self._stack()
         defined = {name for step in list(REGISTRY.values()) for name in (step.type, *step.previous_names)}
-        if self._runs_steps and defined and defined & ({item.type for item in stack.resources()} | step_types(stack.load().resources)):
+        if (
+            self._runs_steps
+            and defined
+            and defined & ({item.type for item in stack.resources()} | step_types(stack.load_for_matching().resources))
+        ):
             _local_worker.ensure_worker(stack.cluster)
         return Completion(stack)
 

@@ -22,6 +22,7 @@ from anneal._errors import Fail
 from anneal._values._format import canonical, is_equivalent, plain, split_sequence, tag_of, without_layout
 from anneal._values._template import from_template, to_template
 
+from ._secret_copies import COPY_PREFIX, contains_secret, strings_in
 from ._template import EXPANDER_PREFIX, SWEEP, Resource, Template, dependencies, is_held, is_internal, references, result_of
 
 if TYPE_CHECKING:
@@ -176,7 +177,7 @@ def expand(
     collector = template.resources[name]
     call = ItemCall.of(collector)
     existing = {**pending_undos, **reveal_items(template)}
-    secret_strings = _secret_strings(template)
+    hidden = secret_strings(template)
     reusable = _reusable_steps(template, name, existing, lists)
     sources = _source_items(template, name)
     keys = [canonical(without_layout(item)) for item in items]
@@ -184,7 +185,7 @@ def expand(
     for key, position in {key: position for position, key in enumerate(keys)}.items():
         item = items[position]
         properties = {call.parameter: to_template(item), **call.shared}
-        is_secret = any(secret in text for text in _strings(plain(item)) for secret in secret_strings)
+        is_secret = contains_secret(plain(item), hidden)
         if key not in names:
             # Name a secret item randomly. A digest in the name would let a reader verify guesses of the secret.
             names[key] = _new_name(call, f"secret {secrets.token_hex(4)}" if is_secret else item, existing)
@@ -229,21 +230,15 @@ def keep_items_hidden(template: Template, previous: Template) -> None:
 
 
 def has_secret_items(template: Template) -> bool:
-    """Return whether `reveal_items` needs the template's secrets."""
+    """Return whether matching needs the template's secrets."""
     parameters = (name for resource in template.resources.values() for name in references(resource.get("properties"), "get_param"))
-    return any(str(name).startswith(_SECRET_ITEM_PREFIX) for name in parameters)
+    return any(str(name).startswith((_SECRET_ITEM_PREFIX, COPY_PREFIX)) for name in parameters)
 
 
-def _secret_strings(template: Template) -> set[str]:
+def secret_strings(template: Template) -> set[str]:
+    """Return the strings in the secret arguments of a flow."""
     arguments = [secret for name, secret in template.secrets.items() if not name.startswith(_SECRET_ITEM_PREFIX)]
-    return {text for kind, value in arguments for text in _strings(plain(json.loads(value)) if kind == "json" else value) if text}
-
-
-def _strings(value: Any) -> list[str]:
-    """Return the strings and numbers in a JSON value, as strings."""
-    if isinstance(value, (dict, list)):
-        return [text for item in (value.values() if isinstance(value, dict) else value) for text in _strings(item)]
-    return [] if value is None or isinstance(value, bool) else [str(value)]
+    return {text for kind, value in arguments for text in strings_in(plain(json.loads(value)) if kind == "json" else value) if text}
 
 
 def _match_items(call: ItemCall, items: dict[str, Any], reusable: list[str], existing: Mapping[str, Resource]) -> dict[str, str]:

@@ -16,6 +16,7 @@ from anneal._errors import ClusterError
 from anneal._wire import api
 
 from ._map_template import has_secret_items, reveal_items
+from ._secret_copies import COPY_PREFIX, reveal_copies
 from ._template import Resource, Template
 
 if TYPE_CHECKING:
@@ -70,6 +71,11 @@ class StackClient:
         resource = self.resource(name)
         return resource is not None and (resource.observed != "absent" or bool(resource.deposed))
 
+    def result(self, name: str) -> Any:
+        """Return a step's result as JSON, even if the step has no output."""
+        resource = self.cluster.call("/anneal.v1.Resources/Show", api.ResourceRef(stack=self.ref(show_secrets=True), name=name))
+        return {item.name: item.json for item in resource.attributes}["result"]
+
     def resources(self, **filters: Any) -> Iterator[Any]:
         """Yield the matching resources, without attributes and dependencies."""
         return self._pages("/anneal.v1.Resources/List", api.ListResourcesRequest(stack=self.ref(), brief=True, **filters), "resources")
@@ -101,13 +107,16 @@ class StackClient:
         if with_secrets:
             values = export["environment"].get("parameters") or {}
             for name, parameter in (document.get("parameters") or {}).items():
-                if name in values:
+                if name in values and name.startswith(COPY_PREFIX):
+                    template.copies[values[name]] = name
+                elif name in values:
                     kind = parameter["type"]
                     template.secrets[name] = kind, values[name] if kind == "string" else json.dumps(values[name])
+            template.resources = reveal_copies(template.resources, template.copies)
         return template
 
     def load_for_matching(self, revision: int = 0) -> Template:
-        """Return the template of a revision, with its secrets only if they identify items of a map."""
+        """Return the template of a revision, with its secrets only if they identify steps."""
         template = self.load(revision)
         return self.load(revision, with_secrets=True) if has_secret_items(template) else template
 
@@ -134,7 +143,7 @@ class StackClient:
     def submission(self, template: Template, verb: int, *, by: str = "", **fields: Any) -> Submission:
         """Build the header and documents of a submission. `fields` are set in the header."""
         header = api.SubmitHeader(request_id=request_id(), namespace=self.namespace, name=self.name, verb=verb, by=by or author(), **fields)
-        for name, (_, value) in template.secrets.items():
+        for name, (_, value) in template.parameters().items():
             header.parameters.add(name=name, value=value)
         texts = _text_parts(_TEMPLATE, self.name, template.document())
         if environment := template.environment():

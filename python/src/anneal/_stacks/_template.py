@@ -11,6 +11,8 @@ import json
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from ._secret_copies import hide_copies
+
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
@@ -30,16 +32,22 @@ class Template:
     resources: dict[str, Resource] = field(default_factory=dict)
     secrets: dict[str, tuple[str, str]] = field(default_factory=dict, repr=False)
     """The type and value of each hidden parameter."""
+    copies: dict[str, str] = field(default_factory=dict, repr=False)
+    """The strings in `resources` that contain a secret, and the hidden parameters that replace them in the document."""
+
+    def parameters(self) -> dict[str, tuple[str, str]]:
+        """Return the type and value of each parameter of the document."""
+        return self.secrets | {name: ("string", text) for text, name in self.copies.items()}
 
     def document(self) -> dict[str, Any]:
         """Return the HOT document, which contains no secret values."""
-        parameters = {name: {"type": kind, "hidden": True} for name, (kind, _) in self.secrets.items()}
+        parameters = {name: {"type": kind, "hidden": True} for name, (kind, _) in self.parameters().items()}
         steps = [name for name, resource in self.resources.items() if not is_internal(name) and not is_held(resource)]
         return {
             "heat_template_version": "2021-04-16",
             "description": self.description,
             **({"parameters": parameters} if parameters else {}),
-            "resources": self.resources,
+            "resources": hide_copies(self.resources, self.copies),
             "outputs": {name: {"value": result_of(name)} for name in steps},
         }
 

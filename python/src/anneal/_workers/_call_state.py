@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 _DEFAULTS = "$anneal defaults"
 # The idempotency key of an unconfirmed update, by the digest of its arguments. The cluster retries with a new key after a probe.
 _UPDATE_KEY = "$anneal update"
+# Marks an object that `read` found, but that the step did not create.
+_ADOPTED = "$anneal adopted"
 # A stored credential would expire before the undo.
 _CREDENTIAL = re.compile(r"auth|cred|dsn|key|pass|pwd|secret|tok", re.IGNORECASE)
 
@@ -42,6 +44,11 @@ def update_key(call: Any) -> str:
     return str(_stored(call, _UPDATE_KEY).get(_digest(call), call.key))
 
 
+def is_adopted(call: Any) -> bool:
+    """Return whether a call's object is older than its step."""
+    return bool(_stored(call, _ADOPTED))
+
+
 def store(step: Step[Any], call: Any, answer: Any) -> None:
     """Add the state, and the creation key that `read` and `undo` receive, to the object in an answer."""
     if answer.HasField("made"):
@@ -56,6 +63,8 @@ def store(step: Step[Any], call: Any, answer: Any) -> None:
         given = json.loads(call.properties_json or "{}")
         defaults = {name: value for name, value in defaults.items() if name not in given}
     state = {_DEFAULTS: defaults, _UPDATE_KEY: {_digest(call): update_key(call)} if call.lost == UPDATE and made.differences else {}}
+    is_older = made.may_be_adopted if CREATE in (call.action, call.lost) else is_adopted(call)
+    state[_ADOPTED] = {_ADOPTED: True} if is_older else {}
     if any(value or name in made.attributes_json for name, value in state.items()):
         attributes = {name: value for name, value in json.loads(made.attributes_json).items() if name not in state}
         # A default may be a token. As one string, the state does not mask other occurrences of a harmless default.

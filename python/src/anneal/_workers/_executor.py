@@ -18,7 +18,7 @@ from anneal._stacks._stack import StackClient
 from anneal._wire import work
 
 from . import _maps
-from ._call_state import arguments_of, outdated_defaults, store, update_key
+from ._call_state import arguments_of, is_adopted, outdated_defaults, store, update_key
 from ._failures import CREATE, DELETE, EFFECT_NONE, EFFECT_UNKNOWN, PERMANENT, READ, UPDATE, to_failure
 from ._flow_hints import used_paths
 from ._outcomes import Outcome, OutcomeCache
@@ -87,11 +87,15 @@ class Executor:
             arguments_of(step, call, call.known.properties_json),
             stored_result(call),
         )
+        existed = None
         try:
             if call.action == CREATE:
+                existed = self._exists_before_create(step, ctx, call)
                 self._create(step, ctx, call, arguments, answer)
             elif call.action == DELETE:
-                if step.undo:
+                if step.undo and step.stateful and is_adopted(call):
+                    _log.warning("%s: not undone, because the step found its object instead of creating it", call.resource)
+                elif step.undo:
                     step.call(step.undo, ctx, previous_arguments, stored)
                 answer.absent.SetInParent()
             elif step.update:
@@ -103,11 +107,22 @@ class Executor:
             elif not self._keep_unchanged(step, ctx, call, answer):
                 answer.made.CopyFrom(self._encode(step, call, step.call(step.function, ctx, arguments)))
         except BaseException as error:  # noqa: BLE001 - any exception is reported as the step's failure
-            failed = self._failed(step, ctx, call, error)
+            failed = self._failed(step, ctx, call, error)._replace(existed=existed)
             if not self._read_after_failure(step, ctx, call, failed, answer):
                 return failed
         self.errors.pop((call.stack, call.resource), None)
         return Outcome(answer, step)
+
+    def _exists_before_create(self, step: Step[Any], ctx: Context, call: Any) -> bool | None:
+        """Return whether a stateful object exists, if known. An exception does not show whether the step created the object."""
+        if not (step.read and step.undo and step.stateful):
+            return None
+        answer = work.Answer()
+        with contextlib.suppress(Exception, SystemExit):
+            self._read(step, ctx, _create_probe(call), answer, has_failed=True)
+        if ctx.cancelled:
+            raise Retry("the step did not start, because its call ended during `read`")
+        return answer.HasField("made") if answer.WhichOneof("answer") else None
 
     def _keep_unchanged(self, step: Step[Any], ctx: Context, call: Any, answer: Any) -> bool:
         """Return whether an update needs no work, because only the expression of an argument has changed."""
@@ -119,16 +134,16 @@ class Executor:
         return True
 
     def _read_after_failure(self, step: Step[Any], ctx: Context, call: Any, failed: Outcome, answer: Any) -> bool:
-        """Return whether `read` finds the object of a failed create. The cluster does not probe after a policy's last attempt."""
+        """Return whether `read` finds the object of a failed create.
+
+        The cluster does not probe after a policy's last attempt, and another worker would not know that the object is older.
+        """
         is_in_doubt = call.action == CREATE and failed.answer.failure.effect == EFFECT_UNKNOWN
-        if not (step.retry_policy and step.read and is_in_doubt) or self.is_shutting_down:
+        if not ((step.retry_policy or failed.existed) and step.read and is_in_doubt) or self.is_shutting_down:
             return False
-        probe = work.Call()
-        probe.CopyFrom(call)
-        probe.lost = CREATE
         with contextlib.suppress(Exception):
-            if self._read(step, _cleanup_context(call, ctx), probe, answer, has_failed=True) and answer.HasField("made"):
-                _accept_found_object(call, failed.answer.failure, answer)
+            if self._read(step, _cleanup_context(call, ctx), _create_probe(call), answer, has_failed=True) and answer.HasField("made"):
+                _accept_found_object(call, failed, answer)
                 return True
         return False
 
@@ -225,7 +240,7 @@ class Executor:
         failure = outcome.answer.failure
         if call.lost == CREATE and answer.HasField("made"):
             self._permanent_failures.pop(_failure_key(call), None)
-            _accept_found_object(call, failure, answer)
+            _accept_found_object(call, outcome, answer)
         elif getattr(failure, "class") == PERMANENT:
             self._permanent_failures[_failure_key(call)] = outcome
 
@@ -303,10 +318,18 @@ class Executor:
         answer.made.differences.add(property=next(iter(step.parameters), "result"))
 
 
-def _accept_found_object(call: Any, failure: Any, answer: Any) -> None:
+def _create_probe(call: Any) -> Any:
+    probe = work.Call()
+    probe.CopyFrom(call)
+    probe.lost = CREATE
+    return probe
+
+
+def _accept_found_object(call: Any, failed: Outcome, answer: Any) -> None:
     """Count a failed create as complete. A permanent error may have said that the object already existed."""
+    failure = failed.answer.failure
     _log.warning("%s: `read` found the object, although the step raised %s", call.resource, failure.message)
-    answer.made.may_be_adopted = getattr(failure, "class") == PERMANENT
+    answer.made.may_be_adopted = getattr(failure, "class") == PERMANENT if failed.existed is None else failed.existed
 
 
 def _parse_json(text: str, default: Any) -> Any:

@@ -11,6 +11,7 @@ import json
 from typing import TYPE_CHECKING, Any
 
 from anneal._errors import ClusterError, Fail, Retry
+from anneal._stacks._hidden_moves import find_moves, prepare_sweep
 from anneal._stacks._map_template import (
     COLLECT_TYPE,
     EXPAND_TYPE,
@@ -111,9 +112,9 @@ def _revise(stack: StackClient, call: Any, nonce: str, items: list[Any]) -> None
     stored = stack.load(with_secrets=True)
     if stored.resources.get(call.resource, {}).get("properties", {}).get("nonce") != nonce:
         return
-    template = Template(stored.description, dict(stored.resources), stored.secrets)
+    template = Template(stored.description, dict(stored.resources), stored.secrets, stored.copies)
     if call.type == SWEEP_TYPE:
-        sweep(template)
+        _sweep(stack, template, snapshot.settled_revision)
     else:
         _expand(stack, template, call.resource.removeprefix(EXPANDER_PREFIX), items, snapshot.settled_revision)
     if template == stored:
@@ -123,6 +124,12 @@ def _revise(stack: StackClient, call: Any, nonce: str, items: list[Any]) -> None
         # A new revision would restart the flow.
         raise Retry("the flow has stopped")
     stack.submit(stack.submission(template, UPDATE, by=MAP_AUTHOR, base_revision=snapshot.revision))
+
+
+def _sweep(stack: StackClient, template: Template, settled_revision: int) -> None:
+    moves = find_moves(template, lambda: stack.load(settled_revision) if settled_revision else Template())
+    if not prepare_sweep(template, [move for move in moves if stack.has_object(move.old)], stack.result):
+        sweep(template)
 
 
 def _expand(stack: StackClient, template: Template, name: str, items: list[Any], settled_revision: int) -> None:

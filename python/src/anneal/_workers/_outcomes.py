@@ -21,6 +21,8 @@ class Outcome(NamedTuple):
     answer: Any
     definition: object
     is_interrupted: bool = False
+    existed: bool | None = None
+    """Whether the object existed before a failed create, if known."""
 
 
 class OutcomeCache:
