@@ -121,7 +121,7 @@ def test_item_that_moves_across_a_wait_keeps_its_object(pause: Any, monkeypatch:
     for _ in range(2):
         with pytest.raises(anneal.StepFailed, match="could delete the object"):
             block("c", "a d")
-    monkeypatch.setattr(disk, "stateful", False)
+    monkeypatch.setattr(disk, "undo", lambda name, size: JOURNAL.append(f"-{name}{size}"))
     assert block("c", "a d") == ["-c2"]
 
 
@@ -200,7 +200,9 @@ def test_undo_removes_only_the_object_that_a_failed_step_created() -> None:
 
     @anneal.step(read=lambda name: name in objects, undo=lambda name: objects.difference_update({name}), update=lambda size: size + 1)
     def claim(name: str, size: int) -> int:
-        objects.add(name)
+        if name not in objects:
+            objects.add(name)
+            raise anneal.Pending("not ready", after=0.01)
         raise ValueError(size)
 
     run(lambda: [claim(name, 1) for name in ("removed", "kept", "own")])

@@ -16,7 +16,7 @@ pub(crate) use update::GrantUpdate;
 use crate::command::DeletionPolicy;
 use crate::id::{InstanceId, ResourceId};
 use crate::level::Feature;
-use crate::row::{ActionSet, Grant, GrantSource, InstanceRow, is_plugin_type};
+use crate::row::{ActionSet, Grant, GrantSource, ID_SUFFIX_SEPARATOR, InstanceRow, is_plugin_type};
 use crate::state::State;
 
 /// Proof that the action `A` may be performed on the subject that `A` names.
@@ -249,9 +249,17 @@ pub(crate) fn is_retained_leftover(state: &State, id: InstanceId) -> bool {
 /// Returns whether the leftover of a failed create is deleted only at a user's request. The create of
 /// a Terraform type, such as `aws_sqs_queue`, may return an object that existed before.
 pub(crate) fn is_unproven_leftover(state: &State, id: InstanceId) -> bool {
-    let type_name = state.type_name_of(id);
-    is_retained_leftover(state, id)
-        || (state.instance(id).row.tainted && is_plugin_type(type_name) && type_name.contains('_'))
+    let row = &state.instance(id).row;
+    let plugin_id = |instance: InstanceId| {
+        let physical_id = state.instance(instance).row.physical_id.as_deref()?;
+        Some(physical_id.rsplit_once(ID_SUFFIX_SEPARATOR)?.0)
+    };
+    // If the create returned the object that it was to replace, the engine keeps that object.
+    let is_unknown = |own: &str| {
+        own.is_empty()
+            || (state.resource(row.resource).deposed()).all(|old| plugin_id(old) != Some(own))
+    };
+    is_retained_leftover(state, id) || (row.tainted && plugin_id(id).is_some_and(is_unknown))
 }
 
 fn rollback_grant(state: &State, id: ResourceId) -> Option<Grant> {

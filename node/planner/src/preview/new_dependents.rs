@@ -37,10 +37,10 @@ impl Planner<'_> {
         let (mut delayed, mut open) = (Vec::new(), Vec::new());
         for (name, instance) in replaced {
             let dependents = new_dependents(name);
-            if !dependents.is_empty() {
+            if !dependents.is_empty() && !self.uses_object_deleted_first(*instance) {
                 delayed.push(*instance);
+                open.extend(dependents);
             }
-            open.extend(dependents);
         }
         if delayed.is_empty() {
             return Vec::new();
@@ -56,6 +56,33 @@ impl Planner<'_> {
             step(StepActions::Apply(Vec::from_iter(awaited)), Vec::new()),
             step(StepActions::DeleteLast(delayed), vec![0]),
         ]
+    }
+
+    /// Returns whether the instance depends on an object that is deleted before its successor is
+    /// created. The service may refuse that deletion until this instance's object is gone.
+    fn uses_object_deleted_first(&self, id: InstanceId) -> bool {
+        let required: Vec<(Text, bool)> = self.replica().read(|state| {
+            let instance = state.instance(id);
+            let required = instance
+                .iter()
+                .flat_map(|instance| instance.row.requires.iter());
+            let describe = |id: &InstanceId| {
+                let row = state.instance(*id)?.row;
+                let name = state.resource(row.resource)?.name.clone();
+                Some((name, row.may_delete_before_create()))
+            };
+            required.filter_map(describe).collect()
+        });
+        required.iter().any(|(name, is_replaced_already)| {
+            *is_replaced_already
+                || self.planned.get(name).is_some_and(|(change, type_name)| {
+                    let may_share_name = self
+                        .schema(type_name)
+                        .is_none_or(|schema| schema.may_share_name);
+                    change.action == "replace"
+                        && self.policy(name).replacement.deletes_first(may_share_name)
+                })
+        })
     }
 
     /// Returns the dependents that an unfinished plan has added.

@@ -144,3 +144,25 @@ async fn replaced_object_outlives_the_creates_of_new_dependents() {
     let plan = fixture.plan(&with_copy("b")).await;
     assert_eq!(fixture.apply(&plan).await, ["create copy", "delete disk"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replaced_object_is_not_kept_on_a_dependency_that_is_deleted_first() {
+    let mut resources =
+        json!({"net": object(json!({"zone": "a"})), "disk": object(json!({"zone": id_of("net")}))});
+    resources["net"]["replacement_policy"] = "delete_first".into();
+    let fixture = Fixture::with(&resources).await;
+    resources["net"]["properties"]["zone"] = "b".into();
+    resources["disk"] = object(json!({"zone": "b"}));
+    resources["copy"] = object(json!({"size": id_of("disk"), "zone": IMPOSSIBLE}));
+    let reply = fixture
+        .submit(&fixture.plan(&resources).await)
+        .await
+        .unwrap();
+    fixture.server.wait_for_outcome(STACK, &reply).await;
+    assert!(
+        fixture
+            .cloud
+            .take_effects()
+            .contains(&"delete disk".to_owned())
+    );
+}

@@ -69,13 +69,18 @@ def prepare_sweep(template: Template, moves: list[Move], result_of: Callable[[st
 
     if awaited == set(dependencies(sweep)):
         shared = {old for old, new, inputs in moves if undo_call(old, inputs) == undo_call(new, inputs)}
-        for old, new, _ in moves:
-            if old not in shared:
+        for old, new, inputs in moves:
+            # If `undo` receives no arguments or different ones, it can tell the objects apart.
+            arguments = tuple(name for name in inputs if name not in (RESULT, CONTEXT))
+            if old not in shared and arguments and undo_call(old, arguments) == undo_call(new, arguments):
                 raise Fail(
                     f"the undo of the removed step {old} could delete the object of {new}, which has the same item. If both have "
                     "one object, let `undo` take only the arguments that identify the object. Otherwise, run the flow with "
                     "`stateful=False` on the step"
                 )
+        if not shared:
+            return False
+        for old in shared:
             template.resources[old] = {**template.resources[old], "deletion_policy": "retain"}
     template.resources[SWEEP] = {
         **sweep,

@@ -117,6 +117,9 @@ class Executor:
         """Return whether a stateful object exists, if known. An exception does not show whether the step created the object."""
         if not (step.read and step.undo and step.stateful):
             return None
+        # A read would now find the object of the earlier attempt.
+        if earlier := self._outcomes.last_finished(call.key):
+            return earlier.existed
         answer = work.Answer()
         with contextlib.suppress(Exception, SystemExit):
             self._read(step, ctx, _create_probe(call), answer, has_failed=True)

@@ -43,6 +43,12 @@ class OutcomeCache:
             return running.result()
         return finished[0] if finished else None
 
+    def last_finished(self, key: str) -> Outcome | None:
+        """Return the outcome of a call's last finished attempt, without waiting."""
+        with self._lock:
+            finished = self._finished.get(key)
+        return finished[0] if finished else None
+
     def run_once(self, key: str, run: Callable[[], Outcome]) -> Outcome:
         """Call `run`, unless a call with the same key has succeeded or is running."""
         own: Future[Outcome] = Future()
