@@ -20,19 +20,19 @@ pub(super) fn to_plan(
     let planned = &plan.instances;
     let retained = stored.iter().filter(|instance| instance.is_retained);
     let retained: HashSet<u64> = retained.map(|instance| instance.id).collect();
-    let lost = stored
+    let unfinished = stored
         .iter()
-        .filter(|instance| instance.lost_create.is_some());
-    let lost: HashSet<u64> = lost.map(|instance| instance.id).collect();
+        .filter(|instance| has_unfinished_create(instance));
+    let unfinished: HashSet<u64> = unfinished.map(|instance| instance.id).collect();
     // A `removed` block can order the deletion of an object that had `destroy = false`. Its permit
     // travels with the directive, because the permit alone would make the engine forget the object.
     let mut releases = Vec::new();
     let mut items = Vec::new();
     for instance in planned {
-        let has_lost_create = instance.instance.is_some_and(|id| lost.contains(&id));
+        let is_unfinished = instance.instance.is_some_and(|id| unfinished.contains(&id));
         let item = PlanItem {
             result: instance.read.as_ref().map(planned_result::encode),
-            ..PlanItem::new(instance.name.as_str(), permitted(instance, has_lost_create))
+            ..PlanItem::new(instance.name.as_str(), permitted(instance, is_unfinished))
         };
         let is_deleted = instance.action == InstanceAction::Delete
             && instance.drift != Some(RecordedDrift::Vanished);
@@ -101,18 +101,39 @@ pub(super) fn to_plan(
     }
 }
 
-fn permitted(planned: &PlannedInstance, has_lost_create: bool) -> ActionSet {
+/// Returns whether the instance's create is lost, running or being probed. Its result can arrive at
+/// any time between the plan's read of the stack and the apply.
+fn has_unfinished_create(instance: &StoredInstance) -> bool {
+    instance.lost_create.is_some()
+        || (instance.private.is_empty() && instance.physical_id.is_none() && !instance.is_tainted)
+}
+
+fn permitted(planned: &PlannedInstance, is_unfinished: bool) -> ActionSet {
     // An update completes an import, or a create of this plan whose result was lost.
     let create = ActionSet::CREATE | ActionSet::UPDATE;
     match planned.action {
         // Storing a refreshed object needs no permit. With one, later drift would be reverted.
         InstanceAction::Unchanged => ActionSet::UPDATE.when(planned.import.is_some()),
-        // The lost create may turn out to have made an object with other values. The plan does not
-        // show the update of that object, so the update is held.
-        InstanceAction::Create if has_lost_create => ActionSet::CREATE,
+        // An earlier create may turn out to have made an object with other values. The plan does
+        // not show the update of that object, so the update is held.
+        InstanceAction::Create if is_unfinished => ActionSet::CREATE,
         InstanceAction::Create => create,
         InstanceAction::Update => ActionSet::UPDATE,
         InstanceAction::Replace { .. } => create | ActionSet::REPLACE,
         InstanceAction::Delete | InstanceAction::Forget => ActionSet::DELETE,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn create_is_unfinished_until_its_probe_has_found_the_object() {
+        // While a probe runs, `lost_create` is unset.
+        let mut instance = StoredInstance::default();
+        assert!(has_unfinished_create(&instance));
+        instance.physical_id = Some("found".to_owned());
+        assert!(!has_unfinished_create(&instance));
     }
 }

@@ -84,14 +84,18 @@ impl Check<'_> {
         let (row, stored) = (instance.row, self.stored.get(&instance.id.0));
         let unchanged = || state.declared(self.stack, name)?.definition;
         let digest = change.digest.or_else(unchanged);
-        let Some(running) = row.assignment.as_ref().filter(|it| !it.lost) else {
-            // An action may have both started and finished during planning.
-            let is_newer = stored.is_none_or(|it| it.last_change != row.last_change);
-            return Some(is_newer && row.may_exist() && Some(row.definition) != digest);
-        };
         // A dependency that has a running action is checked by itself.
         let will_change =
             |id: &InstanceId| self.planned.contains(&id.0) && state.assignment(*id).is_none();
+        let Some(running) = row.assignment.as_ref().filter(|it| !it.lost) else {
+            // An action may have both started and finished during planning.
+            let is_newer = stored.is_none_or(|it| it.last_change != row.last_change);
+            let is_created = row.is_present()
+                && (change.planned).is_some_and(|planned| planned.action == InstanceAction::Create);
+            let needs_update = Some(row.definition) != digest
+                || (is_created && row.requires.iter().any(will_change));
+            return Some(is_newer && row.may_exist() && needs_update);
+        };
         // The state machine cannot forget an instance whose action is running.
         let is_given_up = |planned: &PlannedInstance| {
             matches!(
