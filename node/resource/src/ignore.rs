@@ -12,6 +12,9 @@ use anneal_provider_core::{
 use anneal_statemachine::command::Policy;
 use serde_json::Value as Json;
 
+/// Begins the failure of a drift check that found an error status. Engines report failures as text.
+pub const HAS_ERROR_STATUS: &str = "the object has status";
+
 /// Returns the ignored paths of a resource.
 pub fn ignored_paths(policy: Option<&Policy>) -> IgnoredPaths {
     IgnoredPaths::from_pointers(policy.into_iter().flat_map(|it| &it.ignore_changes))
@@ -55,7 +58,7 @@ pub async fn read_drift(
             .find(|difference| difference.path.top() == Some(ERROR_STATUS))
     {
         return Err(Failure::refused(format!(
-            "the object has status {}; repair it in the cloud, or mark the resource unhealthy to \
+            "{HAS_ERROR_STATUS} {}; repair it in the cloud, or mark the resource unhealthy to \
              replace it",
             status.found
         )));

@@ -64,7 +64,7 @@ async fn update(call: Call, mode: SubmitMode) -> ApiResult {
     if stack.is_nested() {
         return super::nested_update::update(&call, stack, mode).await;
     }
-    ensure_nothing_is_missing(&call, &stack).await?;
+    ensure_nothing_is_broken(&call, &stack).await?;
     let submission = Submission::from_body(&call, body, &stack.name, mode)?;
     let updated = call.member.stacks().submit(submission.chunks()).await;
     updated.map_err(ApiError::for_stack(&stack.name))?;
@@ -89,14 +89,10 @@ fn ensure_can_converge(stack: &HeatStack, body: &JsonObject) -> Result<(), ApiEr
     Err(ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text))
 }
 
-/// Rejects the update after a check that found an object missing. In Heat, that update recreates
-/// the object, whereas a stack that only reports drift would complete without the object.
-async fn ensure_nothing_is_missing(call: &Call, stack: &HeatStack) -> Result<(), ApiError> {
-    let policy = stack.options.as_ref().map(v1::StackOptions::drift);
-    if stack.state.action != "CHECK"
-        || !stack.state.has_failed()
-        || policy != Some(v1::DriftPolicy::Report)
-    {
+/// Rejects the update after a check that found an object missing or in an error status. In Heat,
+/// that update replaces the object, whereas this stack would complete without a working object.
+async fn ensure_nothing_is_broken(call: &Call, stack: &HeatStack) -> Result<(), ApiError> {
+    if stack.state.action != "CHECK" || !stack.state.has_failed() {
         return Ok(());
     }
     let request = v1::ListResourcesRequest {
@@ -106,24 +102,58 @@ async fn ensure_nothing_is_missing(call: &Call, stack: &HeatStack) -> Result<(),
         ..Default::default()
     };
     let drifted = call.list_resources(stack, request).await?;
-    let Some(missing) = drifted
+    let policy = stack.options.as_ref().map(v1::StackOptions::drift);
+    let missing = drifted
         .iter()
-        .find(|resource| resource.observed == "absent")
-    else {
+        .find(|resource| resource.observed == "absent");
+    let (path, problem) = if let (Some(missing), Some(v1::DriftPolicy::Report)) = (missing, policy)
+    {
+        (
+            missing.name.clone(),
+            "no longer exists, and the stack only reports drift",
+        )
+    } else if let Some(failed) = find_unmarked_failure(call, stack, &drifted).await? {
+        (failed, "has an error status")
+    } else {
         return Ok(());
     };
     let mut owner = stack.clone();
-    let mut name = &*missing.name;
+    let mut name = &*path;
     while let Some((parent, rest)) = name.split_once('/') {
         (owner, name) = (owner.child_named(call.uids, parent), rest);
     }
     let text = format!(
-        "The last check found that {} no longer exists, and the stack only reports drift. To \
-         recreate or remove the resource, run `openstack stack resource mark unhealthy {} {name}`, \
-         and update again. If the object is back, check the stack again.",
-        missing.name, owner.uid
+        "The last check found that {path} {problem}. To recreate or remove the resource, run \
+         `openstack stack resource mark unhealthy {} {name}`, and update again. If the object has \
+         recovered, check the stack again.",
+        owner.uid
     );
     Err(ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text))
+}
+
+/// Returns a resource whose object has an error status, and that no user has marked for replacement.
+/// A check stores only a summary of its failures, so the objects must be read again.
+async fn find_unmarked_failure(
+    call: &Call,
+    stack: &HeatStack,
+    drifted: &[v1::Resource],
+) -> Result<Option<String>, ApiError> {
+    let request = v1::StackVerbRequest {
+        namespace: stack.namespace.clone(),
+        name: stack.name.clone(),
+        ..Default::default()
+    };
+    let report = call.member.stacks().detect_drift(request).await;
+    let report = report.map_err(ApiError::for_stack(&stack.name))?;
+    let is_marked = |name: &str| {
+        let named = drifted.iter().filter(|resource| resource.name == name);
+        let mut reasons = named.flat_map(|resource| &resource.reason_details);
+        reasons.any(|reason| reason.code == "replacement_deferred")
+    };
+    let mut failures = report.into_inner().failures.into_iter();
+    let failed =
+        failures.find(|failure| failure.code == "unhealthy" && !is_marked(&failure.resource));
+    Ok(failed.map(|failure| failure.resource))
 }
 
 /// Rejects updates to a stack that is being deleted or is suspended.

@@ -83,6 +83,8 @@ pub(super) fn differences(text: &str) -> Vec<v1::PropertyDifference> {
 pub(super) fn check_failure(resource: String, message: String) -> v1::CheckFailure {
     let class = if message.contains(anneal_provider_core::TIMED_OUT) {
         Message::ReadTimedOut
+    } else if message.starts_with(anneal_resource::ignore::HAS_ERROR_STATUS) {
+        Message::Unhealthy
     } else {
         Message::ReadFailed
     };

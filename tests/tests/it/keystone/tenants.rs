@@ -310,7 +310,11 @@ fn heat_stacks_report_drift_unless_configured_and_a_check_never_repairs() {
     let (status, body) = demo.call(Method::PATCH, &reports, json!({}));
     assert_eq!(status, StatusCode::BAD_REQUEST, "{body}");
     let mark = json!({ "mark_unhealthy": true });
-    demo.call(Method::PATCH, &format!("{reports}/resources/net"), mark);
+    demo.call(
+        Method::PATCH,
+        &format!("{reports}/resources/net"),
+        mark.clone(),
+    );
     demo.update(&reports, &network("reports"));
 
     let id = &networks(&cloud, "reports")[0].0;
@@ -318,6 +322,11 @@ fn heat_stacks_report_drift_unless_configured_and_a_check_never_repairs() {
     cloud.fault(anneal_openstack_fake::Fault::on("network", "GET", id).responds(200, failed));
     let (_, reason) = demo.check(&reports);
     assert!(reason.contains("has status \"ERROR\""), "{reason}");
+    let (status, body) = demo.call(Method::PATCH, &reports, json!({}));
+    assert_eq!(status, StatusCode::BAD_REQUEST, "{body}");
+    demo.call(Method::PATCH, &format!("{reports}/resources/net"), mark);
+    let (status, body) = demo.call(Method::PATCH, &reports, json!({}));
+    assert_eq!(status, StatusCode::ACCEPTED, "{body}");
 }
 
 #[test]
