@@ -104,6 +104,28 @@ pub trait Provider: Send + Sync {
     /// Returns the action that `apply` would take, without side effects. Used for previews.
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure>;
 
+    /// Returns a warning for the plan if updating the `changed` properties in place erases data.
+    /// Property values that are not known yet are null.
+    fn data_loss_risk(
+        &self,
+        _type_name: &str,
+        _properties: &Values,
+        _changed: &[String],
+    ) -> Option<String> {
+        None
+    }
+
+    /// Returns whether the replacement with `properties` should be created before the object is
+    /// deleted, although [`TypeSchema::may_share_name`] is set.
+    fn creates_replacement_first(
+        &self,
+        _type_name: &str,
+        _prior: Prior<'_>,
+        _properties: &Values,
+    ) -> bool {
+        false
+    }
+
     /// Runs a create, update or delete. Outcomes that [`Applied`] does not cover are returned as a
     /// [`Failure`], whose `verdict` states whether the call may have had side effects.
     async fn apply(&self, ctx: &CallContext, request: ApplyRequest<'_>)

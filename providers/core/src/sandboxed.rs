@@ -207,6 +207,25 @@ impl Provider for SandboxedProvider {
             .await
     }
 
+    fn data_loss_risk(
+        &self,
+        type_name: &str,
+        properties: &Values,
+        changed: &[String],
+    ) -> Option<String> {
+        self.inner.data_loss_risk(type_name, properties, changed)
+    }
+
+    fn creates_replacement_first(
+        &self,
+        type_name: &str,
+        prior: Prior<'_>,
+        properties: &Values,
+    ) -> bool {
+        self.inner
+            .creates_replacement_first(type_name, prior, properties)
+    }
+
     fn duplicate_risk(&self, type_name: &str, properties: &Values) -> Option<String> {
         self.inner.duplicate_risk(type_name, properties)
     }

@@ -285,6 +285,16 @@ pub(crate) trait ResourceType: Send + Sync {
         Vec::new()
     }
 
+    /// Returns a warning for the plan if updating the `changed` properties erases data.
+    /// `properties` lacks the defaults.
+    fn data_loss_risk(
+        &self,
+        _properties: &Values,
+        _changed: &BTreeSet<String>,
+    ) -> Option<&'static str> {
+        None
+    }
+
     /// Returns whether the object is known to need no follow-up requests from [`Self::complete`].
     fn is_complete(&self, _object: &Value, _properties: &Values) -> bool {
         true

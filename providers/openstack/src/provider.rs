@@ -20,6 +20,7 @@ use crate::barbican;
 use crate::cloud::Clouds;
 use crate::cloud::find;
 use crate::location::DeclaredChange;
+use crate::nova::KeyPair;
 use crate::object::{ObjectRecord, ResourceType, restore};
 use crate::operation::Operation;
 use crate::schema::TypeCatalog;
@@ -225,6 +226,26 @@ impl Provider for OpenStackProvider {
             action,
             attributes: Values::new(),
         })
+    }
+
+    fn data_loss_risk(
+        &self,
+        type_name: &str,
+        properties: &Values,
+        changed: &[String],
+    ) -> Option<String> {
+        let kind = self.kinds.get(type_name)?;
+        let changed = changed.iter().cloned().collect();
+        kind.data_loss_risk(properties, &changed).map(str::to_owned)
+    }
+
+    fn creates_replacement_first(
+        &self,
+        type_name: &str,
+        prior: Prior<'_>,
+        properties: &Values,
+    ) -> bool {
+        type_name == KeyPair::TYPE_NAME && KeyPair::creates_replacement_first(prior, properties)
     }
 
     async fn apply(

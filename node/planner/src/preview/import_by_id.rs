@@ -96,6 +96,7 @@ impl Planner<'_> {
         let readings: Vec<_> = Handle::current().block_on(reads.collect());
         for ((name, id, definition, after), reading) in targets.into_iter().zip(readings) {
             let differences = self.import_differences(&definition, reading)?;
+            let provider = self.provider(&definition.type_name);
             let Some((change, _)) = self.planned.get_mut(name) else {
                 continue;
             };
@@ -114,6 +115,15 @@ impl Planner<'_> {
             if let Ok(names) = differences {
                 (change.changes).retain(|shown| names.contains(&shown.property));
                 change.properties = names.into_iter().collect();
+                if let Some(provider) = provider
+                    && let Some(risk) = provider.data_loss_risk(
+                        &definition.type_name,
+                        &after.properties,
+                        &change.properties,
+                    )
+                {
+                    change.add_reason(&risk);
+                }
                 change.import_digest = Some(value_digest(change.properties.join("\0").as_bytes()));
             }
         }

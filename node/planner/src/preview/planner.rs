@@ -325,6 +325,7 @@ impl<'a> Planner<'a> {
         } else if change.has_unknown_values && change.reason.is_empty() {
             change.reason = self.describe_unknown(definition);
         }
+        self.note_data_loss(definition, &lookup, &mut change)?;
         change.note_begun_deletion(&instances);
         self.note_foreign_objects(definition, &mut change)?;
         if let Some(before) = self.old_names.get(name)
@@ -333,6 +334,27 @@ impl<'a> Planner<'a> {
             change.note_rename(before);
         }
         Ok(Some((change, definition.type_name.clone())))
+    }
+
+    /// Adds the provider's warning to an in-place update that erases data.
+    fn note_data_loss(
+        &self,
+        definition: &Definition,
+        lookup: &dyn anneal_definition::Lookup,
+        change: &mut PlannedChange,
+    ) -> Result<(), SubmitError> {
+        let type_name = &*definition.type_name;
+        if change.action == "update"
+            && !is_hosted(type_name)
+            && !definition.traits.derived_id
+            && let Some(provider) = self.provider(type_name)
+        {
+            let after = evaluate(self.evaluator, &definition.body, lookup)?.properties;
+            if let Some(risk) = provider.data_loss_risk(type_name, &after, &change.properties) {
+                change.add_reason(&risk);
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether the submission changes the resource's definition.

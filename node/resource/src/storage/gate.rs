@@ -13,6 +13,7 @@ use std::{
 use anneal_memory::DiskSpace;
 use anneal_policy::Policy;
 use anneal_proto::v1::NamespacePolicy;
+use anneal_statemachine::id::{InstanceId, Token};
 use anneal_store::replica::Replica;
 
 use super::StorageMeter;
@@ -38,14 +39,37 @@ pub struct StorageGate {
     unwritten: Mutex<(Instant, u64)>,
 }
 
-/// The last measured size of a namespace, plus what has been admitted since.
+/// Identifies an assignment.
+type ActionId = (InstanceId, Token);
+
+/// The last measured size of a namespace, plus what that measurement may have missed.
 #[derive(Default)]
 struct Estimate {
     bytes: u64,
+    /// The part of `bytes` that was admitted for each action. An action stores its values only when
+    /// it ends, which can be many measurements later.
+    reserved: BTreeMap<ActionId, u64>,
     /// Why the last measurement failed.
     error: Option<String>,
     is_measuring: bool,
     valid_until: Option<Instant>,
+}
+
+impl Estimate {
+    fn reserve(&mut self, action: ActionId, bytes: u64) {
+        if bytes > 0 {
+            self.bytes += bytes;
+            *self.reserved.entry(action).or_default() += bytes;
+        }
+    }
+
+    /// Records a measurement that began after the actions in `ended` had ended.
+    fn record(&mut self, measured: u64, ended: &[ActionId]) {
+        for action in ended {
+            self.reserved.remove(action);
+        }
+        self.bytes = measured + self.reserved.values().sum::<u64>();
+    }
 }
 
 impl StorageGate {
@@ -69,6 +93,7 @@ impl StorageGate {
     pub fn admit(
         self: &Arc<Self>,
         (namespace, quota): (&str, Option<u64>),
+        action: ActionId,
         is_create: bool,
         growth: u64,
     ) -> Result<(), String> {
@@ -83,7 +108,7 @@ impl StorageGate {
                 max_storage_bytes: quota,
                 ..NamespacePolicy::default()
             };
-            self.admit_to_namespace(&Policy::new(namespace, rules), bytes)?;
+            self.admit_to_namespace(&Policy::new(namespace, rules), action, bytes)?;
         }
         if bytes > 0 {
             self.admit_to_disk(bytes * DISK_COPIES)?;
@@ -91,7 +116,12 @@ impl StorageGate {
         Ok(())
     }
 
-    fn admit_to_namespace(self: &Arc<Self>, policy: &Policy, bytes: u64) -> Result<(), String> {
+    fn admit_to_namespace(
+        self: &Arc<Self>,
+        policy: &Policy,
+        action: ActionId,
+        bytes: u64,
+    ) -> Result<(), String> {
         let mut namespaces = lock(&self.namespaces);
         let estimate = namespaces.entry(policy.namespace().to_owned()).or_default();
         if !estimate.is_measuring
@@ -100,34 +130,39 @@ impl StorageGate {
                 .is_none_or(|until| until < Instant::now())
         {
             estimate.is_measuring = true;
-            let (gate, namespace, before) = (
+            let (gate, namespace, admitted) = (
                 Arc::clone(self),
                 policy.namespace().to_owned(),
-                estimate.bytes,
+                estimate.reserved.keys().copied().collect(),
             );
-            tokio::task::spawn_blocking(move || gate.measure(&namespace, before));
+            tokio::task::spawn_blocking(move || gate.measure(&namespace, admitted));
         }
         if let Some(error) = &estimate.error {
             return Err(format!("cannot measure the namespace's storage: {error}"));
         }
         let checked = policy.check_storage(estimate.bytes + bytes);
         checked.map_err(|violation| violation.to_string())?;
-        estimate.bytes += bytes;
+        estimate.reserve(action, bytes);
         Ok(())
     }
 
-    /// Replaces the part of the estimate that was known `before` the measurement.
-    fn measure(&self, namespace: &str, before: u64) {
+    /// Measures the namespace, and releases the reservations of those `actions` that have ended.
+    fn measure(&self, namespace: &str, mut actions: Vec<ActionId>) {
         let started = Instant::now();
+        actions.retain(|(instance, token)| {
+            let running = self.replica.read(|state| state.assignment(*instance));
+            running.is_none_or(|running| running.token != *token)
+        });
         let measured = self.meter.measure(&self.replica, namespace);
         let mut namespaces = lock(&self.namespaces);
         let estimate = namespaces.entry(namespace.to_owned()).or_default();
-        *estimate = Estimate {
-            bytes: estimate.bytes - before + measured.as_ref().unwrap_or(&before),
-            error: measured.err().map(|error| error.to_string()),
-            is_measuring: false,
-            valid_until: Some(Instant::now() + MIN_AGE.max(started.elapsed() * AGE_PER_DURATION)),
-        };
+        if let Ok(bytes) = &measured {
+            estimate.record(*bytes, &actions);
+        }
+        estimate.error = measured.err().map(|error| error.to_string());
+        estimate.is_measuring = false;
+        estimate.valid_until =
+            Some(Instant::now() + MIN_AGE.max(started.elapsed() * AGE_PER_DURATION));
     }
 
     fn admit_to_disk(&self, bytes: u64) -> Result<(), String> {
@@ -148,4 +183,21 @@ impl StorageGate {
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn measurement_keeps_the_reservations_of_running_actions() {
+        let [fast, slow] = [1, 2].map(|id| (InstanceId(id), Token(id)));
+        let mut estimate = Estimate::default();
+        estimate.reserve(fast, 300);
+        estimate.reserve(slow, 600);
+        estimate.record(200, &[fast]);
+        assert_eq!(estimate.bytes, 800);
+        estimate.record(500, &[slow]);
+        assert_eq!(estimate.bytes, 500);
+    }
 }

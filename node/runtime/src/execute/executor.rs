@@ -230,6 +230,7 @@ impl Executor {
         let is_edit = request
             .is_replaced_for_edit(&self.replica, &ctx, &response)
             .await;
+        let creates_first = request.creates_replacement_first();
         let may_adopt = request.may_adopt();
         let mut result = self.finish_step(
             request,
@@ -244,10 +245,12 @@ impl Executor {
         if let ActionResult::NeedsReplace {
             is_repair,
             is_requested,
+            may_share_name,
             ..
         } = &mut result
         {
             (*is_repair, *is_requested) = (is_drift, is_edit);
+            *may_share_name &= !creates_first;
         }
         let result = cascade::add_dependents(self, &ctx, subject, result).await;
         let labels = ActionLabels {

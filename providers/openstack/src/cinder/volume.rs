@@ -133,6 +133,15 @@ impl ResourceType for Volume {
             .take())
     }
 
+    fn data_loss_risk(
+        &self,
+        properties: &Values,
+        changed: &BTreeSet<String>,
+    ) -> Option<&'static str> {
+        (changed.contains("backup_id") && properties.contains_key("backup_id"))
+            .then_some("a different backup overwrites the volume's data")
+    }
+
     async fn complete(
         &self,
         call: &Call<'_>,

@@ -86,6 +86,13 @@ impl KeyPair {
         }
     }
 
+    /// Keeps a saved private key until a successor exists, which requires another name.
+    pub(crate) fn creates_replacement_first(prior: Prior<'_>, properties: &Values) -> bool {
+        ObjectRecord::from_bytes(prior.private).is_some_and(|record| record.own.is_string())
+            && (prior.properties)
+                .is_some_and(|previous| previous.get("name") != properties.get("name"))
+    }
+
     /// Returns the ID of the user who owns the key pair, to be saved in the instance's state.
     pub(crate) fn owner(&self) -> Option<String> {
         self.owner.clone()
@@ -255,6 +262,15 @@ impl ResourceType for KeyPair {
         if was_generated && is_ssh(properties) && !key.is_empty() && !is_ssh_key(key) {
             return Err(Failure::refused(
                 "`public_key` is not an OpenSSH public key, so the generated key pair was kept",
+            ));
+        }
+        if was_generated
+            && is_ssh(previous)
+            && !is_ssh(properties)
+            && !key.contains("CERTIFICATE-----")
+        {
+            return Err(Failure::refused(
+                "`type: x509` needs a certificate in `public_key`, so the generated key pair was kept",
             ));
         }
         Ok(())

@@ -257,6 +257,20 @@ impl ResourceType for Server {
         resize::replaced_by_policy(properties, changed)
     }
 
+    fn data_loss_risk(
+        &self,
+        properties: &Values,
+        changed: &BTreeSet<String>,
+    ) -> Option<&'static str> {
+        let replacing = resize::replaced_by_policy(properties, changed);
+        let in_place = changed - &replacing.into_iter().collect::<BTreeSet<_>>();
+        resize::needs_rebuild(properties, &in_place).then_some(if in_place.contains("image") {
+            "a different image rebuilds the server and erases its root disk"
+        } else {
+            "different user data rebuilds the server and erases its root disk"
+        })
+    }
+
     fn is_complete(&self, _object: &Value, properties: &Values) -> bool {
         !properties.contains_key("tags") && networks::floating_ips(properties).is_empty()
     }

@@ -246,6 +246,8 @@ async fn generated_key_pair_survives_its_default_type_and_a_malformed_key() {
     let declared = json!({ "name": "screened", "save_private_key": true });
     let mut pair = Resource::create(&cloud, "pair", "OS::Nova::KeyPair", declared).await;
     let private_key = pair.attribute("private_key").await;
+    pair.declared["type"] = "x509".into();
+    assert!(pair.try_update().await.is_err());
     pair.declared["type"] = "ssh".into();
     pair.update().await;
     assert_eq!(pair.attribute("private_key").await, private_key);

@@ -27,10 +27,15 @@ impl Stack {
         }
     }
 
-    /// Runs `up`, and returns whether the command succeeded along with its combined output.
-    fn up(&self, resources: &Value, flags: &[&str]) -> (bool, String) {
+    /// Writes the template `s.json`.
+    pub(super) fn write(&self, resources: &Value) {
         let template = json!({ "heat_template_version": "2021-04-16", "resources": resources });
         fs::write(self.cluster.dir().join("s.json"), template.to_string()).expect("a template");
+    }
+
+    /// Runs `up`, and returns whether the command succeeded along with its combined output.
+    pub(super) fn up(&self, resources: &Value, flags: &[&str]) -> (bool, String) {
+        self.write(resources);
         let up = [
             "up",
             &self.name,

@@ -1,10 +1,11 @@
 //! Tests the plans of OpenStack types.
 
 use anneal_tests::openstack::OpenStack;
+use openstack_sdk::types::ServiceType;
 use serde_json::json;
 
 use super::WAIT;
-use super::existing::{Stack, resource};
+use super::existing::{Stack, get, resource};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_whose_user_data_is_known_after_apply_may_be_replaced() {
@@ -17,12 +18,12 @@ async fn server_whose_user_data_is_known_after_apply_may_be_replaced() {
         "user_data": { "get_resource": "net" },
     });
     let labelled = json!({ "network": "private", "name": { "get_resource": "net" } });
-    let resources = json!({
+    let mut declared = json!({
         "net": resource("Neutron::Net", json!({})),
         "port": resource("Neutron::Port", labelled),
         "vm": resource("Nova::Server", server),
     });
-    stack.converge(&resources, &[]);
+    stack.converge(&declared, &[]);
     let (port, vm) = (stack.id("port"), stack.id("vm"));
 
     let replace = ["--stack", &stack.name, "--replace", "net"];
@@ -37,6 +38,18 @@ async fn server_whose_user_data_is_known_after_apply_may_be_replaced() {
     stack.anneal.ok(&apply);
     assert_eq!(stack.id("port"), port);
     assert_ne!(stack.id("vm"), vm);
+
+    for (policy, erases) in [("IGNORE", false), ("REBUILD", true)] {
+        let properties = &mut declared["vm"]["properties"];
+        properties["user_data"] = "new".into();
+        properties["user_data_update_policy"] = policy.into();
+        stack.write(&declared);
+        let plan = stack
+            .anneal
+            .json(&["plan", "s.json", "--stack", &stack.name]);
+        let plan = plan.expect("a plan").to_string();
+        assert_eq!(plan.contains("erases its root disk"), erases, "{plan}");
+    }
     stack.delete(&cloud).await;
 }
 
@@ -77,5 +90,35 @@ async fn objects_in_use_are_replaced_on_request_before_they_are_deleted() {
     let third = stack.id("disk");
     assert_ne!(third, second);
     assert_eq!(stack.id("attachment"), format!("{vm}:{third}"));
+    stack.delete(&cloud).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn refused_rename_keeps_a_generated_key_pair() {
+    let cloud = OpenStack::for_tests().await.expect("a cloud");
+    let stack = Stack::new(&cloud, "key");
+    let pair = |properties| json!({ "key": resource("Nova::KeyPair", properties) });
+    stack.converge(
+        &pair(json!({ "name": stack.name, "save_private_key": true })),
+        &[],
+    );
+    let read = || {
+        get(
+            &cloud,
+            ServiceType::Compute,
+            format!("os-keypairs/{}", stack.name),
+        )
+    };
+    let before = read().await;
+    // The key is well formed, so only Nova rejects its unknown algorithm.
+    let (succeeded, output) = stack.up(
+        &pair(json!({ "name": "other", "public_key": "typo AAAABHR5cG8AAAADa2V5" })),
+        &["--yes"],
+    );
+    assert!(
+        !succeeded && output.contains("Keypair data is invalid"),
+        "{output}"
+    );
+    assert_eq!(read().await, before);
     stack.delete(&cloud).await;
 }

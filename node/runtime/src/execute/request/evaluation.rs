@@ -90,6 +90,13 @@ impl ProviderRequest {
         Ok(None)
     }
 
+    /// Returns whether the provider wants a replacement that this update requires to be created first.
+    pub(crate) fn creates_replacement_first(&self) -> bool {
+        let type_name = &self.definition.type_name;
+        self.snapshot.assignment.action == Action::Update
+            && (self.provider).creates_replacement_first(type_name, self.prior(), &self.properties)
+    }
+
     /// Fails a create or update whose evaluated properties cannot be stored.
     pub(super) fn check_storage(
         &self,
@@ -110,7 +117,13 @@ impl ProviderRequest {
             growth = growth.min(evaluated.len().saturating_sub(stored));
         }
         let quota = (&*self.snapshot.namespace, self.snapshot.max_storage_bytes);
-        let admitted = gate.admit(quota, assignment.action == Action::Create, growth as u64);
+        let action = (assignment.instance, assignment.token);
+        let admitted = gate.admit(
+            quota,
+            action,
+            assignment.action == Action::Create,
+            growth as u64,
+        );
         Ok(admitted.err().map(outcome::transient_failure))
     }
 
