@@ -224,10 +224,23 @@ impl<'a> WorkingDirectory<'a> {
     }
 
     /// Carries the files that the preview with `seed` has written over to that preview's apply.
-    pub(crate) fn carry_preview(&self, seed: &[u8], is_apply: bool) -> Result<(), SubmitError> {
-        let copies = self.copies.as_ref();
-        let carried = copies.map_or(Ok(()), |copies| copies.carry_preview(seed, is_apply));
-        carried.map_err(disk_error)
+    /// Returns the digest of the written files. An apply passes the `reviewed` digest.
+    pub(crate) fn carry_preview(
+        &self,
+        seed: &[u8],
+        reviewed: Option<&str>,
+    ) -> Result<String, SubmitError> {
+        let Some(copies) = &self.copies else {
+            return Ok(String::new());
+        };
+        let is_kept = copies
+            .carry_preview(seed, reviewed.is_some())
+            .map_err(disk_error)?;
+        match reviewed {
+            Some(digest) if is_kept || digest.is_empty() => Ok(digest.to_owned()),
+            None if !is_kept => Ok(String::new()),
+            _ => copies.written_digest().map_err(disk_error),
+        }
     }
 
     /// Copies the uploaded and generated files to `staged/`, and returns a `Pin` that identifies

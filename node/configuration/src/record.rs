@@ -61,6 +61,9 @@ pub(crate) struct RunRecord {
     /// The digest of Terraform's state that the stack's first publication will overwrite.
     #[prost(string, optional, tag = "40")]
     pub(crate) overwritten: Option<String>,
+    /// The digest of the files that the preview's programs wrote. Empty if there are none.
+    #[prost(string, tag = "41")]
+    pub(crate) written_files: String,
 }
 
 impl Record {
@@ -230,6 +233,9 @@ impl RunRecord {
         }
         if self.overwritten != reviewed.overwritten {
             return Some("the state in Terraform's backend has changed".to_owned());
+        }
+        if self.written_files != reviewed.written_files {
+            return Some("the files that the plan's programs wrote are no longer kept".to_owned());
         }
         let is_modified = |(path, digest): &(&String, &Vec<u8>)| {
             reviewed.files.get(*path).is_some_and(|it| it != *digest)

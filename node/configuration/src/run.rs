@@ -249,8 +249,11 @@ impl Run<'_> {
             && self.request.stack.is_some()
             && late.is_none()
             && publishing.after == Destination::load(&stored.stack.parameters);
-        if pin::warn_about_programs(&loaded.config, &plan).is_some() {
-            (self.directory).carry_preview(&record.seed(), reviewed.is_some())?;
+        if let Some(repeated) = repeated.as_ref().filter(|_| reviewed.is_none()) {
+            (record.run.written_files).clone_from(&repeated.run.written_files);
+        } else if reviewed.is_some() || pin::warn_about_programs(&loaded.config, &plan).is_some() {
+            let expected = reviewed.map(|reviewed| reviewed.run.written_files.as_str());
+            record.run.written_files = self.directory.carry_preview(&record.seed(), expected)?;
         }
         let (mut document, mut resources) = (Vec::new(), Vec::new());
         let (mut extra_documents, mut reusable) = (Vec::new(), None);

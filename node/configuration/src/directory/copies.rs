@@ -92,13 +92,32 @@ impl<'a> Copies<'a> {
     }
 
     /// Saves the files that a preview has written, or restores those files for the preview's apply.
-    pub(super) fn carry_preview(&self, seed: &[u8], is_apply: bool) -> io::Result<()> {
+    pub(super) fn carry_preview(&self, seed: &[u8], is_apply: bool) -> io::Result<bool> {
         let (id, sandbox) = (blake3::hash(seed).to_string(), self.upload.sandbox);
         if is_apply {
             self.storage.restore_preview(&id, &self.prepared, sandbox)
         } else {
             self.storage.save_preview(&id, &self.prepared, sandbox)
         }
+    }
+
+    /// Hashes the names and contents of the files that this plan has written, except for Python's
+    /// bytecode, which contains timestamps.
+    pub(super) fn written_digest(&self) -> io::Result<String> {
+        let sandbox = self.upload.sandbox;
+        owner::run_as(sandbox, || {
+            let mut hasher = blake3::Hasher::new();
+            for (path, entry) in tree::scan(&self.plan)? {
+                if matches!(entry, Entry::File { .. })
+                    && self.prepared.get(&path) != Some(&entry)
+                    && !path.iter().any(|part| part == "__pycache__")
+                    && let Some(content) = digest(&self.plan.join(&path), sandbox)
+                {
+                    hasher.update(format!("{}\0{content}", path.display()).as_bytes());
+                }
+            }
+            Ok(hasher.finalize().to_string())
+        })
     }
 
     /// Returns whether `apply/` contains the files of the stack's earlier applies.

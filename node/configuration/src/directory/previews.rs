@@ -17,17 +17,19 @@ const PARTIAL: &str = "partial";
 
 impl Storage {
     /// Saves the entries of `plan/` that differ from `before`, unless the preview `id` is saved.
+    /// Returns whether the preview has saved files.
     pub(super) fn save_preview(
         &self,
         id: &str,
         before: &tree::Tree,
         sandbox: &Sandbox,
-    ) -> io::Result<()> {
+    ) -> io::Result<bool> {
         let (plan, previews) = (self.path(PLAN), self.path(PREVIEWS));
         let mut entries = owner::run_as(sandbox, || tree::scan(&plan))?;
         entries.retain(|path, entry| before.get(path) != Some(&*entry));
-        if entries.is_empty() || previews.join(id).exists() {
-            return Ok(());
+        let is_saved = previews.join(id).try_exists()?;
+        if entries.is_empty() || is_saved {
+            return Ok(is_saved);
         }
         let _lock = self.lock_files()?;
         let partial = previews.join(PARTIAL);
@@ -48,20 +50,22 @@ impl Storage {
         owner::create(&files, sandbox)?;
         owner::allow_passage(&partial, STAGED_LEVELS, sandbox)?;
         owner::run_as(sandbox, || copy_all(&plan, &files, &entries, sandbox))?;
-        fs::rename(partial, previews.join(id))
+        fs::rename(partial, previews.join(id))?;
+        Ok(true)
     }
 
     /// Replaces the entries that `plan/` has gained since `before` with the preview `id`, if saved.
+    /// Returns whether the preview's files were found.
     pub(super) fn restore_preview(
         &self,
         id: &str,
         before: &tree::Tree,
         sandbox: &Sandbox,
-    ) -> io::Result<()> {
+    ) -> io::Result<bool> {
         let _lock = self.lock_files()?;
         let preview = self.path(PREVIEWS).join(id);
         if !preview.try_exists()? {
-            return Ok(());
+            return Ok(false);
         }
         let (files, plan) = (preview.join("files"), self.path(PLAN));
         owner::assign(&files, sandbox)?;
@@ -75,7 +79,8 @@ impl Storage {
                 tree::remove(&plan.join(path))?;
             }
             copy_all(&files, &plan, &saved, sandbox)
-        })
+        })?;
+        Ok(true)
     }
 }
 
@@ -102,5 +107,7 @@ mod tests {
             .unwrap();
         assert!(!rerun.exists());
         assert_eq!(fs::read_to_string(key).unwrap(), "first");
+        let evicted = storage.restore_preview("evicted", &tree::Tree::new(), &sandbox);
+        assert!(!evicted.unwrap());
     }
 }
