@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_hcl_config::address::ConfigResource;
-use anneal_hcl_plan::{Action, Plan};
+use anneal_hcl_plan::{Action, Plan, ResourceChange};
+use anneal_hcl_value::Value;
 use anneal_planner::configuration::{BlockGraph, PlannedInstance};
 
 use crate::stored::{Stored, managed_address};
@@ -90,6 +91,7 @@ pub(crate) fn graph(
             }
         }
     }
+    unlinked.extend(absorbed_blocks(plan, &positions, &dependencies));
     let users = users_of_successors(plan, &positions);
     let successors = |block: &ConfigResource| users.get(block).cloned();
     let used = (positions.iter()).filter_map(|(block, own)| Some((*own, successors(block)?)));
@@ -109,6 +111,66 @@ pub(crate) fn graph(
         dependencies,
         name_holders: name_holders(plan),
     }
+}
+
+/// Returns the blocks with a removed object that the update of a dependency may declare inline. A
+/// deletion after that update would remove the inline setting.
+fn absorbed_blocks(
+    plan: &Plan,
+    positions: &BTreeMap<ConfigResource, usize>,
+    dependencies: &[BTreeSet<usize>],
+) -> Vec<usize> {
+    let position =
+        |change: &ResourceChange| positions.get(&change.address.config_resource()).copied();
+    let mut added = BTreeMap::<usize, BTreeSet<&str>>::new();
+    for change in &plan.resources {
+        if change.action == Action::Update
+            && let Some(block) = position(change)
+        {
+            added
+                .entry(block)
+                .or_default()
+                .extend(added_strings(change));
+        }
+    }
+    let removed = plan
+        .resources
+        .iter()
+        .filter(|change| change.action == Action::Delete);
+    let absorbed = removed.filter_map(|child| {
+        let block = position(child)?;
+        let values = child
+            .before
+            .children()
+            .flat_map(|value| value.items().iter().chain([value]));
+        let own: BTreeSet<&str> = values.filter_map(Value::as_str).collect();
+        let mut parents = dependencies[block]
+            .iter()
+            .filter_map(|parent| added.get(parent));
+        parents
+            .any(|strings| !strings.is_disjoint(&own))
+            .then_some(block)
+    });
+    absorbed.collect()
+}
+
+/// Returns the strings in the items that `update` adds to its lists, such as inline rules.
+fn added_strings(update: &ResourceChange) -> Vec<&str> {
+    let mut pending = Vec::<&Value>::new();
+    for (name, after) in update.after.entries() {
+        let old = update
+            .before
+            .get(name)
+            .map(Value::items)
+            .unwrap_or_default();
+        pending.extend(after.items().iter().filter(|item| !old.contains(item)));
+    }
+    let mut strings = Vec::new();
+    while let Some(value) = pending.pop() {
+        strings.extend(value.as_str().filter(|text| !text.is_empty()));
+        pending.extend(value.children());
+    }
+    strings
 }
 
 /// Maps each block to the positions of the blocks that delete an object last, and on which it depends

@@ -298,7 +298,8 @@ pub struct BlockGraph {
     /// Maps a resource to the other resources whose deleted objects may have the name of its new
     /// object. Without an entry, any deleted object of the type may have that name.
     pub name_holders: BTreeMap<String, Vec<String>>,
-    /// The blocks with a dependency that their instances do not record.
+    /// The blocks with a dependency that their instances do not record, or that may take over their
+    /// removed objects. Their deletions are never postponed.
     pub unlinked: BTreeSet<usize>,
 }
 

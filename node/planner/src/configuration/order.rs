@@ -56,7 +56,7 @@ pub(super) struct Block {
     pub(super) is_kept: bool,
     /// Whether an instance in `removed` has a dependent that may need an update to stop using it.
     pub(super) is_in_use: bool,
-    /// Whether the state machine lacks one of `dependencies`, so that only a step can enforce it.
+    /// Whether the block is in [`super::BlockGraph::unlinked`], so that its deletions need a step.
     pub(super) is_unlinked: bool,
 }
 

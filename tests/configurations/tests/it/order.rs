@@ -94,6 +94,23 @@ fn update_of_a_dependency_does_not_delete_an_object_that_is_in_use() {
 }
 
 #[test]
+fn removed_child_is_deleted_before_its_parent_declares_it_inline() {
+    let project = applied(&[
+        thing("x", ""),
+        thing("a", ""),
+        thing("b", "refs = [rehearsal_thing.a.id, rehearsal_thing.x.id]"),
+        thing("c", "value = 1\ndepends_on = [rehearsal_thing.b]"),
+    ]);
+    let blocks = [
+        thing("x", ""),
+        thing("a", "refs = [rehearsal_thing.x.id]"),
+        thing("c", "value = 2\ndepends_on = [rehearsal_thing.a]"),
+    ];
+    project.write("main.tf", &blocks.concat());
+    assert_applies(&project, &[], &["delete b", "update a", "update c"]);
+}
+
+#[test]
 fn new_dependencies_order_the_deletions_of_the_same_apply() {
     let db = |place: &str, more: &str| thing("db", &format!("place = \"{place}\"\n{more}"));
     let project = applied(&[db("x", CREATE_FIRST)]);
