@@ -399,6 +399,7 @@ impl Provider for PluginProvider {
                 .await?
             {
                 Some(known) => {
+                    resource.confirm_reachable(stored.as_ref(), &known).await?;
                     if resource.is_moved {
                         self.check_destination(ctx, request.type_name(), properties)
                             .await?;

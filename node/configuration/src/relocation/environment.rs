@@ -119,9 +119,10 @@ impl Environments {
         skips_reads: bool,
     ) {
         let has_read_all = !skips_reads && !plan.coverage.is_limited();
-        // A new token alone must not create a revision, which would make saved plans stale.
-        let is_revision = plan.has_changes() || stored.stack.revision == 0;
         let mut digests = applied(stored);
+        // A new token alone must not create a revision, which would make saved plans stale. The
+        // first digests must, or a stack that never changes would stay unguarded.
+        let is_revision = plan.has_changes() || digests.is_empty();
         for (provider, digest) in self.digests {
             if is_revision && (has_read_all || !digests.contains_key(&provider)) {
                 digests.insert(provider, digest);
@@ -175,6 +176,29 @@ fn configures<'a>(
 
 #[cfg(test)]
 mod tests {
+    use anneal_planner::configuration::StoredStack;
+
+    use super::*;
+
+    #[test]
+    fn unchanged_stack_gets_only_its_first_digests() {
+        let mut stack = StoredStack {
+            revision: 1,
+            ..StoredStack::default()
+        };
+        for digest in ["first", "second"] {
+            let environments = Environments {
+                digests: Map::from_iter([("aws".to_owned(), Json::from(digest))]),
+                paths: BTreeMap::new(),
+                inputs: String::new(),
+            };
+            let mut values = ParameterValues::new();
+            environments.store(&mut values, &Stored::new(&stack), &Plan::default(), false);
+            assert_eq!(values[PARAMETER].value["aws"], "first");
+            stack.parameters = values;
+        }
+    }
+
     #[test]
     fn only_the_variables_of_a_provider_count() {
         for (variable, provider, expected) in [
@@ -189,7 +213,7 @@ mod tests {
         ] {
             let settings = ["subscription_id", "token"].into_iter();
             assert_eq!(
-                super::configures(variable, provider, settings),
+                configures(variable, provider, settings),
                 expected,
                 "{variable}"
             );

@@ -86,13 +86,18 @@ impl Resource<'_> {
         )))
     }
 
-    /// Fails unless a deletion would reach the object. Deleting an object that is not found succeeds.
+    /// Fails unless a change would reach the object. If the object is not found, a deletion
+    /// succeeds, and an update may lead to a second object.
     pub(crate) async fn confirm_reachable(
         &self,
         stored: Option<&StoredObject>,
         object: &ExistingObject,
     ) -> Result<(), Failure> {
-        match stored.filter(|stored| self.has_other_variables(stored)) {
+        // If this command's plan has found the object, the new variables select the same account.
+        let unproven = stored.filter(|stored| {
+            self.has_other_variables(stored) && self.planned_read(object).is_none()
+        });
+        match unproven {
             Some(stored) if self.refresh(object).await?.is_none() => self
                 .confirm_absence(stored)
                 .map_err(|failure| Failure::refused(failure.message)),

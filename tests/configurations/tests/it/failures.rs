@@ -86,3 +86,14 @@ fn destroy_provisioner_is_not_repeated_after_an_interrupted_delete() {
     assert_eq!(project.read("../log"), "\n\n");
     assert_eq!(project.cloud.names(), [""; 0]);
 }
+
+#[test]
+fn crashed_create_does_not_adopt_an_identical_object() {
+    let source = thing("a", "value = 1\nfault = \"crash_before@create\"");
+    let project = Project::new(&source).with_provider();
+    project.cloud.insert("a", 1);
+    let applied = project.anneal().run(&["apply", "--yes"]);
+    let text = applied.out + &applied.err;
+    assert!(text.contains("may have existed before"), "{text}");
+    assert_ne!(applied.code, 0);
+}
