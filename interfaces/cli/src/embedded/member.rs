@@ -43,14 +43,14 @@ const ELECTION: (Duration, Duration) = (Duration::from_millis(100), Duration::fr
 /// feature level). This step is needed if an older release created the local state.
 const LEVEL_UPGRADE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Records the path of new or moved state. After a failed write, a copy goes unnoticed.
-fn record_location() {
-    if super::original_directory().is_none()
-        && let Ok(own) = Embedded::directory().canonicalize()
-    {
-        let text = format!("{} {}", anneal_client::RequestId::fresh(), own.display());
-        let _ = std::fs::write(own.join(super::LOCATION_FILE), text);
+/// Records the path of new or moved state, so that a copy can be told from the original.
+fn record_location() -> std::io::Result<()> {
+    if super::original_directory().is_some() {
+        return Ok(());
     }
+    let own = Embedded::directory().canonicalize()?;
+    let text = format!("{} {}", anneal_client::RequestId::fresh(), own.display());
+    std::fs::write(own.join(super::LOCATION_FILE), text)
 }
 
 /// A handle to a running embedded member.
@@ -100,7 +100,12 @@ impl Embedded {
         let error = loop {
             match start(purpose, templates).await {
                 Ok(embedded) => {
-                    record_location();
+                    if let Err(error) = record_location() {
+                        embedded.close().await;
+                        let file = Self::directory().join(super::LOCATION_FILE);
+                        let problem = format!("cannot write {}: {error}", file.display());
+                        return Err(Failure::new(problem));
+                    }
                     return Ok(embedded);
                 }
                 Err(error @ MemberError::Directory(DirectoryError::InUse { .. }))

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use anneal_client::{Client, Read, StackName, Submission, SubmitOptions};
+use anneal_client::{Client, Error, Read, StackName, Submission, SubmitOptions};
 use anneal_tfconfig::identity::Choice;
 use clap::Args;
 use serde_json::Value;
@@ -176,8 +176,18 @@ async fn refuse_other_values(
         ..Read::default()
     };
     // The plan reports a missing stack, and needs no permission to read secrets.
-    let shown = client.show_stack(stack, read).await.unwrap_or_default();
-    for stored in shown.parameters {
+    let shown = match client.show_stack(stack, read).await {
+        Err(Error::NotFound(_)) => return Ok(()),
+        Err(Error::Refused(refusal)) if refusal.code == tonic::Code::PermissionDenied => {
+            let masked = client.show_stack(stack, Read::default()).await;
+            masked.map(|mut shown| {
+                shown.parameters.retain(|parameter| !parameter.hidden);
+                shown
+            })
+        }
+        shown => shown,
+    };
+    for stored in shown.map_err(crate::client_error::failure)?.parameters {
         let name = &stored.name;
         if (stored.hidden || !is_named)
             && let Some(Value::String(value)) = given.get(name)
