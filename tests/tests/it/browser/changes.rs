@@ -143,6 +143,8 @@ resources:
     browser.press("Edit…").await;
     browser.fill("word", "x").await;
     browser.keys(&[BACKSPACE]).await;
+    // The result of the validation moves the button, which could make the click miss.
+    browser.wait_for_text("No problems.").await;
     browser.press("Show plan").await;
     browser.wait_for_text_in(".totals", "No changes").await;
 
