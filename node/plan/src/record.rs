@@ -226,7 +226,7 @@ impl RecordedChange {
         self.action == rest.action
             || matches!(
                 (&*self.action, &*rest.action),
-                ("replace", "create" | "update") | ("create" | "import", "update")
+                ("replace", "create" | "update") | ("import", "update")
             )
     }
 
@@ -272,6 +272,7 @@ mod tests {
         }
         for (reviewed, now) in [
             ("", "update"),
+            ("create", "update"),
             ("update", "create"),
             ("update", "replace"),
             ("create", "create?"),

@@ -114,3 +114,32 @@ fn object_that_was_resolved_as_present_is_deleted_as_declared() {
             .ok_or_else(|| anneal.run(&["stack", "explain", "shop"]).out)
     });
 }
+
+#[test]
+fn object_that_was_resolved_as_present_is_updated_after_its_reference_is_removed() {
+    let (cluster, service) = (Cluster::start(1, &[]), RestService::start());
+    service.fail_next_create(StatusCode::GATEWAY_TIMEOUT);
+    let db = |body: Value| {
+        service.resource(
+            "items",
+            "db",
+            json!({"body": body, "update": {"method": "PUT", "path": "/{id}"}}),
+        )
+    };
+    let linked = db(json!({"name": "db", "network": {"get_resource": "network"}}));
+    submit(
+        &cluster,
+        &json!({"network": {"type": "OS::Heat::None"}, "db": linked}),
+    );
+    wait_for_event(&cluster, "cannot determine the outcome");
+    service.complete_failed_create("items", 7);
+
+    let file = write_template(&cluster, "shop", &json!({"db": db(json!({"name": "new"}))}));
+    let anneal = cluster.anneal();
+    anneal.ok(&["stack", "update", "shop", "-f", &file]);
+    anneal.ok(&["resource", "resolve", "shop", "db", "--present=7"]);
+    wait_until_converged(&cluster);
+    assert_eq!(service.names(), ["new"]);
+    let events = anneal.ok(&["stack", "events", "shop"]).out;
+    assert!(!events.contains("replacing"), "{events}");
+}

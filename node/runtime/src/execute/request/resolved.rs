@@ -68,7 +68,8 @@ impl ProviderRequest {
             && let Ok(evaluated) = self.evaluator.evaluate_partial(&created.body, &values)
             && evaluated.unknown.iter().all(|pointer| {
                 let property = pointer.split('/').nth(1).unwrap_or_default();
-                !is_edited && self.provider.deletes_without(property)
+                // Such a property does not select the object, so an update can do without it too.
+                self.provider.deletes_without(property)
             })
         {
             self.prior_state.properties = Some(evaluated.properties);
