@@ -58,6 +58,7 @@ use anneal_store::{
     storage::{
         directory::{DataDirectory, DirectoryError, MIN_ENCRYPTION_LEVEL},
         log::LogStore,
+        wait_until_closed,
     },
     types::MemberNode,
 };
@@ -87,6 +88,8 @@ use self::{control::ControlRuntime, listener::Listener, waiting::WaitingMember};
 const LEADERSHIP_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time allowed for open calls to finish after the listener stops accepting requests.
 const OPEN_CALLS_GRACE_PERIOD: Duration = Duration::from_secs(1);
+/// Time to wait for a stopped member in this process to close the same data directory.
+const REOPEN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An error that prevents a member from starting.
 #[derive(Debug, thiserror::Error)]
@@ -191,6 +194,8 @@ async fn open_files(
     cache_bytes: usize,
     seals: Seals,
 ) -> Result<(LogStore, ReplicaStorage), MemberError> {
+    // After a timeout, opening the log reports that the database is locked.
+    let _ = tokio::time::timeout(REOPEN_TIMEOUT, wait_until_closed(directory.path())).await;
     let directory = Arc::clone(directory);
     let opened = tokio::task::spawn_blocking(move || {
         if seals.is_on() {

@@ -16,9 +16,29 @@ pub mod state;
 pub(crate) mod tests;
 mod write_behind;
 
-use std::{io, ops::Deref};
+use std::{
+    io,
+    ops::Deref,
+    path::{Path, PathBuf},
+    sync::{Mutex, PoisonError},
+};
 
 use tokio::sync::watch;
+
+/// The directory of each database that this process has opened, with [`Database::closed`].
+static OPENED: Mutex<Vec<(PathBuf, watch::Receiver<()>)>> = Mutex::new(Vec::new());
+
+/// Waits until this process has closed every database under `directory`. A stopped member's
+/// databases stay open while a blocking task, such as a backup on a slow disk, still uses them.
+pub async fn wait_until_closed(directory: &Path) {
+    let opened = OPENED
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .clone();
+    for (path, mut closed) in opened {
+        while path.starts_with(directory) && closed.changed().await.is_ok() {}
+    }
+}
 
 /// A RocksDB handle that notifies watchers once the database has closed its files.
 ///
@@ -34,6 +54,9 @@ pub(crate) struct Database {
 impl Database {
     fn new(db: rocksdb::DB) -> Self {
         let open = watch::Sender::new(());
+        let mut opened = OPENED.lock().unwrap_or_else(PoisonError::into_inner);
+        opened.retain(|(_, closed)| closed.has_changed().is_ok());
+        opened.push((db.path().to_owned(), open.subscribe()));
         Self { db, open }
     }
 

@@ -254,3 +254,16 @@ async fn every_table_has_the_format_that_earlier_releases_read() {
         }
     }
 }
+
+#[tokio::test]
+async fn directory_can_be_reopened_once_its_last_handle_is_dropped() {
+    let root = tempfile::tempdir().unwrap();
+    let open = |name| StateStore::open(&root.path().join(name), &["rows"]).unwrap();
+    let (state, _unrelated) = (open("state"), open("state-2"));
+    let directory = root.path().join("state");
+    let mut closed = std::pin::pin!(super::wait_until_closed(&directory));
+    assert_eq!(futures_util::FutureExt::now_or_never(&mut closed), None);
+    drop(state);
+    closed.await;
+    open("state");
+}
