@@ -468,7 +468,7 @@ fn create_first_object_stays_until_its_successor_passes_its_postcondition() {
         r#"
         resource "terraform_data" "db" {
           input            = "first"
-          triggers_replace = timestamp()
+          triggers_replace = uuid()
           lifecycle {
             create_before_destroy = true
             postcondition {

@@ -172,7 +172,8 @@ fn lose_host_during_create(cluster: &mut Cluster) -> Vec<String> {
 fn object_of_a_lost_host_is_found_and_adopted() {
     let mut cluster = Cluster::start(project());
     let mut changes = lose_host_during_create(&mut cluster);
-    cluster.anneal().ok(&["apply", "--yes"]);
+    // A new plan would race with the probe, and could not show the update of the adopted object.
+    cluster.wait_until_idle();
     changes.extend(cluster.project.cloud.take_changes());
     assert_eq!(changes, ADOPTION);
     cluster.assert_no_changes();
