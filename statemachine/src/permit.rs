@@ -236,18 +236,8 @@ pub(crate) fn is_failed_create(row: &InstanceRow) -> bool {
     (row.tainted || row.consent.failed_create) && !row.consent.is_imported
 }
 
-/// Returns whether only a plan or an approval may delete the leftover of a failed create. A plugin's
-/// create may have returned an older object, which `deletion_policy: retain` promises to keep.
-pub(crate) fn is_retained_leftover(state: &State, id: InstanceId) -> bool {
-    let row = &state.instance(id).row;
-    let policy = state.resource(row.resource).policy();
-    row.tainted
-        && policy.is_some_and(|policy| policy.deletion == DeletionPolicy::Retain)
-        && is_plugin_type(state.type_name_of(id))
-}
-
-/// Returns whether the leftover of a failed create is deleted only at a user's request. The create of
-/// a Terraform type, such as `aws_sqs_queue`, may return an object that existed before.
+/// Returns whether the leftover of a failed create is spared by cleanups, retries and rollbacks. The
+/// create of a Terraform type, such as `aws_sqs_queue`, may return an object that existed before.
 pub(crate) fn is_unproven_leftover(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let plugin_id = |instance: InstanceId| {
@@ -259,7 +249,12 @@ pub(crate) fn is_unproven_leftover(state: &State, id: InstanceId) -> bool {
         own.is_empty()
             || (state.resource(row.resource).deposed()).all(|old| plugin_id(old) != Some(own))
     };
-    is_retained_leftover(state, id) || (row.tainted && plugin_id(id).is_some_and(is_unknown))
+    let is_retained = || {
+        let policy = state.resource(row.resource).policy();
+        policy.is_some_and(|policy| policy.deletion == DeletionPolicy::Retain)
+            && is_plugin_type(state.type_name_of(id))
+    };
+    row.tainted && (is_retained() || plugin_id(id).is_some_and(is_unknown))
 }
 
 fn rollback_grant(state: &State, id: ResourceId) -> Option<Grant> {

@@ -6,7 +6,7 @@
 
 use crate::id::ResourceId;
 use crate::level::Feature;
-use crate::permit::{is_failed_create, is_retained_leftover, legacy, live_grant};
+use crate::permit::{is_failed_create, is_unproven_leftover, legacy, live_grant};
 use crate::row::{ActionSet, Grant, GrantSource, Origin};
 use crate::state::State;
 use std::cell::LazyCell;
@@ -168,7 +168,7 @@ pub(crate) fn undoable(state: &State, id: ResourceId) -> ActionSet {
     let is_new = resource.current.is_some_and(|current| {
         current > permits.last_earlier_instance
             && !state.instance(current).row.consent.is_imported
-            && !is_retained_leftover(state, current)
+            && !is_unproven_leftover(state, current)
     });
     (ActionSet::REPLACE | ActionSet::DELETE).when(is_new)
 }

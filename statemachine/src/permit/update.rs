@@ -54,6 +54,8 @@ pub(crate) enum GrantUpdate<'a> {
     },
     /// An earlier instance has become current again.
     Restored(ResourceId),
+    /// A create of the resource has failed partway, possibly after a rollback began.
+    Tainted(ResourceId),
     /// Whether the object of a current instance may be older than the instance.
     Imported(InstanceId, bool),
     /// The permitted replacement of the instance starts.

@@ -17,7 +17,7 @@ use crate::permit::inherit::{
     effective_grant, is_pending_repair, pending_grant, undoable,
 };
 use crate::permit::{
-    GrantUpdate, allows, includes_successor, is_failed_create, is_retained_leftover, live_grant,
+    GrantUpdate, allows, includes_successor, is_failed_create, is_unproven_leftover, live_grant,
     needs_grant,
 };
 use crate::row::{ActionSet, Cause, Grant, GrantSource, Origin};
@@ -95,7 +95,7 @@ fn apply(context: &mut ApplyContext<'_>, update: GrantUpdate<'_>) {
             }
             limit_rollback_grant(context, to);
         }
-        Restored(id) => limit_rollback_grant(context, id),
+        Restored(id) | Tainted(id) => limit_rollback_grant(context, id),
         Imported(id, is_imported) => set_imported(context, id, is_imported),
         Replacing(id) => grant_successor(context, id),
         Deleting(id) => {
@@ -274,7 +274,7 @@ fn grant_for_revision(
 }
 
 /// Limits a rollback's grant to the resource's current instance, after that instance has been
-/// exchanged or turned out to be an import.
+/// exchanged or tainted, or has turned out to be an import.
 fn limit_rollback_grant(context: &mut ApplyContext<'_>, id: ResourceId) {
     let grant = live_grant(context.state, id);
     if let Some(grant) = grant.filter(|grant| grant.source() == GrantSource::Rollback) {
@@ -473,7 +473,7 @@ fn renew_grant(context: &mut ApplyContext<'_>, id: ResourceId) {
         && !is_configuration
         && !resource
             .current
-            .is_some_and(|current| is_retained_leftover(context.state, current));
+            .is_some_and(|current| is_unproven_leftover(context.state, current));
     let may_create = is_leftover || !has_object;
     // A planned update still has its permit. Any other update of a configuration only stores an
     // object, and must not revert drift that the stack's policy leaves alone.

@@ -141,6 +141,10 @@ async fn replaced_object_outlives_the_creates_of_new_dependents() {
         assert!(matches!(ended, Ended::Failed(_)), "{ended:?}");
         assert_eq!(fixture.cloud.take_effects(), expected);
     }
+    // A change without a plan keeps the order too.
+    let mut extended = with_copy(IMPOSSIBLE);
+    extended["note"] = json!({"type": "OS::Heat::None"});
+    fixture.fail(&extended).await;
     let plan = fixture.plan(&with_copy("b")).await;
     assert_eq!(fixture.apply(&plan).await, ["create copy", "delete disk"]);
 }

@@ -64,13 +64,13 @@ impl Resource<'_> {
             Outcome::Answered(Err(error)) => {
                 return match self.search_lost_create(wanted, &error.to_string()).await? {
                     // The plugin may have died before it could report that the name is taken.
-                    Some(object) if self.is_hcl => Err(Failure::cannot_tell(format!(
+                    Some(object) => Err(Failure::cannot_tell(format!(
                         "{}: {error}; the object {} matches the configuration, but may have \
                          existed before the create",
                         self.provider(),
                         object.state.part(ID).as_str().unwrap_or("with this name")
                     ))),
-                    found => Ok(found),
+                    None => Ok(None),
                 };
             }
             Outcome::Unknown | Outcome::Runs if ctx.host_bound => return Ok(None),

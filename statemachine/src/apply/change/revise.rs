@@ -87,7 +87,10 @@ impl ApplyContext<'_> {
             self.wake_held(id);
         }
         self.renew_publication(id);
-        self.cancel_order(id);
+        // Scaling or patching a template must not release an object whose data is still to be copied.
+        if cause != RevisionCause::Declared || self.state.stack(id).row.is_configuration() {
+            self.cancel_order(id);
+        }
         self.accept_consent(id, &difference.consent);
         self.clear_failures(id);
         if difference.is_user_submission() {

@@ -106,6 +106,7 @@ impl ApplyContext<'_> {
                 row.effect = None;
             }
         });
+        self.update_grants(GrantUpdate::Tainted(self.state.instance(id).row.resource));
     }
 
     /// Handles a provider call that failed but may still have changed the object. The instance's

@@ -403,6 +403,16 @@ resources:
     let mut changes = project.cloud.take_changes();
     changes.retain(|change| change.ends_with("file-c"));
     assert_eq!(changes, ["delete file-c", "create file-c"]);
+    // A rollback leaves that deletion to the next plan too.
+    let applied = project.read("app.yaml");
+    let failing =
+        "  d: { type: rehearsal_thing, properties: { name: d, fault: fail_after@create } }\n";
+    project.write("app.yaml", &format!("{applied}{failing}"));
+    project.fails(&["apply", "app.yaml", "--yes", "--on-failure=rollback"]);
+    assert_eq!(project.cloud.take_changes(), ["create d"]);
+    project.write("app.yaml", &applied);
+    project.ok(&["apply", "app.yaml", "--yes"]);
+    assert_eq!(project.cloud.take_changes(), ["delete d"]);
 }
 
 #[test]

@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 
 use anneal_statemachine::command::{
-    Change, CommandKind, ConfigurationSteps, Consent, Directive, Plan, PlanItem,
+    Change, CommandKind, ConfigurationSteps, Consent, Directive, Plan, PlanItem, PlannedStep,
+    StepActions,
 };
 use anneal_statemachine::id::{InstanceId, Text};
 use anneal_statemachine::row::ActionSet;
@@ -63,6 +64,20 @@ fn random_directive(
     }
 }
 
+/// Returns an order in which every second instance of a template outlives every second apply.
+fn deletions_last(model: &ReferenceModel, declaration: &ExpectedDeclaration) -> Vec<PlannedStep> {
+    let blueprints = declaration.blueprint.iter();
+    let names = blueprints.flat_map(|blueprint| blueprint.keys());
+    let awaited = names.step_by(2).map(|name| name.as_str().into()).collect();
+    // The state machine ignores the instances of other stacks.
+    let delayed = model.instances.keys().step_by(2).copied().collect();
+    let step = |actions, after| PlannedStep { actions, after };
+    vec![
+        step(StepActions::Apply(awaited), Vec::new()),
+        step(StepActions::DeleteLast(delayed), vec![0]),
+    ]
+}
+
 impl Sim {
     /// If the cluster has permits, replaces the plan of the change in `entries` with a [`Plan`].
     pub(super) fn convert_plan(
@@ -94,6 +109,11 @@ impl Sim {
             }),
             _ => return,
         };
+        let template_order = if configuration.is_none() {
+            deletions_last(&model, declaration)
+        } else {
+            Vec::new()
+        };
         let skipped = configuration.as_ref().map_or(&[][..], |steps| &steps.skip);
         let mut items = self.random_items(declaration, skipped, rng);
         if !parts.is_empty() {
@@ -110,7 +130,7 @@ impl Sim {
         difference.consent = Consent::Permits(Box::new(Plan {
             items,
             configuration,
-            template_order: Vec::new(),
+            template_order,
         }));
     }
 

@@ -25,8 +25,8 @@ fn crashed_create_does_not_adopt_object_of_another_stack() {
     );
     fixture.declare("second", &thing(&fault));
     anneal.ok(&["stack", "create", "second", "-f", "second.yaml"]);
-    let held = format!("physical id {} is held by instance", created[0]);
-    fixture.wait_for_output(&["stack", "events", "second"], &[&held]);
+    let held = [created[0].as_str(), "may have existed before"];
+    fixture.wait_for_output(&["stack", "events", "second"], &held);
     // The pause keeps the create from crashing again.
     anneal.ok(&["stack", "pause", "second"]);
     anneal.ok(&["resource", "resolve", "second", "it", "--absent"]);
