@@ -123,6 +123,7 @@ fn absorbed_blocks(
     let position =
         |change: &ResourceChange| positions.get(&change.address.config_resource()).copied();
     let mut added = BTreeMap::<usize, BTreeSet<&str>>::new();
+    let mut inlined = BTreeSet::new();
     for change in &plan.resources {
         if change.action == Action::Update
             && let Some(block) = position(change)
@@ -131,6 +132,9 @@ fn absorbed_blocks(
                 .entry(block)
                 .or_default()
                 .extend(added_strings(change));
+            let type_name = &change.address.resource.type_name;
+            let types = inlined_types(type_name, &change.before, &change.after);
+            inlined.extend(types.into_iter().map(|prefix| (block, prefix)));
         }
     }
     let removed = plan
@@ -147,11 +151,29 @@ fn absorbed_blocks(
         let mut parents = dependencies[block]
             .iter()
             .filter_map(|parent| added.get(parent));
-        parents
-            .any(|strings| !strings.is_disjoint(&own))
-            .then_some(block)
+        let is_inlined = inlined.iter().any(|(parent, prefix)| {
+            dependencies[block].contains(parent)
+                && child
+                    .address
+                    .resource
+                    .type_name
+                    .starts_with(prefix.as_str())
+        });
+        (is_inlined || parents.any(|strings| !strings.is_disjoint(&own))).then_some(block)
     });
     absorbed.collect()
+}
+
+/// Returns how the names of the types begin that may manage an argument which an update sets. By
+/// convention, `aws_sqs_queue_policy` manages the `policy` of `aws_sqs_queue`.
+fn inlined_types(type_name: &str, before: &Value, after: &Value) -> Vec<String> {
+    let mut prefixes = Vec::new();
+    for (name, value) in after.entries() {
+        if !value.is_null() && before.get(name) != Some(value) {
+            prefixes.push(format!("{type_name}_{}", name.trim_end_matches('s')));
+        }
+    }
+    prefixes
 }
 
 /// Returns the strings in the items that `update` adds to its lists, such as inline rules.
@@ -214,4 +236,23 @@ fn reaches(dependencies: &[BTreeSet<usize>], from: usize, to: usize) -> bool {
         }
     }
     visited.contains(&to)
+}
+
+#[cfg(test)]
+mod tests {
+    use anneal_terraform::value::ValueExt as _;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_arguments_that_an_update_sets_take_over_a_type() {
+        let [before, after] = [
+            json!({"name": "a", "policy": "old", "redrive": "b", "tags": null}),
+            json!({"name": "a", "policy": "new", "redrive": null, "tags": {"a": "b"}}),
+        ]
+        .map(|object| Value::from_json(&object).expect("a value"));
+        let types = inlined_types("queue", &before, &after);
+        assert_eq!(types, ["queue_policy", "queue_tag"]);
+    }
 }
