@@ -19,6 +19,8 @@ use super::{
 
 const STACK: &str = "calls";
 const TEMPLATE: &str = "calls.json";
+/// The default number of concurrent calls to a stack's plugin, all of which run on one engine.
+const PLUGIN_CALLS: usize = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Provider {
@@ -63,7 +65,11 @@ impl Flags {
     }
 
     fn total_capacity(&self) -> usize {
-        self.capacity * self.members.count()
+        if self.provider == Provider::Hosted {
+            self.capacity.min(PLUGIN_CALLS)
+        } else {
+            self.capacity * self.members.count()
+        }
     }
 }
 
