@@ -196,9 +196,9 @@ fn continues_flow_run(context: &ApplyContext<'_>, id: StackId) -> bool {
     let is_open = marker.is_some_and(|it| context.state.resource(*it).definition().is_some());
     let is_by_map = (context.author.as_deref()).is_some_and(|it| it.contains(FLOW_MAP_AUTHOR));
     let row = &stack.row;
-    let has_ended =
-        row.stop.is_some() || row.paused || row.permits.is_undoing || stack.counts.failed > 0;
-    (is_open || is_by_map) && !has_ended
+    let has_ended = row.stop.is_some() || row.paused || stack.counts.failed > 0;
+    // A map never starts a run, even if its revision is committed just after a step has failed.
+    !row.permits.is_undoing && (is_by_map || (is_open && !has_ended))
 }
 
 /// Voids the stack's unused grants once it has converged, so that they cannot permit an
