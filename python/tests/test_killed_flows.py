@@ -136,3 +136,25 @@ def test_script_finishes_runnable_steps_at_exit_but_leaves_long_waits(sandbox: S
     assert done.stdout == "before\n"
     assert "flow sleeping is waiting" in done.stderr
     assert "flow polling is waiting at poll()" in done.stderr
+
+
+def test_crash_does_not_make_an_older_object_the_flows_own(sandbox: Sandbox, anneal_member: Any) -> None:
+    source = """
+        import os, sys, anneal
+
+        @anneal.step(read=lambda name: os.path.exists(name), undo=lambda name: os.rmdir(name))
+        def directory(name):
+            os.makedirs(name, exist_ok=True)
+            os.kill(os.getpid(), int(sys.argv[2]))
+
+        with anneal.flow(sys.argv[1]) as flow:
+            directory(sys.argv[1])
+        flow.wait()
+        flow.undo()
+        """
+    script = sandbox.write("claim.py", source)
+    (sandbox.path / "older").mkdir()
+    for name in ("older", "own"):
+        for status in (-signal.SIGKILL, 0):
+            assert sandbox.run(script, name, -status, check=False, ANNEAL_ENDPOINTS=anneal_member.address).returncode == status
+        assert (sandbox.path / name).exists() == (name == "older")

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from support import TIMEOUT_SECONDS
+from support import TIMEOUT_SECONDS, wait_until
 
 import anneal
 from anneal._stacks._stack import StackClient
@@ -118,11 +118,41 @@ def test_item_that_moves_across_a_wait_keeps_its_object(pause: Any, monkeypatch:
     assert block("b", "a c d") == ["+b", "a=2"]
     assert block("", "a c d") == ["-b"]
     monkeypatch.setattr(disk, "undo", lambda name, result: JOURNAL.append(f"-{name}{result}"))
-    for _ in range(2):
-        with pytest.raises(anneal.StepFailed, match="could delete the object"):
-            block("c", "a d")
-    monkeypatch.setattr(disk, "undo", lambda name, size: JOURNAL.append(f"-{name}{size}"))
-    assert block("c", "a d") == ["-c2"]
+    assert block("c", "a d") == ["+c", "-c2"]
+    monkeypatch.setattr(disk, "undo", lambda ctx, name: JOURNAL.append(f"-{name}{ctx.key}"))
+    with pytest.raises(anneal.StepFailed, match="could delete the object"):
+        block("c d", "a")
+
+
+@anneal.step
+def abort(name: object) -> None:
+    raise anneal.Fail(str(name))
+
+
+@pytest.mark.parametrize("is_old_step_removed", [False, True])
+def test_rollback_of_a_hidden_move_keeps_the_object(anneal_member: Any, *, is_old_step_removed: bool) -> None:
+    def block(small: str, large: str, pause: Callable[[], object]) -> None:
+        disk.map(roster("s", small), size=1)
+        anneal.sleep(0)
+        pause()
+        disk.map(roster("l", large), size=2)
+
+    run(lambda: block("a", "b c", tuple))
+    with anneal.flow("job"):
+        block("a b d", "c", tuple if is_old_step_removed else lambda: anneal.wait_for_signal("never"))
+        anneal.wait_for_signal("never")
+    stack = StackClient(anneal_member.cluster, "job")
+    wait_until(lambda: stack.resource("signal(never)").awaits_signal and stack.has_object("disk(b)") != is_old_step_removed)
+    assert anneal.attach("job").cancel(timeout=TIMEOUT_SECONDS)
+    assert [entry for entry in JOURNAL if entry.startswith("-")] == ["-d"]
+
+
+@pytest.mark.parametrize("read", [None, lambda name: f"+{name}" in JOURNAL])
+def test_object_that_outlives_the_last_map_is_undone_with_its_last_step(read: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(disk, "read", read)
+    run(lambda: disk.map(["a", "b"], size=1))
+    assert run(lambda: (JOURNAL.append("+a"), disk("a", 2), wait())) == ["+a", "+a", "-b"]
+    assert run(lambda: roster("none", "")) == ["-a"]
 
 
 def test_item_that_moves_to_another_first_argument_is_a_new_step() -> None:
@@ -184,10 +214,6 @@ def test_rollback_keeps_an_object_that_the_step_refused_to_create() -> None:
     def claim(name: str) -> str:
         raise FileExistsError(name)
 
-    @anneal.step
-    def abort(name: str) -> None:
-        raise anneal.Fail(name)
-
     with anneal.flow("job", on_failure="undo") as flow:
         abort(claim("production"))
     with pytest.raises(anneal.AnnealError):
@@ -211,16 +237,75 @@ def test_undo_removes_only_the_object_that_a_failed_step_created() -> None:
     assert objects == {"removed", "kept"}
 
 
+def test_object_of_a_failed_run_belongs_to_the_flow() -> None:
+    objects: set[str] = set()
+
+    @anneal.step(read=lambda name: name in objects, undo=lambda name: objects.difference_update({name}))
+    def server(name: str) -> None:
+        if name not in objects:
+            objects.add(name)
+            raise anneal.Fail("unhealthy")
+
+    with pytest.raises(anneal.StepFailed):
+        run(lambda: server("a"))
+    run(lambda: server("a"))
+    anneal.flow("job").undo(TIMEOUT_SECONDS)
+    assert not objects
+
+
+def test_map_that_expands_after_a_failure_is_rolled_back_with_its_run(anneal_member: Any) -> None:
+    def failed() -> bool:
+        return bool(StackClient(anneal_member.cluster, "job").show().counts.failed)
+
+    @anneal.step
+    def late() -> list[str]:
+        wait_until(failed)
+        return ["b"]
+
+    with anneal.flow("job", on_failure="continue") as flow:
+        abort(disk("a", 1))
+        disk.map(late(), size=1)
+    with pytest.raises(anneal.StepFailed):
+        flow.wait(TIMEOUT_SECONDS)
+    assert anneal.attach("job").cancel(timeout=TIMEOUT_SECONDS)
+    assert sorted(JOURNAL) == ["+a", "+b", "-a", "-b"]
+
+
+def test_older_object_is_neither_undone_nor_reported_as_replaced() -> None:
+    @anneal.step(read=lambda name: name != "new", undo=lambda name: JOURNAL.append(f"-{name}"))
+    def volume(name: str, size: int) -> None:
+        if name in ("taken", "foreign"):
+            raise FileExistsError(name) if name == "taken" else anneal.Fail(name)
+        JOURNAL.append(f"{name}={size}")
+
+    def block(name: str, size: int) -> list[str]:
+        return run(lambda: volume.named("main")(name, size))
+
+    block("taken", 1)
+    with pytest.raises(anneal.StepFailed, match="cannot apply the changed arguments"):
+        block("taken", 2)
+    assert block("taken", 1) == []
+    assert block("new", 1) == ["new=1"]
+    assert block("idempotent", 1) == ["-new", "idempotent=1"]
+    assert block("idempotent", 2) == ["idempotent=2"]
+    for _ in range(2):
+        with pytest.raises(anneal.StepFailed, match="foreign"):
+            block("foreign", 1)
+    anneal.flow("job").undo(TIMEOUT_SECONDS)
+    assert JOURNAL == []
+
+
 def test_step_that_is_declared_again_after_a_refused_undo_is_kept() -> None:
-    refusals = [PermissionError("protected")]
+    refusals, objects = [PermissionError("protected")], set()
 
     def drop(name: str) -> None:
         if refusals:
             raise refusals[0]
         JOURNAL.append(f"-{name}")
 
-    @anneal.step(read=lambda name: name, undo=drop)
+    @anneal.step(read=lambda name: name in objects, undo=drop)
     def vault(name: str) -> str:
+        objects.add(name)
         return name
 
     run(lambda: (prepare(), vault("a")))
@@ -284,6 +369,22 @@ def test_secret_from_an_inner_wait_stays_out_of_the_template(anneal_member: Any)
     assert "sword" not in repr(StackClient(anneal_member.cluster, "job").load(with_secrets=True).document())
     assert run(block) == []
     assert sorted(run(lambda: enrol('a?sword"fish', '<a?sword"fish>'))) == ["-ann", '-b?sword"fish']
+
+
+def test_copies_of_a_secret_argument_stay_out_of_the_template(anneal_member: Any) -> None:
+    def block() -> None:
+        enrol(enrol("swordfish", "db://swordfish@host"), "ann")
+        enrol.map(["x-swordfish"], group="swordfish")
+        disk("pin", 4111111111111111)
+        sign.named("text")("", "swordfish")
+        sign.named("number")("", "4111111111111111")
+
+    assert sorted(run(block)) == ["+ann", "+db://swordfish@host", "+pin", "+x-swordfish"]
+    document = repr(StackClient(anneal_member.cluster, "job").load())
+    assert "swordfish" not in document
+    assert "4111111111111111" not in document
+    assert anneal.attach("job").results()["disk(pin)"] == 4111111111111111
+    assert run(block) == []
 
 
 def test_caught_failure_does_not_repeat_rolled_back_run() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
 import subprocess
 import time
@@ -146,6 +147,18 @@ def test_changed_subject_needs_a_new_signal(member: Member) -> None:
         member.skip_time(1)
         waiting("quote").signal("approved", amount)
         assert flow.wait(TIMEOUT_SECONDS)[answer] == amount
+        flow.signal("approved", amount)
+
+
+def test_signal_survives_a_rollback_only_for_the_same_subject() -> None:
+    for amount, is_new in ((10, True), (10, False), (1000, True), (1000, False)):
+        with contextlib.suppress(InterruptedError), anneal.flow("offer") as flow:
+            answer = anneal.wait_for_signal("approved", after=record(amount))
+            if is_new:
+                flow.start().signal("approved", amount)
+            assert flow.wait(TIMEOUT_SECONDS)[answer] == amount
+            raise InterruptedError
+        assert anneal.attach("offer").cancel(timeout=TIMEOUT_SECONDS)
 
 
 def test_restarted_wait_does_not_receive_the_signal_of_another_wait() -> None:
@@ -157,7 +170,7 @@ def test_restarted_wait_does_not_receive_the_signal_of_another_wait() -> None:
         results = flow.wait(TIMEOUT_SECONDS)
         return [results[answer] for answer in answers]
 
-    assert run("ab", "a", "b") == ["a", "b"]
+    assert run("ab", "a", "b", "duplicate") == ["a", "b"]
     assert run("cb", "c") == ["c", "b"]
     assert run("cbd", "d") == ["c", "b", "d"]
 

@@ -73,6 +73,11 @@ def test_undo_receives_the_default_with_which_the_step_ran() -> None:
     assert undone == ["staging"]
 
 
+def test_step_does_not_start_if_read_fails() -> None:
+    step = run_cell("@anneal.step(read=lambda: 1 / 0, undo=lambda: None)\ndef cell(): pass")
+    assert "`read` failed" in execute(Executor(None, lambda _: step), action=CREATE).failure.message
+
+
 def test_empty_search_does_not_overrule_an_exception() -> None:
     step = run_cell("@anneal.step(read=lambda: [])\ndef cell(): raise ValueError")
     executor = Executor(None, lambda _: step)

@@ -60,12 +60,16 @@ class Call:
         self._masks: dict[str, str] = {}
         # Cached, because each label in a long chain of steps contains the label of the previous step.
         self.short_label = self.label()
+        self.unmasked_label = self.short_label
+        """The label by which the program can look up the result. Never stored."""
 
     def mask_label(self, hidden: frozenset[str]) -> None:
         """Label the arguments that contain a `hidden` string randomly. A digest would let a reader verify guesses."""
-        self._masks = {name: f"secret {secrets.token_hex(4)}" for name, data in self.encoded.items() if contains_secret(data, hidden)}
-        if self._masks:
-            self.short_label = self.label()
+        for name, data in self.encoded.items():
+            if name not in self.step.secret and contains_secret(data, hidden):
+                self._masks.setdefault(name, f"secret {secrets.token_hex(4)}")
+        # The label also contains the labels of referenced calls.
+        self.short_label = self.label()
 
     def is_hidden(self, argument: str) -> bool:
         """Return whether an argument is passed as a hidden parameter instead of appearing in the template.

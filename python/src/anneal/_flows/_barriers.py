@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from anneal._stacks._template import WAIT_TYPE
+
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
     from anneal._calls import Call
-
-WAIT_TYPE = "Anneal::Wait"
 
 
 def add_barriers(calls: Iterable[Call], resources: Mapping[str, Any]) -> None:

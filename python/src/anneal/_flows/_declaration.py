@@ -9,15 +9,16 @@ from typing import TYPE_CHECKING, Any
 from anneal._calls import Call, results_in
 from anneal._errors import AnnealError
 from anneal._stacks import _map_template
-from anneal._stacks._hidden_moves import UNDO_KEY
-from anneal._stacks._secret_copies import COPY_PREFIX, contains_secret, strings_in
-from anneal._stacks._template import EXPANDER_PREFIX, OPEN, Resource, Template, is_internal
+from anneal._stacks._secret_copies import COPY_PREFIX, contains_secret, literals_in, strings_in
+from anneal._stacks._template import OPEN, WAIT_TYPE, Resource, Template, is_internal
+from anneal._values._format import plain
 
-from ._barriers import WAIT_TYPE, add_barriers
+from ._barriers import add_barriers
 from ._map_calls import MapCall
 from ._names import assign_names, changes_stored_call
 from ._renamed_steps import keep_stored_types, record_current_names
 from ._rewrites import reject_possible_items, reject_renamed_calls, reject_rewritten_calls, reject_rotated_secrets
+from ._stale_signals import keep_cursors
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -54,15 +55,6 @@ class Declaration:
         self.submitted = 0
         """The number of leading calls that were submitted, and whose names are therefore final."""
         self._wait_numbers: list[int] = []
-        self._secrets: set[str] = set()
-        self.returned_secrets: frozenset[str] = frozenset()
-        """The secrets that the program has received in results, and may pass to later calls."""
-
-    def record_results(self, results: dict[str, Any]) -> None:
-        """Record the secrets in results that the program receives."""
-        if candidates := self._secrets - self.returned_secrets:
-            text = "\0".join(strings_in(results))
-            self.returned_secrets |= {secret for secret in candidates if len(secret) >= _MIN_SECRET_LENGTH and secret in text}
 
     @property
     def maps(self) -> list[MapCall]:
@@ -73,6 +65,7 @@ class Declaration:
         """Return the template to submit. If `is_open` is set, the template keeps every stored step."""
         self._check_explicit_names()
         previous = stored.template
+        copied = self._mask_copied_secrets(previous)
         assign_names(self.calls, stored.pending_undos | _map_template.reveal_items(previous), submitted=self.submitted, is_open=is_open)
         keep_stored_types(self._flow, self.calls, stored.pending_undos | previous.resources)
         del self._wait_numbers[self.submitted :]
@@ -105,27 +98,36 @@ class Declaration:
             types = {name for call in maps for name in (call.step.type, *call.step.previous_names)}
             if undecided := template.retain(previous, [name for name, item in previous.resources.items() if item.get("type") in types]):
                 _map_template.hold_until_expanded(template, undecided)
-        self._secrets = _map_template.secret_strings(template)
-        if self.returned_secrets or previous.copies:
-            template.copies = self._copies(template, previous)
+        keep_cursors(template, previous)
+        if copied or previous.copies:
+            template.copies = self._copies(template, previous, copied)
         return template
 
     def _declare_maps(self, template: Template) -> None:
         for position, call in enumerate(self.maps):
             first = next(iter(call.step.parameters))
             _map_template.declare(template, call.name, call.item_call(), position=position, stage=call.stage, first_parameter=first)
-            if (inputs := call.undo_inputs()) is not None:
-                template.resources[EXPANDER_PREFIX + call.name].setdefault("metadata", {})[UNDO_KEY] = inputs
 
-    def _copies(self, template: Template, previous: Template) -> dict[str, str]:
-        """Return the strings to hide. A stored string stays hidden or visible, because a change would repeat its step."""
+    def _mask_copied_secrets(self, previous: Template) -> frozenset[str]:
+        """Keep secrets out of the labels of new calls, and return the secrets that occur in their visible arguments."""
+        arguments = [plain(data) for call in self.calls for name, data in call.encoded.items() if name in call.step.secret]
+        known = {text for text in (*strings_in(arguments), *_map_template.secret_strings(previous)) if len(text) >= _MIN_SECRET_LENGTH}
+        new = self.calls[self.submitted :] if known else []
+        visible = "\0".join(strings_in([data for call in new for name, data in call.encoded.items() if not call.is_hidden(name)]))
+        copied = frozenset(secret for secret in known if secret in visible)
+        for call in new if copied else ():
+            call.mask_label(copied)
+        return copied
+
+    def _copies(self, template: Template, previous: Template, copied: frozenset[str]) -> dict[str | int, str]:
+        """Return the literals to hide. A stored literal stays hidden or visible, because a change would repeat its step."""
         calls = _map_template.collectors(template.resources).values()
         shared = {call["properties"]["call"]: _map_template.ItemCall.of(call).shared for call in calls}
-        used = {*_property_strings(template), *strings_in(shared)}
-        new = set(strings_in([call.encoded for call in self.calls[self.submitted :]])) - _property_strings(previous)
-        hidden = {text for text in used if text in previous.copies or (text in new and contains_secret(text, self.returned_secrets))}
-        hidden |= {text for text, arguments in shared.items() if not hidden.isdisjoint(strings_in(arguments))}
-        return {text: previous.copies.get(text) or COPY_PREFIX + secrets.token_hex(8) for text in sorted(hidden)}
+        used = {value for value in (*_property_literals(template), *literals_in(shared)) if not isinstance(value, float)}
+        new = set(literals_in([call.encoded for call in self.calls[self.submitted :]])) - _property_literals(previous)
+        hidden = {value for value in used if value in previous.copies or (value in new and contains_secret(value, copied))}
+        hidden |= {text for text, arguments in shared.items() if not hidden.isdisjoint(literals_in(arguments))}
+        return {value: previous.copies.get(value) or COPY_PREFIX + secrets.token_hex(8) for value in sorted(hidden, key=repr)}
 
     def _reject_early_replacements(self, previous: dict[str, Resource], wait: int) -> None:
         """Reject a call that would replace a step which the previous run declared later in the `with` block.
@@ -170,5 +172,5 @@ class Declaration:
         return used
 
 
-def _property_strings(template: Template) -> set[str]:
-    return set(strings_in([resource.get("properties") for resource in template.resources.values()]))
+def _property_literals(template: Template) -> set[Any]:
+    return set(literals_in([resource.get("properties") for resource in template.resources.values()]))

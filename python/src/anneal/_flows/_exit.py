@@ -7,13 +7,14 @@ import os
 import sys
 import threading
 import time
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from anneal import _identity, _launchers
 from anneal._cluster import Cluster, on_close
 from anneal._errors import ClusterError, FlowCancelled
 from anneal._fork import after_fork
 from anneal._workers import _local_worker
+from anneal._workers._failures import OWNERSHIP_CHECK
 
 from ._watch import Completion, wait
 
@@ -26,6 +27,8 @@ _CHECKS_PER_START = 2
 _CHECK_INTERVAL_SECONDS = 0.5
 # An exiting script does not wait for a retry that is further away than this. The default retry delays are shorter.
 _MAX_RETRY_DELAY_SECONDS = 300
+# Includes a margin for the difference between the clocks of this process and the member.
+_MAX_OWNERSHIP_DELAY_SECONDS = 2
 
 
 class _State:
@@ -91,7 +94,7 @@ def _long_wait(stack: StackClient) -> str | None:
     """Return the name of a step that waits for time or for a signal, if the flow has no other work."""
     waiting = None
     for resource in stack.resources(phases=["waiting", "ready", "in_flight", "unwanted"]):
-        is_pending = resource.retry_at_ms and not resource.attempts
+        is_pending = resource.retry_at_ms and not resource.attempts and not _checks_ownership(stack, resource)
         if resource.action:
             return None
         if resource.awaits_signal or is_pending or resource.retry_at_ms / 1000 > time.time() + _MAX_RETRY_DELAY_SECONDS:
@@ -99,6 +102,14 @@ def _long_wait(stack: StackClient) -> str | None:
         elif resource.phase == "ready" or resource.retry_at_ms:
             return None
     return waiting
+
+
+def _checks_ownership(stack: StackClient, resource: Any) -> bool:
+    # Only the first poll has an event, so a distant poll is the step's own.
+    if resource.retry_at_ms / 1000 > time.time() + _MAX_OWNERSHIP_DELAY_SECONDS:
+        return False
+    event = next(stack.recent_events(resource=resource.name, page_size=1), None)
+    return event is not None and (event.kind == "created" or OWNERSHIP_CHECK in event.text)
 
 
 def _finish_flow(completion: Completion) -> None:

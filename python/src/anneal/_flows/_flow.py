@@ -23,6 +23,7 @@ from ._declaration import Declaration, StoredFlow
 from ._map_calls import MapCall
 from ._results import Change, Results
 from ._rewrites import guards_secrets
+from ._stale_signals import StaleSignals, waits_with_subject
 from ._watch_async import in_thread, undo_async, wait_async
 
 if TYPE_CHECKING:
@@ -63,6 +64,7 @@ class Flow:
         self._take_over = take_over
         self._declaration = Declaration(name)
         self._stored = StoredFlow()
+        self._stale_signals: StaleSignals | None = None
         # Stays set after an exception in the block, because the calls are then incomplete.
         self._is_open = False
         self._partial_starts = 0
@@ -130,7 +132,6 @@ class Flow:
         return self._append(MapCall(step, items, shared, stage=self._partial_starts + waits))
 
     def _append(self, call: Call) -> Result[Any]:
-        call.mask_label(self._declaration.returned_secrets)
         self._calls.append(call)
         return Result(call)
 
@@ -203,20 +204,27 @@ class Flow:
                     raise
         for _ in range(_MAX_CONFLICTS):
             snapshot = self._load(checks_owner=True)
-            if snapshot and self._completion and self._completion.is_open:
-                self._completion.reject_cancelled(snapshot)
-            elif snapshot and self._replayed_snapshot:
-                _watch.reject_cancelled_since(self._stack, self._replayed_snapshot, snapshot)
+            self._reject_cancelled(snapshot)
             template = self._build(is_open=is_open)
+            if not self._declaration.submitted and (is_open or waits_with_subject(template)):
+                self._stale_signals = StaleSignals(self._stack, self._stored.template)
             if is_open and self._completion is None and self._replay(template):
                 self._replayed_snapshot = snapshot
                 return None
+            if self._stale_signals:
+                self._stale_signals.skip(template)
             try:
                 return self._send(self._submission(UP, template, base_revision=snapshot.revision if snapshot else None))
             except ClusterError as error:
                 if error.reason not in CONFLICTS:
                     raise
         raise AnnealError(f"cannot submit flow {self.name}, because another client keeps changing the flow")
+
+    def _reject_cancelled(self, snapshot: Any) -> None:
+        if snapshot and self._completion and self._completion.is_open:
+            self._completion.reject_cancelled(snapshot)
+        elif snapshot and self._replayed_snapshot:
+            _watch.reject_cancelled_since(self._stack, self._replayed_snapshot, snapshot)
 
     def _load(self, *, checks_owner: bool) -> Any:
         """Load the stored flow. For a dynamic flow, return the `Stack` message on which the next submission is based."""
@@ -321,15 +329,11 @@ class Flow:
 
     def _finish(self, outputs: _watch.Outputs | None) -> Results:
         set_used_paths(self.cluster, self.name, {})
-        return self._results(outputs or {})
-
-    def _results(self, outputs: _watch.Outputs) -> Results:
-        self._declaration.record_results(outputs)
-        return Results(outputs, self._calls)
+        return Results(outputs or {}, self._calls)
 
     def results(self) -> Results:
         """Return the results that the steps have produced so far."""
-        return self._results(self._stack.outputs())
+        return Results(self._stack.outputs(), self._calls)
 
     def signal(self, name: str, payload: Any = None) -> None:
         """Send a signal to the flow, which must have been started."""
@@ -353,7 +357,7 @@ class Flow:
     def _prepare_undo(self) -> None:
         with self._start_lock:
             self._partial_starts = 0
-            self._replayed_snapshot = None
+            self._replayed_snapshot = self._stale_signals = None
             if self._completion:
                 self._completion.is_open = False
             self._register_types()

@@ -12,11 +12,11 @@ from anneal._ownership import cluster_for
 from anneal._stacks._map_template import step_types
 from anneal._stacks._signals import send_signal
 from anneal._stacks._stack import CONFLICTS, StackClient, author, request_id
+from anneal._stacks._template import WAIT_TYPE
 from anneal._steps import REGISTRY
 from anneal._wire import api
 from anneal._workers import _local_worker
 
-from ._barriers import WAIT_TYPE
 from ._results import Results
 from ._watch import Completion, wait
 from ._watch_async import in_thread, wait_async

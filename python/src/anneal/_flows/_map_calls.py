@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import functools
-import inspect
 import types
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from anneal._calls import Call, Result, fingerprint, results_in, to_template, unwrap
-from anneal._stacks._hidden_moves import CONTEXT, RESULT
 from anneal._stacks._map_template import MAX_ITEMS, ItemCall
 from anneal._values._template import from_template
 from anneal._values._upgrade import stored_forms
@@ -75,16 +73,6 @@ class MapCall(Call):
             if items != self.encoded[name]:
                 return to_template(items)
         return super()._property(name)
-
-    def undo_inputs(self) -> list[str] | None:
-        """Return the values by which `undo` can select an object, or None if undoing an item loses no data."""
-        step = self.step
-        if not (step.undo and step.stateful):
-            return None
-        taken = inspect.signature(step.undo).parameters
-        takes_all = any(parameter.kind == parameter.VAR_KEYWORD for parameter in taken.values())
-        names = {name for name in (*step.parameters, *self.encoded) if (takes_all or name in taken) and name not in step.secret}
-        return sorted(names | (taken.keys() & {CONTEXT}) | ({RESULT} if step.takes_result(step.undo) else set()))
 
     def item_call(self) -> ItemCall:
         """Return the call for each item. Names must have been assigned."""

@@ -9,12 +9,11 @@ from typing import TYPE_CHECKING, Any
 from anneal._calls import Call, fingerprint, results_in, to_template
 from anneal._errors import AnnealError
 from anneal._stacks._map_template import COLLECT_TYPE, ItemCall, collectors, items_of
-from anneal._stacks._template import EXPANDER_PREFIX, references
+from anneal._stacks._template import EXPANDER_PREFIX, WAIT_TYPE, references
 from anneal._values._format import plain
 from anneal._values._template import from_template
 from anneal._values._upgrade import upgrade
 
-from ._barriers import WAIT_TYPE
 from ._map_calls import MapCall
 
 if TYPE_CHECKING:

@@ -18,6 +18,7 @@ class Results(Mapping[str, Any]):
         """Wrap a mapping from step names to stored results. The results of `calls` are decoded by their annotations."""
         self._values = values
         self._calls = {call.name: call for call in calls}
+        self._masked = {call.unmasked_label: name for name, call in self._calls.items() if call.unmasked_label != call.short_label}
 
     @overload
     def __getitem__(self, key: Result[T]) -> T: ...
@@ -28,6 +29,7 @@ class Results(Mapping[str, Any]):
         key = unwrap(key)
         if isinstance(key, Result):
             return key.resolve(self._values[key.name])
+        key = key if key in self._values else self._masked.get(key, key)
         call = self._calls.get(key)
         return Result(call).resolve(self._values[key]) if call else decode_result(self._values[key])
 

@@ -83,12 +83,14 @@ def reject_renamed_calls(flow: str, calls: Sequence[Call], previous: Mapping[str
 
     The cluster recognizes a rename only within a revision, but the old name stays until the block ends.
     """
-    declared = {call.name for call in calls}
+    undeclared = previous.keys() - {call.name for call in calls}
     for call in calls:
         if not (call.explicit_name and call.step.undo and call.step.stateful) or call.name in previous:
             continue
-        for name in (call.short_label, call.label(None)):
-            if name in previous and name not in declared and not changes_stored_call(call, previous[name]):
+        # A label that contains a secret is random.
+        masked = [name for name in undeclared if name.startswith(f"{call.step.function.__name__}(") and "secret " in name]
+        for name in (call.unmasked_label, call.label(None), *masked):
+            if name in undeclared and not changes_stored_call(call, previous[name]):
                 raise AnnealError(
                     f"flow {flow}: {call.name} before a wait repeats the step {name}, whose undo could then delete the object. "
                     f"To keep that step, call {call.step.function.__name__}.named({name!r})(…). To add a second step, first run "

@@ -9,10 +9,10 @@ from weakref import WeakKeyDictionary
 
 from anneal._calls import Result, unwrap
 from anneal._stacks._signals import check_signal_name
+from anneal._stacks._template import WAIT_TYPE
 from anneal._steps import REGISTRY, Step
 from anneal._values import check_annotation
 
-from ._barriers import WAIT_TYPE
 from ._flow import Flow
 
 T = TypeVar("T")

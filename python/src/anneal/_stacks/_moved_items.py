@@ -10,8 +10,8 @@ import secrets
 from typing import TYPE_CHECKING, Any
 
 from anneal._errors import Fail
-from anneal._values._format import MARKER, canonical, plain, select
-from anneal._values._template import from_template
+from anneal._values._format import canonical, plain
+from anneal._values._template import evaluate
 
 from ._map_template import COLLECT_TYPE, ItemCall, declared_collectors, first_parameter_of, list_of, reveal_items, split_items
 from ._template import EXPANDER_PREFIX, Template, dependencies, references
@@ -60,18 +60,8 @@ def evaluate_lists(template: Template, origins: list[str], results: Mapping[str,
     for other in origins:
         # A map with an invalid list fails by itself, and keeps its items.
         with contextlib.suppress(Fail, LookupError):
-            lists[other] = split_items(_resolve(from_template(list_of(template, other)), results))
+            lists[other] = split_items(evaluate(list_of(template, other), results.__getitem__))
     return lists
-
-
-def _resolve(data: Any, results: Mapping[str, Any]) -> Any:
-    if isinstance(data, list):
-        return [_resolve(item, results) for item in data]
-    if not isinstance(data, dict):
-        return data
-    if path := data.get(f"{MARKER} reference"):
-        return select(results[path[0]], tuple(path[2:]))
-    return {key: _resolve(item, results) for key, item in data.items()}
 
 
 def _sources(template: Template, name: str) -> set[str]:

@@ -1,37 +1,42 @@
-"""Moves strings that contain a secret into hidden parameters, and back. This format is durable. This module performs no I/O."""
+"""Moves literals that contain a secret into hidden parameters, and back. This format is durable. This module performs no I/O."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
+    from collections.abc import Callable, Collection, Mapping
 
 COPY_PREFIX = "secret_copy_"
 
 
+def literals_in(value: Any) -> list[Any]:
+    """Return the strings and numbers in a JSON value."""
+    if isinstance(value, (dict, list)):
+        return [leaf for item in (value.values() if isinstance(value, dict) else value) for leaf in literals_in(item)]
+    return [value] if isinstance(value, (str, int, float)) and not isinstance(value, bool) else []
+
+
 def strings_in(value: Any) -> list[str]:
     """Return the strings and numbers in a JSON value, as strings."""
-    if isinstance(value, (dict, list)):
-        return [text for item in (value.values() if isinstance(value, dict) else value) for text in strings_in(item)]
-    return [str(value)] if isinstance(value, (str, int, float)) and not isinstance(value, bool) else []
+    return list(map(str, literals_in(value)))
 
 
-def contains_secret(value: Any, secrets: Iterable[str]) -> bool:
+def contains_secret(value: Any, secrets: Collection[str]) -> bool:
     """Return whether one of `secrets` occurs in a JSON value."""
-    return any(secret in text for secret in secrets for text in strings_in(value))
+    return any(secret in text for text in strings_in(value) for secret in secrets)
 
 
-def hide_copies(resources: dict[str, Any], copies: Mapping[str, str]) -> dict[str, Any]:
-    """Replace each string in `copies` with a reference to its parameter."""
+def hide_copies(resources: dict[str, Any], copies: Mapping[str | int, str]) -> dict[str, Any]:
+    """Replace each literal in `copies` with a reference to its parameter."""
 
     def hide(leaf: Any) -> Any:
-        return {"get_param": copies[leaf]} if isinstance(leaf, str) and leaf in copies else leaf
+        return {"get_param": copies[leaf]} if isinstance(leaf, (str, int)) and leaf in copies else leaf
 
     return _replace_leaves(resources, hide) if copies else resources
 
 
-def reveal_copies(resources: dict[str, Any], copies: Mapping[str, str]) -> dict[str, Any]:
+def reveal_copies(resources: dict[str, Any], copies: Mapping[str | int, str]) -> dict[str, Any]:
     """Reverse `hide_copies`."""
     texts = {parameter: text for text, parameter in copies.items()}
 

@@ -57,10 +57,12 @@ class StackClient:
         reply = self.cluster.call("/anneal.v1.Stacks/Outputs", api.OutputsRequest(stack=self.ref(show_secrets=True)))
         return {item.name: json.loads(item.json) if item.json else None for item in reply.outputs}
 
-    def resource(self, name: str) -> Any:
+    def resource(self, name: str, *, show_secrets: bool = False, **fields: Any) -> Any:
         """Return a `Resource` message, or None if the resource does not exist."""
         try:
-            return self.cluster.call("/anneal.v1.Resources/Show", api.ResourceRef(stack=self.ref(), name=name))
+            return self.cluster.call(
+                "/anneal.v1.Resources/Show", api.ResourceRef(stack=self.ref(show_secrets=show_secrets), name=name, **fields)
+            )
         except ClusterError as error:
             if error.reason != "resource_not_found":
                 raise
@@ -71,23 +73,26 @@ class StackClient:
         resource = self.resource(name)
         return resource is not None and (resource.observed != "absent" or bool(resource.deposed))
 
-    def result(self, name: str) -> Any:
-        """Return a step's result as JSON, even if the step has no output."""
-        resource = self.cluster.call("/anneal.v1.Resources/Show", api.ResourceRef(stack=self.ref(show_secrets=True), name=name))
-        return {item.name: item.json for item in resource.attributes}["result"]
+    def attributes(self, name: str) -> dict[str, Any]:
+        """Return the attributes of a resource's object, which are empty if there is no object."""
+        resource = self.resource(name, show_secrets=True)
+        return {item.name: json.loads(item.json or "null") for item in resource.attributes} if resource else {}
 
     def resources(self, **filters: Any) -> Iterator[Any]:
         """Yield the matching resources, without attributes and dependencies."""
         return self._pages("/anneal.v1.Resources/List", api.ListResourcesRequest(stack=self.ref(), brief=True, **filters), "resources")
 
-    def recent_events(self) -> Iterator[Any]:
+    def recent_events(self, **fields: Any) -> Iterator[Any]:
         """Yield the retained events, newest first."""
-        return self._pages("/anneal.v1.Events/List", api.ListEventsRequest(stack=self.ref(), newest_first=True), "events")
+        return self._pages("/anneal.v1.Events/List", api.ListEventsRequest(stack=self.ref(), newest_first=True, **fields), "events")
 
     def changes_after(self, revision: int) -> list[Any]:
         """Return the later revisions, oldest first, except those that expand a map."""
-        revisions = self._pages("/anneal.v1.Stacks/History", api.HistoryRequest(stack=self.ref()), "revisions")
-        return [item for item in revisions if item.revision > revision and MAP_AUTHOR not in item.by]
+        return [item for item in self.history() if item.revision > revision and MAP_AUTHOR not in item.by]
+
+    def history(self) -> list[Any]:
+        """Return the retained revisions, oldest first."""
+        return list(self._pages("/anneal.v1.Stacks/History", api.HistoryRequest(stack=self.ref()), "revisions"))
 
     def _pages(self, method: str, request: Any, field: str) -> Iterator[Any]:
         while True:
@@ -120,25 +125,31 @@ class StackClient:
         template = self.load(revision)
         return self.load(revision, with_secrets=True) if has_secret_items(template) else template
 
+    def load_if_retained(self, revision: int) -> Template:
+        """Return a template like `load_for_matching`, or an empty template if the revision has expired."""
+        try:
+            return self.load_for_matching(revision)
+        except ClusterError as error:
+            if error.reason != "revision_gone":
+                raise
+        return Template()
+
     def pending_undos(self) -> dict[str, Resource]:
         """Return the calls of earlier runs whose undo is pending.
 
         If such a call were added again under a new name, the pending undo would remove its object.
         """
+        return {name: resources[name] for resources, names in self.revisions_with_pending_undos() for name in names}
+
+    def revisions_with_pending_undos(self) -> Iterator[tuple[dict[str, Resource], set[str]]]:
+        """Yield the resources of earlier revisions, newest first, with the pending undos that each revision declared last."""
         names = {resource.name for resource in self.resources(phases=["unwanted"])}
-        found: dict[str, Resource] = {}
         revision = self.show().revision if names else 0
         while names and (revision := revision - 1) > 0:
-            try:
-                resources = reveal_items(self.load_for_matching(revision))
-            except ClusterError as error:
-                if error.reason != "revision_gone":
-                    raise
-                # An older revision that settled may still be retained.
-                continue
-            found |= {name: resources[name] for name in names & resources.keys()}
+            # An older revision that settled may outlive a newer revision.
+            resources = reveal_items(self.load_if_retained(revision))
+            yield resources, names & resources.keys()
             names -= resources.keys()
-        return found
 
     def submission(self, template: Template, verb: int, *, by: str = "", **fields: Any) -> Submission:
         """Build the header and documents of a submission. `fields` are set in the header."""
@@ -161,6 +172,30 @@ class StackClient:
         """Return the planned action for each resource."""
         items = self.cluster.call_bidirectional("/anneal.v1.Stacks/Preview", _to_chunks(*submission))
         return [item.resource for item in items if item.WhichOneof("item") == "resource"]
+
+
+def find_stack(cluster: Cluster, call: Any) -> StackClient | None:
+    """Return the stack that sent a call to a worker. A call names no namespace, and a worker may serve several."""
+
+    def namespaces() -> Iterator[str]:
+        yield cluster.namespace
+        request = api.ListStacksRequest(all_namespaces=True, names=[call.stack])
+        yield from (stack.namespace for stack in cluster.call("/anneal.v1.Stacks/List", request).stacks)
+
+    for namespace in namespaces():
+        stack = StackClient(cluster, call.stack, namespace)
+        try:
+            if (resource := stack.resource(call.resource)) and instances_of(resource, call):
+                return stack
+        except ClusterError as error:
+            if error.reason not in ("stack_not_found", "not_allowed"):
+                raise
+    return None
+
+
+def instances_of(resource: Any, call: Any) -> list[Any]:
+    """Return the current or deposed instance of a resource on which a call acts, if any."""
+    return [item for item in (resource, *resource.deposed) if call.instance.endswith(f"-{item.instance}")]
 
 
 def _text_parts(kind: int, name: str, document: dict[str, Any]) -> list[Any]:

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 OPEN = "anneal:open"
 SWEEP = "anneal:sweep"
 EXPANDER_PREFIX = "anneal:expand "
+WAIT_TYPE = "Anneal::Wait"
 
 Resource = dict[str, Any]
 
@@ -32,12 +33,12 @@ class Template:
     resources: dict[str, Resource] = field(default_factory=dict)
     secrets: dict[str, tuple[str, str]] = field(default_factory=dict, repr=False)
     """The type and value of each hidden parameter."""
-    copies: dict[str, str] = field(default_factory=dict, repr=False)
-    """The strings in `resources` that contain a secret, and the hidden parameters that replace them in the document."""
+    copies: dict[str | int, str] = field(default_factory=dict, repr=False)
+    """The literals in `resources` that contain a secret, and the hidden parameters that replace them in the document."""
 
     def parameters(self) -> dict[str, tuple[str, str]]:
         """Return the type and value of each parameter of the document."""
-        return self.secrets | {name: ("string", text) for text, name in self.copies.items()}
+        return self.secrets | {name: ("string" if isinstance(value, str) else "number", str(value)) for value, name in self.copies.items()}
 
     def document(self) -> dict[str, Any]:
         """Return the HOT document, which contains no secret values."""

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from ._format import MARKER, TUPLE, PlainIndex, canonical, plain
+from ._format import MARKER, TUPLE, PlainIndex, canonical, plain, select
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Callable, Iterable, Iterator
 
 
 def to_template(data: Any) -> Any:
@@ -54,6 +54,21 @@ def from_template(expression: Any) -> Any:
             case {"get_attr": path}:
                 return {f"{MARKER} reference": from_template(path)}
     return {key: from_template(item) for key, item in expression.items()}
+
+
+def evaluate(expression: Any, result_of: Callable[[str], Any]) -> Any:
+    """Return the stored value of an expression, or raise `LookupError`."""
+
+    def resolve(data: Any) -> Any:
+        if isinstance(data, list):
+            return list(map(resolve, data))
+        if not isinstance(data, dict):
+            return data
+        if path := data.get(f"{MARKER} reference"):
+            return select(result_of(path[0]), tuple(path[2:]))
+        return {key: resolve(item) for key, item in data.items()}
+
+    return resolve(from_template(expression))
 
 
 def with_plain_indexes(path: Iterable[Any]) -> tuple[Any, ...]:

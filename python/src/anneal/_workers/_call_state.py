@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import enum
 import hashlib
 import inspect
 import json
@@ -20,10 +21,26 @@ if TYPE_CHECKING:
 _DEFAULTS = "$anneal defaults"
 # The idempotency key of an unconfirmed update, by the digest of its arguments. The cluster retries with a new key after a probe.
 _UPDATE_KEY = "$anneal update"
-# Marks an object that `read` found, but that the step did not create.
-_ADOPTED = "$anneal adopted"
+_ORIGIN = "$anneal adopted"
 # A stored credential would expire before the undo.
 _CREDENTIAL = re.compile(r"auth|cred|dsn|key|pass|pwd|secret|tok", re.IGNORECASE)
+
+
+class Origin(str, enum.Enum):
+    """How a step came by its object."""
+
+    CREATED = ""
+    SHARED = "shared"
+    """Another step of the flow created the object."""
+    REUSED = "reused"
+    """The object is older than the step, which ran successfully."""
+    ADOPTED = "adopted"
+    """The object is older than the step, which counts as complete only because of `read`."""
+
+    @property
+    def is_older(self) -> bool:
+        """Whether the flow did not create the object, and therefore must not undo it."""
+        return self in (Origin.REUSED, Origin.ADOPTED)
 
 
 def arguments_of(step: Step[Any], call: Any, properties_json: str) -> dict[str, Any]:
@@ -36,7 +53,7 @@ def arguments_of(step: Step[Any], call: Any, properties_json: str) -> dict[str, 
 def outdated_defaults(step: Step[Any], call: Any) -> list[str]:
     """Return the parameters for which a call receives a stored default that differs from the current default."""
     stored = arguments_of(step, call, "")
-    return [name for name, value in _current_defaults(step).items() if stored.get(name, value) != value] if stored else []
+    return [name for name, value in current_defaults(step).items() if stored.get(name, value) != value] if stored else []
 
 
 def update_key(call: Any) -> str:
@@ -44,9 +61,22 @@ def update_key(call: Any) -> str:
     return str(_stored(call, _UPDATE_KEY).get(_digest(call), call.key))
 
 
-def is_adopted(call: Any) -> bool:
-    """Return whether a call's object is older than its step."""
-    return bool(_stored(call, _ADOPTED))
+def origin_in(attributes: dict[str, Any]) -> Origin:
+    """Return the origin that an object's attributes record."""
+    stored = json.loads(attributes.get(_ORIGIN, "{}")).get(_ORIGIN, "")
+    return Origin.ADOPTED if stored is True else Origin(stored)
+
+
+def origin_of(call: Any) -> Origin:
+    """Return the origin of a call's object."""
+    text = call.known.attributes_json
+    return origin_in(json.loads(text) if _ORIGIN in text else {})
+
+
+def set_origin(made: Any, origin: Origin) -> None:
+    """Record the origin of a new object."""
+    made.may_be_adopted = origin is Origin.ADOPTED
+    made.attributes_json = json.dumps(json.loads(made.attributes_json) | {_ORIGIN: json.dumps({_ORIGIN: origin})})
 
 
 def store(step: Step[Any], call: Any, answer: Any) -> None:
@@ -58,13 +88,13 @@ def store(step: Step[Any], call: Any, answer: Any) -> None:
     else:
         return
     made.private = key
-    defaults = _current_defaults(step) if CREATE in (call.action, call.lost) else _stored(call, _DEFAULTS)
+    defaults = current_defaults(step) if CREATE in (call.action, call.lost) else _stored(call, _DEFAULTS)
     if defaults and not made.differences:
         given = json.loads(call.properties_json or "{}")
         defaults = {name: value for name, value in defaults.items() if name not in given}
     state = {_DEFAULTS: defaults, _UPDATE_KEY: {_digest(call): update_key(call)} if call.lost == UPDATE and made.differences else {}}
-    is_older = made.may_be_adopted if CREATE in (call.action, call.lost) else is_adopted(call)
-    state[_ADOPTED] = {_ADOPTED: True} if is_older else {}
+    origin = origin_in(json.loads(made.attributes_json)) if _ORIGIN in made.attributes_json else origin_of(call)
+    state[_ORIGIN] = {_ORIGIN: origin} if origin.value else {}
     if any(value or name in made.attributes_json for name, value in state.items()):
         attributes = {name: value for name, value in json.loads(made.attributes_json).items() if name not in state}
         # A default may be a token. As one string, the state does not mask other occurrences of a harmless default.
@@ -73,7 +103,7 @@ def store(step: Step[Any], call: Any, answer: Any) -> None:
         made.secret.extend(added.keys() - set(made.secret))
 
 
-def _current_defaults(step: Step[Any]) -> dict[str, Any]:
+def current_defaults(step: Step[Any]) -> dict[str, Any]:
     """Return the defaults by which `undo` could select an object."""
     defaults = {
         name: parameter.default for name, parameter in step.parameters.items() if name not in step.secret and not _CREDENTIAL.search(name)

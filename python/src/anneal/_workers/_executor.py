@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import functools
 import hashlib
 import json
 import logging
+import secrets
 from typing import TYPE_CHECKING, Any
 
 from anneal._bounded import BoundedDict
@@ -15,17 +17,29 @@ from anneal._errors import ClusterError, Fail, Pending, Retry
 from anneal._loop import Interrupted, TimedOut
 from anneal._stacks._released_indexes import plain_index_paths
 from anneal._stacks._stack import StackClient
+from anneal._values._format import is_equivalent
 from anneal._wire import work
 
 from . import _maps
-from ._call_state import arguments_of, is_adopted, outdated_defaults, store, update_key
-from ._failures import CREATE, DELETE, EFFECT_NONE, EFFECT_UNKNOWN, PERMANENT, READ, UPDATE, to_failure
+from ._call_state import (
+    Origin,
+    arguments_of,
+    origin_in,
+    origin_of,
+    outdated_defaults,
+    set_origin,
+    store,
+    update_key,
+)
+from ._failures import CREATE, DELETE, EFFECT_NONE, EFFECT_UNKNOWN, OWNERSHIP_CHECK, PERMANENT, READ, UPDATE, to_failure
 from ._flow_hints import used_paths
+from ._older_objects import FOUND_MESSAGE, has_found_object, may_be_leftover, reject_replacement, replaces_own_object
 from ._outcomes import Outcome, OutcomeCache
+from ._shared_objects import SharedObjects, takes_context
 from ._values_results import encode_result, stored_result
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Iterator
 
     from anneal._cluster import Cluster
     from anneal._steps import Step
@@ -47,6 +61,7 @@ class Executor:
         self._cluster = cluster
         self._find_step = find_step
         self._outcomes = OutcomeCache()
+        self._shared = SharedObjects(cluster)
         self._undone_keys: BoundedDict[str, None] = BoundedDict(_MAX_PROBE_RECORDS)
         # Permanent failures that `read` did not overrule, by instance and arguments. The cluster retries a create or an update
         # after such a probe, and receives the stored failure without the step running again, unless the step was redefined.
@@ -81,21 +96,32 @@ class Executor:
 
     def _run_action(self, step: Step[Any], ctx: Context, call: Any) -> Outcome:
         """Run a create, update or delete call and return its outcome."""
+        try:
+            with _retrying_requests():
+                before = self._read_before_create(step, ctx, call)
+                if _is_older(before) and not self._has_announced(call):
+                    return self._not_started(step, call, Pending(FOUND_MESSAGE, after=0.1))._replace(before=before)
+                is_spared = call.action == DELETE and self._is_spared(step, ctx, call)
+        except BaseException as error:  # noqa: BLE001 - any exception is reported as the step's failure
+            return self._not_started(step, call, error)
+        return Outcome(work.Answer(absent=work.Absent()), step) if is_spared else self._run_step(step, ctx, call, before)
+
+    def _has_announced(self, call: Any) -> bool:
+        earlier = self._outcomes.last_finished(call.key)
+        return bool(earlier and _is_older(earlier.before)) or has_found_object(self._cluster, call)
+
+    def _run_step(self, step: Step[Any], ctx: Context, call: Any, before: Any) -> Outcome:
         answer = work.Answer()
         arguments, previous_arguments, stored = (
             arguments_of(step, call, call.properties_json),
             arguments_of(step, call, call.known.properties_json),
             stored_result(call),
         )
-        existed = None
         try:
             if call.action == CREATE:
-                existed = self._exists_before_create(step, ctx, call)
-                self._create(step, ctx, call, arguments, answer)
+                self._create(step, ctx, call, before, answer)
             elif call.action == DELETE:
-                if step.undo and step.stateful and is_adopted(call):
-                    _log.warning("%s: not undone, because the step found its object instead of creating it", call.resource)
-                elif step.undo:
+                if step.undo:
                     step.call(step.undo, ctx, previous_arguments, stored)
                 answer.absent.SetInParent()
             elif step.update:
@@ -107,25 +133,71 @@ class Executor:
             elif not self._keep_unchanged(step, ctx, call, answer):
                 answer.made.CopyFrom(self._encode(step, call, step.call(step.function, ctx, arguments)))
         except BaseException as error:  # noqa: BLE001 - any exception is reported as the step's failure
-            failed = self._failed(step, ctx, call, error)._replace(existed=existed)
+            failed = self._failed(step, ctx, call, error)._replace(before=before)
+            if failed.answer.failure.HasField("left"):
+                _inherit_origin(step, before, failed.answer.failure.left)
             if not self._read_after_failure(step, ctx, call, failed, answer):
                 return failed
         self.errors.pop((call.stack, call.resource), None)
         return Outcome(answer, step)
 
-    def _exists_before_create(self, step: Step[Any], ctx: Context, call: Any) -> bool | None:
-        """Return whether a stateful object exists, if known. An exception does not show whether the step created the object."""
-        if not (step.read and step.undo and step.stateful):
+    def _not_started(self, step: Step[Any], call: Any, error: BaseException) -> Outcome:
+        if not isinstance(error, Pending):
+            self.errors[call.stack, call.resource] = error
+        failure = self._failure(step, call, error)
+        failure.effect = EFFECT_NONE
+        if call.action == CREATE and not isinstance(error, (Retry, Pending)):
+            failure.message += "; the step did not start, because `read` failed. For an absent object, `read` must return None"
+        if not failure.message.startswith(OWNERSHIP_CHECK):
+            failure.message = f"{OWNERSHIP_CHECK}: {failure.message}"
+        return Outcome(work.Answer(failure=failure), step)
+
+    def _is_spared(self, step: Step[Any], ctx: Context, call: Any) -> bool:
+        """Return whether to skip an undo, because a stateful object does not belong to its step alone."""
+        if not (step.undo and step.stateful):
+            return False
+        if origin_of(call) is Origin.ADOPTED and (read := step.read):
+            reject_replacement(self._cluster, step, call, lambda arguments: bool(step.call(read, ctx, arguments, stored_result(call))))
+        if origin_of(call).is_older:
+            _log.warning(
+                "%s: not undone, because its object existed before the step ran; `stateful=False` allows such an undo", call.resource
+            )
+            return True
+        if owner := self._shared.remaining_owner(step, call):
+            _log.warning("%s: not undone, because %s has the same object", call.resource, owner)
+        return owner is not None
+
+    def _read_before_create(self, step: Step[Any], ctx: Context, call: Any) -> Any:
+        """Return an answer with the stateful object that a create finds and its origin, or None if `read` cannot tell."""
+        if not (call.action == CREATE and step.read and step.undo and step.stateful):
             return None
         # A read would now find the object of the earlier attempt.
-        if earlier := self._outcomes.last_finished(call.key):
-            return earlier.existed
-        answer = work.Answer()
-        with contextlib.suppress(Exception, SystemExit):
-            self._read(step, ctx, _create_probe(call), answer, has_failed=True)
+        if (earlier := self._outcomes.last_finished(call.key)) and earlier.before and not _has_object(earlier.before):
+            return earlier.before
+        arguments = arguments_of(step, call, call.properties_json)
+        try:
+            found = step.call(step.read, ctx, arguments)
+            if not _is_nothing(found) and takes_context(step.read):
+                # An object that is found only by its key belongs to an attempt in another worker.
+                unused_key = copy.copy(ctx)
+                unused_key.key = secrets.token_hex(16)
+                found = step.call(step.read, unused_key, arguments)
+        except Exception as error:
+            lacks_result = step.takes_result(step.read) and getattr(to_failure(step, call, error), "class") == PERMANENT
+            if lacks_result or isinstance(error, FileNotFoundError):
+                return None
+            raise
         if ctx.cancelled:
             raise Retry("the step did not start, because its call ended during `read`")
-        return answer.HasField("made") if answer.WhichOneof("answer") else None
+        if _is_nothing(found) or replaces_own_object(self._cluster, call):
+            return work.Answer(absent=work.Absent())
+        if may_be_leftover(self._cluster, call):
+            return None
+        made = self._encode(step, call, None)
+        with contextlib.suppress(TypeError, ValueError):
+            made = made if found is True else self._encode(step, call, found)
+        set_origin(made, Origin.SHARED if self._shared.is_created_by_flow(step, call) else Origin.REUSED)
+        return work.Answer(made=made)
 
     def _keep_unchanged(self, step: Step[Any], ctx: Context, call: Any, answer: Any) -> bool:
         """Return whether an update needs no work, because only the expression of an argument has changed."""
@@ -142,7 +214,7 @@ class Executor:
         The cluster does not probe after a policy's last attempt, and another worker would not know that the object is older.
         """
         is_in_doubt = call.action == CREATE and failed.answer.failure.effect == EFFECT_UNKNOWN
-        if not ((step.retry_policy or failed.existed) and step.read and is_in_doubt) or self.is_shutting_down:
+        if not ((step.retry_policy or _has_object(failed.before)) and step.read and is_in_doubt) or self.is_shutting_down:
             return False
         with contextlib.suppress(Exception):
             if self._read(step, _cleanup_context(call, ctx), _create_probe(call), answer, has_failed=True) and answer.HasField("made"):
@@ -183,15 +255,17 @@ class Executor:
             failure.effect = EFFECT_UNKNOWN
         return failure
 
-    def _create(self, step: Step[Any], ctx: Context, call: Any, arguments: Any, answer: Any) -> None:
+    def _create(self, step: Step[Any], ctx: Context, call: Any, before: Any, answer: Any) -> None:
         """Run the step. If its result is unusable, undo the step immediately, because a later undo would lack the result."""
+        arguments = arguments_of(step, call, call.properties_json)
         result = step.call(step.function, ctx, arguments)
         try:
             answer.made.CopyFrom(self._encode(step, call, result, self._used_paths(call)))
         except (TypeError, ValueError) as error:
-            if step.undo:
-                step.call(step.undo, _cleanup_context(call, ctx), arguments, result)
-            raise Fail(f"cannot store the step's result{', so the step was undone' if step.undo else ''}: {error}") from error
+            if undo := None if _has_object(before) else step.undo:
+                step.call(undo, _cleanup_context(call, ctx), arguments, result)
+            raise Fail(f"cannot store the step's result{', so the step was undone' if undo else ''}: {error}") from error
+        _inherit_origin(step, before, answer.made)
 
     def _encode(self, step: Step[Any], call: Any, result: Any, paths: Iterable[tuple[str | int, ...]] = ()) -> Any:
         find_plain_indexes = functools.partial(plain_index_paths, self._cluster, call.stack, call.resource)
@@ -210,6 +284,9 @@ class Executor:
             self._probe_after_failure(outcome, step, ctx, call, answer)
             return
         if step.read and self._read(step, ctx, call, answer):
+            with _retrying_requests():
+                if call.lost == CREATE and step.undo and step.stateful and _has_object(answer) and has_found_object(self._cluster, call):
+                    set_origin(answer.made, Origin.ADOPTED)
             return
         # A repeated create of a removed step only recovers the result for `undo`.
         is_unrepeatable = not step.undo or (step.retry_policy is not None and step.retry_policy.attempts == 1)
@@ -266,7 +343,7 @@ class Executor:
                 return False
             raise
         # A search without matches does not prove that a step has completed.
-        is_empty = isinstance(found, (list, tuple, set, dict, str, bytes, int) if has_failed else (list, tuple)) and not found
+        is_empty = _is_nothing(found) if has_failed else isinstance(found, (list, tuple)) and not found
         if found is None or found is False or (is_empty and is_result_lost):
             answer.absent.SetInParent()
             return True
@@ -308,7 +385,7 @@ class Executor:
             answer.failure.CopyFrom(outcome.answer.failure)
             answer.failure.effect = EFFECT_NONE
         elif call.lost == CREATE:
-            if ctx.partial_result is not None and step.undo:
+            if ctx.partial_result is not None and step.undo and not _has_object(outcome.before):
                 step.call(step.undo, _cleanup_context(call, ctx), _parse_json(call.properties_json, {}), ctx.partial_result)
             # Report the object as absent, so that the cluster issues a normal create, which reports the failure.
             answer.absent.SetInParent()
@@ -332,7 +409,39 @@ def _accept_found_object(call: Any, failed: Outcome, answer: Any) -> None:
     """Count a failed create as complete. A permanent error may have said that the object already existed."""
     failure = failed.answer.failure
     _log.warning("%s: `read` found the object, although the step raised %s", call.resource, failure.message)
-    answer.made.may_be_adopted = getattr(failure, "class") == PERMANENT if failed.existed is None else failed.existed
+    if _has_object(failed.before):
+        set_origin(answer.made, Origin.ADOPTED if _is_older(failed.before) else Origin.SHARED)
+    elif failed.before is None and getattr(failure, "class") == PERMANENT:
+        set_origin(answer.made, Origin.ADOPTED)
+
+
+def _inherit_origin(step: Step[Any], before: Any, made: Any) -> None:
+    """Give a step's object the origin of the object that preceded the step, unless `undo` can tell the two apart."""
+    if not _has_object(before):
+        return
+    found, result = json.loads(before.made.attributes_json), json.loads(made.attributes_json)["result"]
+    if not step.takes_result(step.undo) or found["result"] is None or is_equivalent(found["result"], result):
+        set_origin(made, origin_in(found))
+
+
+def _has_object(answer: Any) -> bool:
+    return answer is not None and answer.HasField("made")
+
+
+def _is_older(answer: Any) -> bool:
+    return _has_object(answer) and origin_in(json.loads(answer.made.attributes_json)).is_older
+
+
+def _is_nothing(found: Any) -> bool:
+    return found is None or (isinstance(found, (list, tuple, set, dict, str, bytes, int)) and not found)
+
+
+@contextlib.contextmanager
+def _retrying_requests() -> Iterator[None]:
+    try:
+        yield
+    except ClusterError as error:
+        raise Retry(f"cannot check who owns the step's object: {error}") from error
 
 
 def _parse_json(text: str, default: Any) -> Any:

@@ -16,6 +16,8 @@ if TYPE_CHECKING:
 CREATE, UPDATE, DELETE, READ = 1, 2, 3, 4
 TRANSIENT, PERMANENT = 0, 1
 EFFECT_UNKNOWN, EFFECT_NONE, EFFECT_LEFT = 0, 1, 2
+#: Starts the message of a call that ended before its step or its `undo` started. Events store this text.
+OWNERSHIP_CHECK = "ownership check"
 _MAX_MESSAGE_LENGTH = 4_000
 
 

@@ -11,7 +11,6 @@ import json
 from typing import TYPE_CHECKING, Any
 
 from anneal._errors import ClusterError, Fail, Retry
-from anneal._stacks._hidden_moves import find_moves, prepare_sweep
 from anneal._stacks._map_template import (
     COLLECT_TYPE,
     EXPAND_TYPE,
@@ -114,7 +113,7 @@ def _revise(stack: StackClient, call: Any, nonce: str, items: list[Any]) -> None
         return
     template = Template(stored.description, dict(stored.resources), stored.secrets, stored.copies)
     if call.type == SWEEP_TYPE:
-        _sweep(stack, template, snapshot.settled_revision)
+        sweep(template)
     else:
         _expand(stack, template, call.resource.removeprefix(EXPANDER_PREFIX), items, snapshot.settled_revision)
     if template == stored:
@@ -124,12 +123,6 @@ def _revise(stack: StackClient, call: Any, nonce: str, items: list[Any]) -> None
         # A new revision would restart the flow.
         raise Retry("the flow has stopped")
     stack.submit(stack.submission(template, UPDATE, by=MAP_AUTHOR, base_revision=snapshot.revision))
-
-
-def _sweep(stack: StackClient, template: Template, settled_revision: int) -> None:
-    moves = find_moves(template, lambda: stack.load(settled_revision) if settled_revision else Template())
-    if not prepare_sweep(template, [move for move in moves if stack.has_object(move.old)], stack.result):
-        sweep(template)
 
 
 def _expand(stack: StackClient, template: Template, name: str, items: list[Any], settled_revision: int) -> None:

@@ -21,8 +21,8 @@ class Outcome(NamedTuple):
     answer: Any
     definition: object
     is_interrupted: bool = False
-    existed: bool | None = None
-    """Whether the object existed before a failed create, if known."""
+    before: Any = None
+    """For a failed create, the answer of the `read` that preceded the first attempt, if that was conclusive."""
 
 
 class OutcomeCache:
