@@ -42,6 +42,7 @@ message_codes! {
     RESOURCES_ON_HOLD = "resources_on_hold",
     STACK_PAUSED = "stack_paused",
     STACK_TIMED_OUT = "stack_timed_out",
+    UNHEALTHY = "unhealthy",
     WAIT_CONDITION_FAILED = "wait_condition_failed",
     WAIT_CONDITION_TIMED_OUT = "wait_condition_timed_out",
 }

@@ -12,8 +12,29 @@ use anneal_provider_core::{
 use anneal_statemachine::command::Policy;
 use serde_json::Value as Json;
 
-/// Begins the failure of a drift check that found an error status. Engines report failures as text.
-pub const HAS_ERROR_STATUS: &str = "the object has status";
+/// The reason why a drift check could not compare an object with its declaration.
+#[derive(Debug)]
+pub struct DriftReadError {
+    /// The error to report.
+    pub failure: Failure,
+    /// Whether the object was found, but has an error status.
+    pub is_unhealthy: bool,
+}
+
+impl From<Failure> for DriftReadError {
+    fn from(failure: Failure) -> Self {
+        Self {
+            failure,
+            is_unhealthy: false,
+        }
+    }
+}
+
+impl From<DriftReadError> for Failure {
+    fn from(error: DriftReadError) -> Self {
+        error.failure
+    }
+}
 
 /// Returns the ignored paths of a resource.
 pub fn ignored_paths(policy: Option<&Policy>) -> IgnoredPaths {
@@ -51,17 +72,21 @@ pub async fn read_drift(
     ctx: &CallContext,
     request: ReadRequest<'_>,
     paths: &IgnoredPaths,
-) -> Result<Observed, Failure> {
+) -> Result<Observed, DriftReadError> {
     let mut observed = provider.read(ctx, request).await?;
     if let Observed::Present(found) = &observed
         && let Some(status) = (found.differences.iter())
             .find(|difference| difference.path.top() == Some(ERROR_STATUS))
     {
-        return Err(Failure::refused(format!(
-            "{HAS_ERROR_STATUS} {}; repair it in the cloud, or mark the resource unhealthy to \
+        let failure = Failure::refused(format!(
+            "the object has status {}; repair it in the cloud, or mark the resource unhealthy to \
              replace it",
             status.found
-        )));
+        ));
+        return Err(DriftReadError {
+            failure,
+            is_unhealthy: true,
+        });
     }
     if paths.is_empty() {
         return Ok(observed);

@@ -2,7 +2,7 @@
 //! clients poll for progress.
 
 use anneal_client::RequestId;
-use anneal_proto::v1;
+use anneal_proto::{codes, v1};
 use axum::http::{HeaderValue, StatusCode, header};
 use serde_json::json;
 
@@ -152,7 +152,7 @@ async fn find_unmarked_failure(
     };
     let mut failures = report.into_inner().failures.into_iter();
     let failed =
-        failures.find(|failure| failure.code == "unhealthy" && !is_marked(&failure.resource));
+        failures.find(|failure| failure.code == codes::UNHEALTHY && !is_marked(&failure.resource));
     Ok(failed.map(|failure| failure.resource))
 }
 

@@ -56,7 +56,7 @@ impl Api {
             });
             reply.left.extend(left);
             let unsure = found.inconclusive.into_iter();
-            let unsure = unsure.map(|(resource, message)| check_failure(resource, message));
+            let unsure = unsure.map(|(resource, message)| check_failure(resource, message, false));
             reply.failures.extend(unsure);
             let risks = found.may_duplicate.into_iter();
             let risks = risks.map(|(resource, message)| v1::CheckFailure {
@@ -136,10 +136,13 @@ fn check_reply(checked: DriftReport) -> v1::CheckReply {
             })
             .collect(),
     });
-    let failures = checked
-        .failures
-        .into_iter()
-        .map(|failure| check_failure(failure.resource.to_string(), failure.message));
+    let failures = checked.failures.into_iter().map(|failure| {
+        check_failure(
+            failure.resource.to_string(),
+            failure.message,
+            failure.is_unhealthy,
+        )
+    });
     v1::CheckReply {
         read: checked.read,
         index: checked.index,

@@ -80,11 +80,15 @@ pub(super) fn differences(text: &str) -> Vec<v1::PropertyDifference> {
 }
 
 /// Describes a resource that a drift check could not read.
-pub(super) fn check_failure(resource: String, message: String) -> v1::CheckFailure {
-    let class = if message.contains(anneal_provider_core::TIMED_OUT) {
-        Message::ReadTimedOut
-    } else if message.starts_with(anneal_resource::ignore::HAS_ERROR_STATUS) {
+pub(super) fn check_failure(
+    resource: String,
+    message: String,
+    is_unhealthy: bool,
+) -> v1::CheckFailure {
+    let class = if is_unhealthy {
         Message::Unhealthy
+    } else if message.contains(anneal_provider_core::TIMED_OUT) {
+        Message::ReadTimedOut
     } else {
         Message::ReadFailed
     };

@@ -332,6 +332,7 @@ impl DriftCoordinator {
                 let failure = ReadFailure {
                     resource: target.name,
                     message: refused,
+                    is_unhealthy: false,
                 };
                 self.verifications.start_read(stack);
                 self.verifications.end_read(stack, Some(failure));
@@ -488,6 +489,7 @@ impl DriftCoordinator {
                     report.failures.push(ReadFailure {
                         resource: pending.resource.clone(),
                         message: failed.reason.clone(),
+                        is_unhealthy: failed.is_unhealthy,
                     });
                 });
             }

@@ -114,6 +114,8 @@ pub struct DriftedResource {
 pub struct ReadFailure {
     pub resource: Text,
     pub message: String,
+    /// Whether the object was found, but has an error status.
+    pub is_unhealthy: bool,
 }
 
 /// The reason why a check did not complete.

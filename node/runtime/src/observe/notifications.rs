@@ -130,7 +130,7 @@ async fn read_until_reported(reader: &DriftReader, instance: InstanceId) {
                     .send_response(UNSOLICITED, instance, seen, different)
                     .await;
             }
-            Ok(RefreshOutcome::Failed(_) | RefreshOutcome::Skipped(_)) | Err(_) => {}
+            Ok(_) | Err(_) => {}
         }
     }
 }

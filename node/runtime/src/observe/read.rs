@@ -18,7 +18,7 @@ use anneal_resource::{
     compliance::{ComplianceCache, PendingCall},
     computed::{ConfigError, ConfigSources},
     config::{ResolvedConfig, declared_config, is_hcl},
-    ignore::{ignored_paths, read_drift, remove_ignored},
+    ignore::{DriftReadError, ignored_paths, read_drift, remove_ignored},
     mask::{MaskedDifference, masked},
     parameters::stored_parameters,
     secrets::{self, Secrets},
@@ -96,6 +96,8 @@ pub(super) enum RefreshOutcome {
     Same,
     Different(DriftObservation, Vec<MaskedDifference>),
     Failed(String),
+    /// The object has an error status.
+    Unhealthy(String),
     Skipped(String),
 }
 
@@ -302,7 +304,7 @@ impl DriftReader {
                     ctx: &ctx,
                     instance: settled.instance,
                 };
-                return search.add_to_drift(request, observed).await;
+                return Ok::<_, DriftReadError>(search.add_to_drift(request, observed).await?);
             }
             let mut observed = provider.read_external(&ctx, request).await?;
             remove_ignored(&settled.ignored, None, &mut observed);
@@ -311,10 +313,15 @@ impl DriftReader {
         let timeout = self.limits.timeout(type_name);
         Ok(match tokio::time::timeout(timeout, read).await {
             Err(_) => timed_out("reading the resource", timeout),
-            Ok(Err(failure)) => {
+            Ok(Err(error)) => {
                 self.env.tokens.discard(settled.stack_id);
                 let hidden = self.secrets_of(settled, configured.secrets)?;
-                RefreshOutcome::Failed(secrets::masked(failure.message, &hidden))
+                let message = secrets::masked(error.failure.message, &hidden);
+                if error.is_unhealthy {
+                    RefreshOutcome::Unhealthy(message)
+                } else {
+                    RefreshOutcome::Failed(message)
+                }
             }
             Ok(Ok(Observed::Absent { because })) => {
                 let hidden = self.secrets_of(settled, configured.secrets)?;
@@ -501,10 +508,15 @@ fn encode_outcome(
     outcome: RefreshOutcome,
 ) -> proto::observation_answer::Found {
     use proto::observation_answer::Found;
+    let not_read = |reason, is_unhealthy| proto::NotRead {
+        reason,
+        is_unhealthy,
+    };
     match outcome {
         RefreshOutcome::Same => Found::Same(proto::Sameness {}),
-        RefreshOutcome::Failed(reason) => Found::Failed(proto::NotRead { reason }),
-        RefreshOutcome::Skipped(reason) => Found::PassedOver(proto::NotRead { reason }),
+        RefreshOutcome::Failed(reason) => Found::Failed(not_read(reason, false)),
+        RefreshOutcome::Unhealthy(reason) => Found::Failed(not_read(reason, true)),
+        RefreshOutcome::Skipped(reason) => Found::PassedOver(not_read(reason, false)),
         RefreshOutcome::Different(seen, differences) => {
             let item = ObserveItem {
                 instance,

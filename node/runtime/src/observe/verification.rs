@@ -205,6 +205,7 @@ mod tests {
         let failure = error.map(|message| ReadFailure {
             resource: "bucket".into(),
             message: message.into(),
+            is_unhealthy: false,
         });
         verifications.end_read(STACK, failure);
     }

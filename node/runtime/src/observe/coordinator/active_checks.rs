@@ -99,6 +99,7 @@ impl DriftCoordinator {
             .extend(refused.into_iter().map(|(target, message)| ReadFailure {
                 resource: target.name,
                 message,
+                is_unhealthy: false,
             }));
         true
     }

@@ -51,6 +51,7 @@ impl DriftCoordinator {
                 check.report.failures.push(ReadFailure {
                     resource: pending.resource,
                     message: message.into(),
+                    is_unhealthy: false,
                 });
             }
         }

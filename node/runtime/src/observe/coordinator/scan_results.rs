@@ -34,6 +34,7 @@ impl DriftCoordinator {
             let failure = error.map(|message| ReadFailure {
                 resource: read.resource.clone(),
                 message: message.to_owned(),
+                is_unhealthy: false,
             });
             self.verifications.end_read(read.stack, failure);
             if error.is_some() {
