@@ -10,8 +10,6 @@
 
 use anneal_provider_core::{Failure, FailureClass, Kind, Prior, TypeSchema, Values};
 use async_trait::async_trait;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use http::StatusCode;
 use serde_json::{Value, json};
 use ssh_key::private::{Ed25519Keypair, PrivateKey};
@@ -58,6 +56,7 @@ pub(crate) struct KeyPair {
     owner: Option<String>,
     /// The key pair as Nova reported it at the last create, import or update.
     last_reported: Option<Value>,
+    has_private_key: bool,
 }
 
 /// The outcome of reading a key pair.
@@ -83,14 +82,18 @@ impl KeyPair {
         Self {
             owner,
             last_reported,
+            has_private_key: has_private_key(prior),
         }
     }
 
     /// Keeps a saved private key until a successor exists, which requires another name.
     pub(crate) fn creates_replacement_first(prior: Prior<'_>, properties: &Values) -> bool {
-        ObjectRecord::from_bytes(prior.private).is_some_and(|record| record.own.is_string())
-            && (prior.properties)
-                .is_some_and(|previous| previous.get("name") != properties.get("name"))
+        has_private_key(prior)
+            && prior.properties.is_some_and(|previous| {
+                ADDRESS
+                    .iter()
+                    .any(|name| previous.get(*name) != properties.get(*name))
+            })
     }
 
     /// Returns the ID of the user who owns the key pair, to be saved in the instance's state.
@@ -175,23 +178,12 @@ fn text<'a>(properties: &'a Values, name: &str) -> &'a str {
         .unwrap_or_default()
 }
 
-/// Checks the structure that the keys of all algorithms share: the algorithm's name, and then that
-/// name and further fields in Base64, each after its length.
-fn is_ssh_key(key: &str) -> bool {
-    let mut words = key.split_whitespace();
-    let algorithm = words.next().unwrap_or_default();
-    let bytes = BASE64
-        .decode(words.next().unwrap_or_default())
-        .unwrap_or_default();
-    let (mut rest, mut fields) = (&bytes[..], Vec::new());
-    while let Some((length, tail)) = rest.split_first_chunk::<4>()
-        && let Some((field, tail)) = tail.split_at_checked(u32::from_be_bytes(*length) as usize)
-    {
-        fields.push(field);
-        rest = tail;
-    }
-    rest.is_empty() && fields.len() > 1 && fields[0] == algorithm.as_bytes()
+fn has_private_key(prior: Prior<'_>) -> bool {
+    ObjectRecord::from_bytes(prior.private).is_some_and(|record| record.own.is_string())
 }
+
+/// The properties that identify a key pair. Two pairs can coexist only if one of these differs.
+const ADDRESS: [&str; 2] = ["name", "user"];
 
 /// Separates the user from the key pair name in a physical ID. Neither part can contain this
 /// character.
@@ -257,20 +249,12 @@ impl ResourceType for KeyPair {
     ) -> Result<(), Failure> {
         let is_ssh = |properties: &Values| text(properties, "type") != "x509";
         changed.retain(|name| name != "type" || is_ssh(previous) != is_ssh(properties));
-        let key = text(properties, "public_key").trim();
-        let was_generated = text(previous, "public_key").trim().is_empty();
-        if was_generated && is_ssh(properties) && !key.is_empty() && !is_ssh_key(key) {
+        let is_renamed = changed.iter().any(|name| ADDRESS.contains(&name.as_str()));
+        if self.has_private_key && !changed.is_empty() && !is_renamed {
             return Err(Failure::refused(
-                "`public_key` is not an OpenSSH public key, so the generated key pair was kept",
-            ));
-        }
-        if was_generated
-            && is_ssh(previous)
-            && !is_ssh(properties)
-            && !key.contains("CERTIFICATE-----")
-        {
-            return Err(Failure::refused(
-                "`type: x509` needs a certificate in `public_key`, so the generated key pair was kept",
+                "the key pair was kept, because a replacement with the same name would delete the \
+                 saved private key before Nova accepts the new pair. Change `name` too, or apply \
+                 with `--replace RESOURCE`",
             ));
         }
         Ok(())

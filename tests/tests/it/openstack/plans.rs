@@ -110,7 +110,9 @@ async fn refused_rename_keeps_a_generated_key_pair() {
         )
     };
     let before = read().await;
-    // The key is well formed, so only Nova rejects its unknown algorithm.
+    let edited = pair(json!({ "name": stack.name, "public_key": "typo AAAABHR5cG8AAAADa2V5" }));
+    let (succeeded, output) = stack.up(&edited, &["--yes"]);
+    assert!(!succeeded && output.contains("was kept"), "{output}");
     let (succeeded, output) = stack.up(
         &pair(json!({ "name": "other", "public_key": "typo AAAABHR5cG8AAAADa2V5" })),
         &["--yes"],
