@@ -96,8 +96,9 @@ pub trait Provider: Send + Sync {
         false
     }
 
-    /// Returns whether an object can be deleted although parts of `property` are no longer known.
-    fn deletes_without(&self, _property: &str) -> bool {
+    /// Returns whether an update or a delete reaches the right object although parts of the applied
+    /// value of `property` are no longer known.
+    fn locates_object_without(&self, _property: &str) -> bool {
         false
     }
 

@@ -122,8 +122,8 @@ impl Provider for SandboxedProvider {
         self.inner.is_same_place(previous, now)
     }
 
-    fn deletes_without(&self, property: &str) -> bool {
-        self.inner.deletes_without(property)
+    fn locates_object_without(&self, property: &str) -> bool {
+        self.inner.locates_object_without(property)
     }
 
     fn probes_with_partial_values(&self) -> bool {

@@ -16,6 +16,7 @@ mod probe;
 mod same_object;
 mod schema;
 mod scope;
+mod server_fields;
 mod spec;
 
 use std::sync::Arc;
@@ -227,6 +228,13 @@ fn unknown_spec_error() -> Failure {
     )
 }
 
+fn unconfirmed_update() -> Failure {
+    Failure::cannot_tell(
+        "no read shows whether the interrupted update had an effect, and the request is not \
+         idempotent; to send it again, run `anneal resource resolve --present` with the object's id",
+    )
+}
+
 /// Marks a failure as having no side effects. Used for reads, which never modify the object.
 fn without_effect(failure: Failure) -> Failure {
     Failure {
@@ -273,7 +281,7 @@ impl Provider for HttpProvider {
         diagnostics
     }
 
-    fn deletes_without(&self, property: &str) -> bool {
+    fn locates_object_without(&self, property: &str) -> bool {
         property == "body"
     }
 
@@ -325,7 +333,12 @@ impl Provider for HttpProvider {
                 prior, properties, ..
             } => {
                 let spec = HttpSpec::parse(properties)?.succeeding(prior);
-                self.update(ctx, prior, spec).await
+                match self.update(ctx, prior, spec).await {
+                    Err(failure) => {
+                        Err(self.keep_new_headers(ctx, prior, properties, failure).await)
+                    }
+                    applied => applied,
+                }
             }
             ApplyRequest::Delete { prior, .. } => {
                 let deleted = self.delete(ctx, prior).await;
@@ -348,7 +361,14 @@ impl Provider for HttpProvider {
                 differences: Vec::new(),
             }))
         };
+        let applied = HttpSpec::from_prior(prior)
+            .filter(|_| is_probe_of(&request, ActionKind::Update) && spec.update.is_some());
         let Some(action) = &spec.read else {
+            if applied.is_some_and(|applied| applied.desired() != spec.desired())
+                && !spec.has_idempotent_update()
+            {
+                return Err(unconfirmed_update());
+            }
             return Ok(assume_present(id));
         };
         let response = self
@@ -381,19 +401,30 @@ impl Provider for HttpProvider {
         } else {
             Vec::new()
         };
-        let unconfirmed = HttpSpec::from_prior(prior).filter(|applied| {
-            is_probe_of(&request, ActionKind::Update)
-                && spec.update.is_some()
-                && (applied.desired().zip(spec.desired())).is_some_and(|(before, after)| {
-                    !has_changed_as_declared(before, after, &response.json(), &applied.seen_fields)
-                })
+        let unconfirmed = applied.filter(|applied| {
+            (applied.desired().zip(spec.desired())).is_some_and(|(before, after)| {
+                !has_changed_as_declared(before, after, &response.json(), &applied.seen_fields)
+            })
         });
         // A read cannot confirm the update of a hidden field, such as a password. The applied spec
         // stays, so that the probe of another attempt still knows which fields change.
         let is_unconfirmed = unconfirmed.is_some();
-        let spec = unconfirmed.unwrap_or(spec);
+        let spec = match unconfirmed {
+            None => spec,
+            Some(mut applied) => {
+                let is_unchanged = drifted_fields(&applied, &response).is_empty();
+                let had_no_effect = is_unchanged && !differences.is_empty();
+                if !had_no_effect && !spec.has_idempotent_update() {
+                    return Err(unconfirmed_update());
+                }
+                if is_unchanged && applied.url == spec.url {
+                    applied.headers = spec.headers;
+                }
+                applied
+            }
+        };
         Ok(Observed::Present(Box::new(Found {
-            made: spec.to_object(id, Some(&response), prior.attributes),
+            made: spec.into_read_object(id, &response, prior.attributes),
             as_aimed: differences.is_empty() && !is_unconfirmed,
             differences,
         })))
@@ -526,6 +557,6 @@ impl Provider for HttpProvider {
             return Err(without_effect(response.failure("read")));
         }
         let spec = spec.clone().with_observed_fields(&response);
-        Ok(spec.to_object(request.physical_id.to_owned(), Some(&response), None))
+        Ok(spec.into_read_object(request.physical_id.to_owned(), &response, None))
     }
 }

@@ -11,7 +11,7 @@ use super::spec::{HttpSpec, RequestSpec};
 use super::{HttpProvider, without_effect};
 use anneal_provider_core::call::CallContext;
 use anneal_provider_core::failure::{Failure, FailureClass};
-use anneal_provider_core::request::Applied;
+use anneal_provider_core::request::{Applied, Prior};
 
 /// How long an object may take to appear after its create was answered with status 202.
 const PROVISIONING_TIME: Duration = Duration::from_secs(3600);
@@ -101,6 +101,35 @@ impl HttpProvider {
     ) -> Result<bool, Failure> {
         let absence = self.check_listing(ctx, spec, id).await?;
         Ok(matches!(absence, Absence::Doubted(_)))
+    }
+
+    /// Fails unless `find` confirms a deletion that was answered with a page, although `read` still
+    /// returns the object. A service may keep deleted objects readable.
+    pub(super) async fn confirm_soft_delete(
+        &self,
+        ctx: &CallContext,
+        spec: &HttpSpec,
+        id: &str,
+        prior: Prior<'_>,
+        found: &serde_json::Value,
+    ) -> Result<(), Failure> {
+        if found != super::last_body(prior)
+            && let Ok(Absence::Confirmed) = self.check_listing(ctx, spec, id).await
+        {
+            return Ok(());
+        }
+        let message = format!(
+            "delete request returned an HTML page, and `read` still finds the object {id}. If the \
+             service keeps deleted objects readable, run `anneal resource resolve --absent`; \
+             {ACCEPT_HTML_HINT}"
+        );
+        // With an unknown outcome, the operator could not end the deletion.
+        let object = spec.to_object(id.to_owned(), None, prior.attributes);
+        Err(Failure::left_behind(
+            FailureClass::Transient,
+            object,
+            message,
+        ))
     }
 
     /// Looks for the object `id` with both `find` and `read`. `read` comes last, because its 404

@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use super::exchange::{ApiResponse, exchange};
-use super::fields::{apply_change, present_fields};
+use super::fields::apply_change;
 use super::ownership::{clear_pending_create, with_original_token};
 use super::pages::{page_failure, unconfirmed};
 use super::precondition::PRECONDITION_FAILED;
@@ -29,6 +29,10 @@ fn on_change(name: &str, spec: &HttpSpec) -> Option<OnChange> {
 
 /// The status with which an API refuses a name that is already in use.
 const NAME_CONFLICT: u16 = 409;
+
+/// Starts the message about a refused update that clears fields.
+const CLEARING_UPDATE: &str =
+    "removed fields are sent as null, unless `ignore_changes` lists them; the update";
 
 impl HttpProvider {
     pub(super) async fn send_unchecked(
@@ -93,10 +97,11 @@ impl HttpProvider {
         if let Some(applied) = self.check_before_create(ctx, &spec, action).await? {
             return Ok(applied);
         }
-        let sent = self.send_create(ctx, &spec, action).await;
+        let mut sent = self.send_create(ctx, &spec, action).await;
         clear_pending_create(ctx, &sent);
-        if let Ok(Applied::Done(object)) = &sent {
+        if let Ok(Applied::Done(object)) = &mut sent {
             ctx.report_physical_id(&object.physical_id);
+            self.sync_server_fields(ctx, object).await;
         }
         sent
     }
@@ -188,8 +193,9 @@ impl HttpProvider {
                 let matches = |spec: &HttpSpec| drifted_fields(spec, found).is_empty();
                 !matches(&spec) && previous.as_ref().is_some_and(matches)
             };
+            let request = spec.clearing_removed_fields(action, previous.as_ref());
             let response = self
-                .send_write(ctx, &spec, action, Some(&id), is_unchanged)
+                .send_write(ctx, &spec, &request, Some(&id), is_unchanged)
                 .await?;
             return match () {
                 () if response.is_not_found() => {
@@ -197,7 +203,15 @@ impl HttpProvider {
                         .await?;
                     Ok(Applied::Gone)
                 }
-                () if !action.expects(response.status) => Err(response.failure("update")),
+                () if !action.expects(response.status) => {
+                    let is_clearing =
+                        request.body.is_some() && request.body.as_ref() != spec.desired();
+                    Err(response.failure(if is_clearing {
+                        CLEARING_UPDATE
+                    } else {
+                        "update"
+                    }))
+                }
                 () => {
                     let mut attributes = prior.attributes.cloned().unwrap_or_default();
                     if let Some(returned) = attributes.get_mut("body")
@@ -205,23 +219,11 @@ impl HttpProvider {
                         && let Some(after) = spec.desired()
                     {
                         apply_change(returned, before, after);
-                        if action.method == "PATCH"
-                            && let Some(field) = present_fields(before, before)
-                                .into_iter()
-                                .find(|field| after.pointer(field).is_none())
-                        {
-                            ctx.remark(&format!(
-                                "warning: PATCH leaves a removed field such as {field} unchanged; \
-                                 to clear the field, set it to null"
-                            ));
-                        }
                     }
                     let spec = spec.with_observed_fields(&response);
-                    Ok(Applied::Done(spec.to_object(
-                        id,
-                        Some(&response),
-                        Some(&attributes),
-                    )))
+                    let mut object = spec.to_object(id, Some(&response), Some(&attributes));
+                    self.sync_server_fields(ctx, &mut object).await;
+                    Ok(Applied::Done(object))
                 }
             };
         }
@@ -256,9 +258,9 @@ impl HttpProvider {
                     .collect();
                 Ok(Applied::NeedsReplace { because })
             }
-            () => Ok(Applied::Done(spec.to_object(
+            () => Ok(Applied::Done(spec.into_read_object(
                 id,
-                Some(&response),
+                &response,
                 prior.attributes,
             ))),
         }
@@ -280,10 +282,19 @@ impl HttpProvider {
         };
         self.confirm_owner(ctx, &spec, prior).await?;
         let id = spec.id_or_url(prior.physical_id);
-        let exists = |found: &ApiResponse| found.status == 200 && found.json().is_object();
+        let mut remains = None;
+        let note_object = |found: &ApiResponse| {
+            remains = Some(found.json()).filter(|object| found.status == 200 && object.is_object());
+            false
+        };
         let response = self
-            .send_write(ctx, &spec, action, prior.physical_id, exists)
+            .send_write(ctx, &spec, action, prior.physical_id, note_object)
             .await?;
+        if let Some(object) = remains {
+            self.confirm_soft_delete(ctx, &spec, &id, prior, &object)
+                .await
+                .map_err(|failure| failure.after(response.retry_after))?;
+        }
         if response.is_not_found() {
             self.after_delete_not_found(ctx, (&spec, action), &id, &response)
                 .await

@@ -36,11 +36,14 @@ impl HttpSpec {
 
     /// Takes the create's idempotency key and the format of the last response from `prior`.
     pub(super) fn succeeding(self, prior: Prior<'_>) -> Self {
-        let create_key = from_private::<Self>(prior.private).and_then(|stored| stored.create_key);
+        let (create_key, readable_fields) = from_private::<Self>(prior.private)
+            .map(|stored| (stored.create_key, stored.readable_fields))
+            .unwrap_or_default();
         let has_returned_json = self.create.is_some() && super::last_body(prior).is_object();
         let text = super::last_body(prior).as_str().unwrap_or_default();
         Self {
             create_key,
+            readable_fields,
             has_returned_json,
             has_returned_markup: text.trim_start().starts_with('<'),
             ..self

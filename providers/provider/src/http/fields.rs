@@ -45,6 +45,16 @@ pub(super) fn merge_response(
     merged.into()
 }
 
+/// Sets the fields that only `before` has to null in `patch`, as JSON Merge Patch specifies.
+pub(super) fn clear_removed(before: &Value, patch: &mut Value) {
+    let (Value::Object(before), Value::Object(patch)) = (before, patch) else {
+        return;
+    };
+    for (name, old) in before.iter().filter(|(_, old)| !old.is_null()) {
+        clear_removed(old, patch.entry(name).or_insert(Value::Null));
+    }
+}
+
 /// Applies the change between two request bodies to the fields that the service has `returned`,
 /// because the response to the update may not repeat those fields.
 pub(super) fn apply_change(returned: &mut Value, before: &Value, after: &Value) {

@@ -8,10 +8,10 @@ use serde_json::Value;
 use super::exchange::ApiResponse;
 use super::fields::{differences, instance_tags};
 use super::spec::HttpSpec;
-use super::{HttpProvider, last_body, without_effect};
+use super::{HttpProvider, drifted_fields, last_body, without_effect};
 use anneal_provider_core::call::CallContext;
-use anneal_provider_core::failure::{Failure, FailureClass};
-use anneal_provider_core::request::Prior;
+use anneal_provider_core::failure::{Failure, FailureClass, FailureEffect};
+use anneal_provider_core::request::{Prior, Values};
 
 impl HttpSpec {
     /// Returns the pointers of the fields in which the service last returned an ownership tag.
@@ -124,6 +124,40 @@ impl HttpProvider {
              is the same, remove the resource with `deletion_policy: retain`, and import it. To \
              delete the old object and create a new one, apply with `--replace RESOURCE`",
         ))
+    }
+
+    /// Adds the new `headers` to the `failure` of a refused update, if they show the same object. A
+    /// later read or delete would otherwise send a token that may have been revoked.
+    pub(super) async fn keep_new_headers(
+        &self,
+        ctx: &CallContext,
+        prior: Prior<'_>,
+        properties: &Values,
+        mut failure: Failure,
+    ) -> Failure {
+        let (Some(mut spec), Ok(new)) = (HttpSpec::from_prior(prior), HttpSpec::parse(properties))
+        else {
+            return failure;
+        };
+        if failure.verdict != FailureEffect::NothingDone
+            || new.headers == spec.headers
+            || new.url != spec.url
+        {
+            return failure;
+        }
+        spec.headers = new.headers;
+        if let Ok(Some(found)) = self.try_read(ctx, &spec, prior).await
+            && found.json().is_object()
+            && drifted_fields(&spec, &found).is_empty()
+            && describe_same_object(last_body(prior), &found.json())
+        {
+            if let Some(digests) = &mut spec.made_of {
+                digests.record("headers", properties);
+            }
+            let object = spec.to_object(spec.id_or_url(prior.physical_id), None, prior.attributes);
+            failure.verdict = FailureEffect::LeftBehind(Box::new(object));
+        }
+        failure
     }
 
     /// Returns `None` without a `read` request, or if the service rejects that request for good.

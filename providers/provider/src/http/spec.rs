@@ -1,5 +1,6 @@
 //! The parsed properties of an `Anneal::Http`, and the expansion of placeholders in its requests.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use reqwest::Method;
@@ -49,6 +50,10 @@ pub(super) struct HttpSpec {
     /// The fields of the template's body that the server echoed after the last write. If such a
     /// field disappears, the object has drifted.
     pub(super) seen_fields: Vec<String>,
+    /// The undeclared top-level fields that `read` has returned. Unlike a key that only the create
+    /// returns, such a field has been removed if a later `read` omits it.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) readable_fields: BTreeSet<String>,
     /// The idempotency key of the create. Stored only if the `find` request contains `{key}`,
     /// because every later action has another key, with which `find` matches nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -114,6 +119,7 @@ impl HttpSpec {
             ca_file: optional_text(properties, "ca_file")?,
             made_of: Some(PropertyDigests::of(properties)),
             seen_fields: Vec::new(),
+            readable_fields: BTreeSet::new(),
             create_key: None,
             accepted_at: None,
             partial_body: None,
@@ -146,6 +152,39 @@ impl HttpSpec {
             }
         }
         Ok(())
+    }
+
+    /// Returns whether sending `update` twice has the effect of sending it once. A PATCH with a map
+    /// sets values, whereas a list holds operations such as "append".
+    pub(super) fn has_idempotent_update(&self) -> bool {
+        self.update
+            .as_ref()
+            .is_none_or(|update| match update.method.as_str() {
+                "POST" => false,
+                "PATCH" => self.desired().is_some_and(Value::is_object),
+                _ => true,
+            })
+    }
+
+    /// Returns the request `update`. In a PATCH, the fields that only `previous` declares are null.
+    pub(super) fn clearing_removed_fields(
+        &self,
+        update: &RequestSpec,
+        previous: Option<&Self>,
+    ) -> RequestSpec {
+        // A new `update.body` omits the fields that only the create sets, without removing them.
+        let source = |spec: &Self| spec.desired_request().map(|(name, _)| name);
+        let previous = previous.filter(|previous| source(previous) == source(self));
+        let mut update = update.clone();
+        if update.method == "PATCH"
+            && let Some(before) = previous.and_then(Self::desired)
+        {
+            update.body = update.body.or_else(|| self.body.clone());
+            if let Some(body) = &mut update.body {
+                super::fields::clear_removed(before, body);
+            }
+        }
+        update
     }
 
     /// Returns `true` if the request body contains `{token}` and therefore differs between

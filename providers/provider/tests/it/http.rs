@@ -180,7 +180,7 @@ async fn object_is_created_read_updated_and_deleted() {
     );
     assert_eq!(
         api.lock().unwrap().calls,
-        ["POST /things cluster-1-create-1 7"]
+        ["POST /things cluster-1-create-1 7", "GET /things/1 - 7"]
     );
     assert!(expect_present(read(&provider, &call, HTTP, &object).await).as_aimed);
 
@@ -572,15 +572,9 @@ async fn change_without_update_request_requires_replacement() {
     let object = expect_done(update(&provider, &call, HTTP, &object, &remapped).await);
     assert_eq!(object.attributes["called"], json!("web"));
     let calls = api.lock().unwrap().calls.clone();
-    // Expect the `POST` of the create, and then only a single `GET` for each of the two updates.
-    assert_eq!(
-        calls,
-        [
-            "POST /things cluster-1-create-1 1",
-            "GET /things/1 - 1",
-            "GET /things/1 - 1"
-        ]
-    );
+    // A single `GET` follows the create, and each of the two updates sends only another.
+    assert_eq!(calls[0], "POST /things cluster-1-create-1 1");
+    assert_eq!(calls[1..], ["GET /things/1 - 1"; 3]);
 }
 
 #[tokio::test]
@@ -637,7 +631,7 @@ async fn missing_id_never_targets_the_collection() {
         assert_eq!(failure.verdict, FailureEffect::NothingDone);
         assert!(failure.message.contains("not known"), "{failure}");
     }
-    assert_eq!(api.lock().unwrap().calls.len(), 1);
+    assert_eq!(api.lock().unwrap().calls.len(), 2);
 }
 
 #[tokio::test]
@@ -654,9 +648,9 @@ async fn maintenance_page_is_not_a_success() {
     answer(page);
     let updated = update(&provider, &call, HTTP, &created, &changed).await;
     answer(page);
-    for result in [updated, delete(&provider, &call, HTTP, &created).await] {
-        assert_eq!(result.unwrap_err().verdict, FailureEffect::Unknown);
-    }
+    assert_eq!(updated.unwrap_err().verdict, FailureEffect::Unknown);
+    let failure = delete(&provider, &call, HTTP, &created).await.unwrap_err();
+    assert!(matches!(failure.verdict, FailureEffect::LeftBehind(_)));
     // The same page counts as a success if the request has had its effect.
     let confirm =
         || api.lock().unwrap().fail_after = Some(axum::response::Html(page).into_response());

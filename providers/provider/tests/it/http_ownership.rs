@@ -130,6 +130,21 @@ impl FakeSite {
                 self.objects.insert(path, body);
                 response
             }
+            ("PATCH", _) => {
+                let object = self
+                    .objects
+                    .get_mut(&path)
+                    .unwrap()
+                    .as_object_mut()
+                    .unwrap();
+                object.extend(values(body));
+                object.retain(|_, value| !value.is_null());
+                StatusCode::NO_CONTENT.into_response()
+            }
+            ("DELETE", Some("soft")) => {
+                self.objects.get_mut(&path).unwrap()["name"] = "deleted".into();
+                axum::response::Html("<html>Deleted</html>").into_response()
+            }
             ("DELETE", _) => match self.objects.remove(&path) {
                 Some(_) => StatusCode::NO_CONTENT.into_response(),
                 None => StatusCode::NOT_FOUND.into_response(),

@@ -78,3 +78,56 @@ async fn omitted_fields_neither_confirm_an_update_nor_erase_attributes() {
         json!({"id": "1", "password": "new"})
     );
 }
+
+#[tokio::test]
+async fn removed_fields_leave_the_object_and_its_attributes() {
+    let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let call = host.call("1", 1);
+    let more = json!({
+        "create": {"body": {"name": "web", "public": true, "link": "x"}},
+        "body": {"name": "web", "public": true}, "update": {"method": "PATCH", "path": "/{id}"},
+    });
+    let mut wanted = named(&url, more);
+    let object = expect_done(create(&provider, &call, HTTP, &wanted).await);
+    let unlinked = json!({"id": "1", "name": "web", "public": true});
+    site.lock()
+        .unwrap()
+        .objects
+        .insert("/things/1".into(), unlinked);
+    wanted["body"] = json!({"name": "web"});
+    let updated = expect_done(update(&provider, &call, HTTP, &object, &wanted).await);
+    let expected = json!({"id": "1", "name": "web"});
+    assert_eq!(site.lock().unwrap().objects["/things/1"], expected);
+    assert_eq!(updated.attributes["body"], expected);
+}
+
+#[tokio::test]
+async fn unconfirmed_post_and_soft_delete_are_not_repeated() {
+    let (host, provider, (url, _site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let call = host.call("1", 1);
+    let more = json!({"update": {"method": "POST"}, "delete": {"path": "/{id}?soft"}});
+    let mut wanted = named(&url, more);
+    let object = expect_done(create(&provider, &call, HTTP, &wanted).await);
+    wanted["body"]["credit"] = 10.into();
+    let request = ReadRequest {
+        type_name: HTTP,
+        prior: prior(&object),
+        aim: Some(Aim::new(ActionKind::Update, Some(&wanted))),
+    };
+    let failure = provider.look(&call.ctx, request).await.unwrap_err();
+    assert_eq!(failure.verdict, FailureEffect::CannotTell);
+    delete(&provider, &call, HTTP, &object).await.unwrap();
+}
+
+#[tokio::test]
+async fn refused_update_stores_the_new_token() {
+    let (host, provider, (url, _site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let call = host.call("1", 1);
+    let object = expect_done(create(&provider, &call, HTTP, &named(&url, json!({}))).await);
+    let more = json!({"update": {"method": "LOCK"}, "headers": {"Authorization": "rotated"}});
+    let refused = update(&provider, &call, HTTP, &object, &named(&url, more)).await;
+    let FailureEffect::LeftBehind(left) = refused.unwrap_err().verdict else {
+        panic!("the update should report the object");
+    };
+    assert!(String::from_utf8_lossy(&left.private).contains("rotated"));
+}

@@ -68,8 +68,7 @@ impl ProviderRequest {
             && let Ok(evaluated) = self.evaluator.evaluate_partial(&created.body, &values)
             && evaluated.unknown.iter().all(|pointer| {
                 let property = pointer.split('/').nth(1).unwrap_or_default();
-                // Such a property does not select the object, so an update can do without it too.
-                self.provider.deletes_without(property)
+                self.provider.locates_object_without(property)
             })
         {
             self.prior_state.properties = Some(evaluated.properties);
