@@ -18,6 +18,7 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-0", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/1-0
       delete: rmdir /tmp/anneal-slow/1-0
   step_1_1:
@@ -25,6 +26,7 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-1", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/1-1
       delete: rmdir /tmp/anneal-slow/1-1
   step_1_2:
@@ -32,6 +34,7 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-2", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/1-2
       delete: rmdir /tmp/anneal-slow/1-2
   step_1_3:
@@ -39,6 +42,7 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-3", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/1-3
       delete: rmdir /tmp/anneal-slow/1-3
   step_1_4:
@@ -46,6 +50,7 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-4", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/1-4
       delete: rmdir /tmp/anneal-slow/1-4
   step_1_5:
@@ -53,6 +58,7 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-5", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/1-5
       delete: rmdir /tmp/anneal-slow/1-5
   step_1_6:
@@ -60,6 +66,7 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-6", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/1-6
       delete: rmdir /tmp/anneal-slow/1-6
   step_1_7:
@@ -67,6 +74,7 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-7", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/1-7
       delete: rmdir /tmp/anneal-slow/1-7
   step_1_8:
@@ -74,6 +82,7 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-8", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/1-8
       delete: rmdir /tmp/anneal-slow/1-8
   step_1_9:
@@ -81,6 +90,7 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-9", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/1-9
       delete: rmdir /tmp/anneal-slow/1-9
   step_2_0:
@@ -88,6 +98,7 @@ resources:
     depends_on: step_1_0
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-0", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/2-0
       delete: rmdir /tmp/anneal-slow/2-0
   step_2_1:
@@ -95,6 +106,7 @@ resources:
     depends_on: step_1_1
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-1", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/2-1
       delete: rmdir /tmp/anneal-slow/2-1
   step_2_2:
@@ -102,6 +114,7 @@ resources:
     depends_on: step_1_2
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-2", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/2-2
       delete: rmdir /tmp/anneal-slow/2-2
   step_2_3:
@@ -109,6 +122,7 @@ resources:
     depends_on: step_1_3
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-3", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/2-3
       delete: rmdir /tmp/anneal-slow/2-3
   step_2_4:
@@ -116,6 +130,7 @@ resources:
     depends_on: step_1_4
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-4", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/2-4
       delete: rmdir /tmp/anneal-slow/2-4
   step_2_5:
@@ -123,6 +138,7 @@ resources:
     depends_on: step_1_5
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-5", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/2-5
       delete: rmdir /tmp/anneal-slow/2-5
   step_2_6:
@@ -130,6 +146,7 @@ resources:
     depends_on: step_1_6
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-6", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/2-6
       delete: rmdir /tmp/anneal-slow/2-6
   step_2_7:
@@ -137,6 +154,7 @@ resources:
     depends_on: step_1_7
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-7", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/2-7
       delete: rmdir /tmp/anneal-slow/2-7
   step_2_8:
@@ -144,6 +162,7 @@ resources:
     depends_on: step_1_8
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-8", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/2-8
       delete: rmdir /tmp/anneal-slow/2-8
   step_2_9:
@@ -151,6 +170,7 @@ resources:
     depends_on: step_1_9
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-9", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/2-9
       delete: rmdir /tmp/anneal-slow/2-9
   step_3_0:
@@ -158,6 +178,7 @@ resources:
     depends_on: step_2_0
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-0", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/3-0
       delete: rmdir /tmp/anneal-slow/3-0
   step_3_1:
@@ -165,6 +186,7 @@ resources:
     depends_on: step_2_1
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-1", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/3-1
       delete: rmdir /tmp/anneal-slow/3-1
   step_3_2:
@@ -172,6 +194,7 @@ resources:
     depends_on: step_2_2
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-2", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/3-2
       delete: rmdir /tmp/anneal-slow/3-2
   step_3_3:
@@ -179,6 +202,7 @@ resources:
     depends_on: step_2_3
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-3", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/3-3
       delete: rmdir /tmp/anneal-slow/3-3
   step_3_4:
@@ -186,6 +210,7 @@ resources:
     depends_on: step_2_4
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-4", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/3-4
       delete: rmdir /tmp/anneal-slow/3-4
   step_3_5:
@@ -193,6 +218,7 @@ resources:
     depends_on: step_2_5
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-5", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/3-5
       delete: rmdir /tmp/anneal-slow/3-5
   step_3_6:
@@ -200,6 +226,7 @@ resources:
     depends_on: step_2_6
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-6", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/3-6
       delete: rmdir /tmp/anneal-slow/3-6
   step_3_7:
@@ -207,6 +234,7 @@ resources:
     depends_on: step_2_7
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-7", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/3-7
       delete: rmdir /tmp/anneal-slow/3-7
   step_3_8:
@@ -214,6 +242,7 @@ resources:
     depends_on: step_2_8
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-8", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/3-8
       delete: rmdir /tmp/anneal-slow/3-8
   step_3_9:
@@ -221,5 +250,6 @@ resources:
     depends_on: step_2_9
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-9", params: { SECONDS: { get_param: seconds } } } }
+      interruptible: true
       read: test -d /tmp/anneal-slow/3-9
       delete: rmdir /tmp/anneal-slow/3-9

@@ -60,9 +60,10 @@ struct GuardRequest {
     /// Strings to mask in the command's output, besides the secrets of `sandbox`.
     #[serde(default)]
     secrets: Vec<String>,
-    /// A file to create if the command exits with an error.
+    /// A file that receives the command's exit code, even if the engine has died. A command that is
+    /// killed leaves no file.
     #[serde(default)]
-    failure_marker: Option<PathBuf>,
+    exit_record: Option<PathBuf>,
     #[serde(default)]
     sandbox: ProgramSandbox,
 }
@@ -138,7 +139,7 @@ mod tests {
             log: Some("/run/log".into()),
             log_key: None,
             secrets: vec!["swordfish".to_owned()],
-            failure_marker: Some("/run/failed".into()),
+            exit_record: Some("/run/failed".into()),
             sandbox: ProgramSandbox::default(),
         }
     }

@@ -74,7 +74,7 @@ impl ShellCommand {
             timeout: None,
             exclusive: true,
             log: log.map(CommandLog::target),
-            failure_marker: None,
+            exit_record: None,
         };
         let exit = guard::run(companion, ctx, command).await?;
         Ok(ShellExit {

@@ -15,7 +15,8 @@ use serde_json::Value;
 
 use self::actions::{READ_NEEDS_ID, physical_id_of};
 use self::ownership::{
-    ObjectOwnership, ReadOutcome, determine_ownership, record_owner, withdraw_claim,
+    ObjectOwnership, ReadOutcome, determine_ownership, may_be_incomplete, record_owner,
+    withdraw_claim,
 };
 use self::schema::{on_change, schema};
 use self::spec::CommandSpec;
@@ -30,10 +31,10 @@ use anneal_provider_core::log_file::{Logs, LogsRequest};
 use anneal_provider_core::name::physical_name;
 use anneal_provider_core::path::PropertyPath;
 use anneal_provider_core::provider::Provider;
-use anneal_provider_core::read_values::given;
+use anneal_provider_core::read_values::{from_private, given};
 use anneal_provider_core::request::{
     ActionKind, Applied, ApplyRequest, Diagnostic, Found, ImportRequest, LookUpRequest,
-    ObjectState, Observed, Plan, PlanRequest, Prior, ReadRequest, Values,
+    ObjectState, Observed, Plan, PlanRequest, Prior, PropertyDifference, ReadRequest, Values,
 };
 use anneal_provider_core::sandbox::Sandbox;
 use anneal_provider_core::schema::{OnChange, TypeSchema};
@@ -42,9 +43,9 @@ use anneal_provider_core::schema::{OnChange, TypeSchema};
 /// even if the result of the create is lost.
 const RECORDS: InstanceRecords = InstanceRecords { kind: "commands" };
 
-/// Holds an empty file for each instance whose latest `create` command has failed. The guard
-/// process creates the file, so the failure is known even if the engine has died.
-const FAILURE_MARKERS: InstanceRecords = InstanceRecords { kind: "failed" };
+/// Holds the exit code of each instance's latest `create` command. The guard process writes the
+/// file, so the code is known even if the engine has died.
+const EXIT_CODES: InstanceRecords = InstanceRecords { kind: "exits" };
 
 /// The provider of `Anneal::Command`.
 pub struct CommandProvider {
@@ -135,7 +136,7 @@ impl Provider for CommandProvider {
                 let deleted = self.delete(ctx, prior, tainted).await;
                 if deleted.is_ok() {
                     CommandLog::remove(ctx);
-                    FAILURE_MARKERS.remove(ctx);
+                    EXIT_CODES.remove(ctx);
                 }
                 deleted
             }
@@ -187,8 +188,14 @@ impl Provider for CommandProvider {
         // completed.
         //
         // A delete clearly has not. An update cannot be confirmed, because the object existed
-        // before as well. A create may have stopped halfway: report it as incomplete if an `update`
-        // command can finish the job, and as complete otherwise.
+        // before as well. An `update` command follows any lost create. If `create` may have stopped
+        // halfway, the difference makes the engine ask an operator, unless the object is unwanted.
+        let unfinished =
+            (lost_create && may_be_incomplete(ctx, &spec)?).then(|| PropertyDifference {
+                path: PropertyPath::property("create"),
+                desired: "finished".into(),
+                found: "interrupted".into(),
+            });
         let as_aimed = match request.aim.map(|aim| aim.action) {
             None => true,
             Some(ActionKind::Create) => spec.update.is_none(),
@@ -221,7 +228,7 @@ impl Provider for CommandProvider {
         Ok(Observed::Present(Box::new(Found {
             made: object,
             as_aimed,
-            differences: Vec::new(),
+            differences: Vec::from_iter(unfinished),
         })))
     }
 
@@ -305,12 +312,22 @@ impl Provider for CommandProvider {
         Ok(physical_id.map(Occupant::untagged))
     }
 
+    fn handed_on(&self, private: &[u8]) -> Option<Value> {
+        let resource = from_private::<CommandSpec>(private)?.resource?;
+        Some(serde_json::json!({ "resource": resource }))
+    }
+
     async fn import(
         &self,
         ctx: &CallContext,
         request: ImportRequest<'_>,
     ) -> Result<ObjectState, Failure> {
-        let spec = CommandSpec::parse(request.properties)?.naming_object(ctx);
+        let exported: Value = serde_json::from_slice(request.private).unwrap_or_default();
+        let spec = CommandSpec {
+            resource: exported["resource"].as_str().map(str::to_owned),
+            ..CommandSpec::parse(request.properties)?
+        };
+        let spec = spec.naming_object(ctx);
         let prior = Prior {
             physical_id: Some(request.physical_id),
             ..Prior::default()

@@ -48,6 +48,49 @@ impl StateMachine {
         removed.collect()
     }
 
+    /// Returns the removed objects of the stack of `instance` that await deletion, and whose ids
+    /// have the location of `scope`. Visits every resource of a stack that has unwanted objects.
+    pub fn removed_in_location(&self, instance: InstanceId, scope: IdScope) -> Vec<InstanceId> {
+        let state = &self.state;
+        if !state.instances.contains_key(&instance) || !scope.is_scoped() {
+            return Vec::new();
+        }
+        let stack = state.stack(state.stack_of(instance));
+        if stack.unwanted == 0 {
+            return Vec::new();
+        }
+        let removed = stack
+            .names
+            .values()
+            .filter(|id| state.resource(**id).definition().is_none());
+        let is_match = |old: &InstanceId| {
+            let row = &state.instance(*old).row;
+            row.id_scope.location == scope.location
+                && row.host == state.instance(instance).row.host
+                && !is_never_deleted(state, *old)
+        };
+        removed
+            .flat_map(|id| state.instances_of(*id))
+            .filter(is_match)
+            .collect()
+    }
+
+    /// Returns whether an object of a declared resource depends on `instance`, directly or not.
+    pub fn is_in_use(&self, instance: InstanceId) -> bool {
+        let state = &self.state;
+        let (mut open, mut visited) = (vec![instance], BTreeSet::new());
+        while let Some(id) = open.pop() {
+            for user in state.requirers_of(id).filter(|user| visited.insert(*user)) {
+                let resource = state.resource(state.instance(user).row.resource);
+                if resource.definition().is_some() {
+                    return true;
+                }
+                open.push(user);
+            }
+        }
+        false
+    }
+
     /// Returns the other instances in use that a plugin has given the same id as `instance`, in the
     /// same stack. They may share its object, because some creates return an existing object.
     pub fn namesakes(&self, instance: InstanceId, id: &str) -> impl Iterator<Item = InstanceId> {

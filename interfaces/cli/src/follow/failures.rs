@@ -104,10 +104,11 @@ impl FailureReport {
         self.undecided += usize::from(is_held || is_tainted || resource.phase == "on_hold");
         self.held += usize::from(is_held && !is_protected);
         self.has_failures |= is_undeleted || is_protected || resource.phase == "failed";
-        if is_undeleted {
+        let is_unknown = (resource.reason_details.iter()).any(|reason| reason.code == "on_hold");
+        if is_undeleted && !is_unknown {
             self.undeleted.get_or_insert_with(|| resource.name.clone());
         }
-        if resource.phase == "on_hold" && !is_held {
+        if (resource.phase == "on_hold" || is_unknown) && !is_held {
             self.has_failures = true;
             self.on_hold.get_or_insert_with(|| resource.name.clone());
         }

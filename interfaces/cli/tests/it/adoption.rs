@@ -12,11 +12,12 @@ resources:
 const GENERATED: &str = r#"  db:
     type: Anneal::Command
     properties:
-      create: touch HOME/db; echo '{"password":"generated"}'
-      read: test -e HOME/db
+      create: touch HOME/$ANNEAL_RESOURCE; echo '{"password":"generated"}'
+      read: test -e HOME/$ANNEAL_RESOURCE
   login:
     type: Anneal::File
     properties: { path: HOME/login, content: { get_attr: [db, password] } }
+  motd: { type: Anneal::File, properties: { path: HOME/motd, content: x } }
 "#;
 
 const ADDED: &str = "  orders:
@@ -75,12 +76,15 @@ fn adoption_keeps_reported_drift_and_refuses_an_export_that_omits_objects() {
     };
     let template = FIRST.replace("properties", "stateful: true, properties");
     let template = template + GENERATED;
-    write("shop.yaml", &template);
+    write("shop.yaml", &template.replace("db", "original"));
     run("stack create shop -f shop.yaml --drift report --wait", 0);
+    write("shop.yaml", &template);
+    run("stack update shop -f shop.yaml --drift report --wait", 0);
+    write("motd", "live");
     write("note", "live");
     move_stack(0);
     assert_eq!(fs::read(dir.join("note")).unwrap(), b"live");
-    assert!(run("stack check shop", 0).stdout.contains("1 drifted"));
+    assert!(run("stack check shop", 0).stdout.contains("2 drifted"));
     assert_eq!(fs::read(dir.join("login")).unwrap(), b"generated");
 
     let copy = tempfile::tempdir().unwrap();

@@ -210,9 +210,13 @@ impl Executor {
         failpoint::pass(Failpoint::CallBegins);
         let traced = TracedAction::begin(&request.snapshot);
         let started_at = Instant::now();
-        let response = match request.continued_delete() {
-            Some(delete) => servers::continue_delete(self, &ctx, &request, delete).await,
-            None => handover::call(self, &ctx, &request, operation).await,
+        let instance = request.snapshot.assignment.instance;
+        let delayed =
+            super::removed_command::check(&self.replica, instance, scopes.own(), operation);
+        let response = match (delayed, request.continued_delete()) {
+            (Some(response), _) => response,
+            (None, Some(delete)) => servers::continue_delete(self, &ctx, &request, delete).await,
+            (None, None) => handover::call(self, &ctx, &request, operation).await,
         };
         failpoint::pass(Failpoint::CallEnded);
         scopes.after_call(&request, &response);
@@ -222,10 +226,7 @@ impl Executor {
         let action = request.snapshot.assignment.action.to_string();
         let remarks = progress.remarks(&request);
         let is_delete = request.snapshot.assignment.action == Action::Delete;
-        let subject = (
-            request.snapshot.assignment.stack,
-            request.snapshot.assignment.instance,
-        );
+        let subject = (request.snapshot.assignment.stack, instance);
         let is_drift = request.is_replaced_for_drift(&ctx, &response).await;
         let is_edit = request
             .is_replaced_for_edit(&self.replica, &ctx, &response)

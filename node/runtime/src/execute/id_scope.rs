@@ -111,6 +111,10 @@ impl Scopes {
         self.own.scope.is_scoped() && !self.own.shared
     }
 
+    pub(super) fn own(&self) -> IdScope {
+        self.own.scope
+    }
+
     /// Returns the id scope to report with `result`. Equal physical ids in unrelated scopes name
     /// different objects.
     ///

@@ -26,6 +26,7 @@ mod partial_create;
 mod preflight;
 mod prior_state;
 mod progress;
+mod removed_command;
 pub(crate) mod request;
 mod run;
 mod servers;

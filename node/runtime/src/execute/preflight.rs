@@ -114,7 +114,7 @@ pub(crate) struct ActionSnapshot {
     pub(crate) is_intact: bool,
     /// Whether an applied plan or the operator has approved the object's replacement.
     pub(crate) is_approved: bool,
-    /// Whether the stack is adopting a stateful object whose drift is only reported.
+    /// Whether the stack is adopting an object whose drift is only reported.
     pub(crate) adopts_drift: bool,
     /// Capabilities of the resource type.
     pub(crate) traits: TypeTraits,
@@ -284,7 +284,6 @@ pub(crate) fn check_and_snapshot(
         is_approved: machine.is_replacement_approved(instance),
         adopts_drift: (stack.row.last_action).is_some_and(|last| last.action == StackAction::Adopt)
             && !stack.row.is_configuration()
-            && machine.is_stateful(instance)
             && machine.drift_policy(instance) == Some(DriftPolicy::Report),
         traits: row.traits,
         tainted: row.tainted,

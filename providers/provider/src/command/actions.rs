@@ -5,12 +5,12 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::ownership::{
-    CreateCheck, ReadOutcome, confirm_absence, found_after_failed_create, lock_for_create,
-    record_owner, release_ownership,
+    CreateCheck, OLD_ENVIRONMENT, ReadOutcome, confirm_absence, found_after_failed_create,
+    lock_for_create, record_owner, release_ownership,
 };
 use super::schema::{ENDED_ATTRIBUTE, on_change};
-use super::spec::CommandSpec;
-use super::{CommandProvider, FAILURE_MARKERS, RECORDS};
+use super::spec::{Attempt, CommandSpec};
+use super::{CommandProvider, EXIT_CODES, RECORDS};
 use anneal_provider_core::call::CallContext;
 use anneal_provider_core::command_log::CommandLog;
 use anneal_provider_core::failure::{Failure, FailureClass, FailureEffect};
@@ -27,6 +27,8 @@ use anneal_provider_core::value::as_text;
 const VARIABLE_MAX_BYTES: usize = 96 * 1024;
 /// The exit code by which `read` reports that the object does not exist.
 const ABSENT_CODE: i32 = 1;
+/// The id that `anneal resource resolve --present` stores if the operator gives none.
+const UNSPECIFIED_ID: &str = "done";
 pub(super) const READ_NEEDS_ID: &str =
     "`read` cannot find an object without the output of `create`";
 
@@ -75,7 +77,7 @@ impl CommandProvider {
             // 0. Drift checks thus neither block an action nor wait for an action.
             exclusive: ctx.fencing_token > 0,
             log: output.as_ref().map(CommandLog::target),
-            failure_marker: (invocation.action == "create").then(|| FAILURE_MARKERS.path(ctx)),
+            exit_record: (invocation.action == "create").then(|| EXIT_CODES.path(ctx)),
         };
         let ended = guard::run(&self.companion, ctx, command).await;
         if let Some(output) = output {
@@ -102,9 +104,10 @@ impl CommandProvider {
         };
         let spec = CommandSpec {
             ours: Some(ours),
+            attempt: Some(Attempt::Create),
             ..spec
         };
-        FAILURE_MARKERS.remove(ctx);
+        EXIT_CODES.remove(ctx);
         RECORDS.save(ctx, &spec)?;
         let run = Invocation {
             action: "create",
@@ -231,8 +234,7 @@ impl CommandProvider {
         if !because.is_empty() {
             return Ok(Applied::NeedsReplace { because });
         }
-        let physical_id = prior.physical_id.unwrap_or(&ctx.idempotency_key).to_owned();
-        let before = prior.attributes.cloned().unwrap_or_default();
+        let (physical_id, before) = self.id_and_attributes(ctx, spec, prior).await?;
         // Skip the `update` command if the template changed only properties that do not affect the
         // object. An empty `changed` is a different case: the object has drifted or its previous
         // properties are unknown, so the command must run.
@@ -243,6 +245,28 @@ impl CommandProvider {
         let applied = stored.as_ref().unwrap_or(spec);
         self.run_update(ctx, program, (applied, spec), physical_id, before)
             .await
+    }
+
+    /// Returns the stored values. For an object that an operator has resolved as present, `read`
+    /// supplies what `create` would have printed.
+    async fn id_and_attributes(
+        &self,
+        ctx: &CallContext,
+        spec: &CommandSpec,
+        prior: Prior<'_>,
+    ) -> Result<(String, Values), Failure> {
+        let mut id = prior.physical_id.unwrap_or(&ctx.idempotency_key).to_owned();
+        let mut attributes = prior.attributes.cloned().unwrap_or_default();
+        if prior.private.is_empty()
+            && spec.effective_read().is_some()
+            && let ReadOutcome::Exists(printed) = self.run_read(ctx, spec, prior).await?
+        {
+            if id == UNSPECIFIED_ID {
+                id = physical_id_of(&printed).unwrap_or(id);
+            }
+            attributes.extend(printed);
+        }
+        Ok((id, attributes))
     }
 
     /// Runs the `update` command. The attributes that the command does not print are kept.
@@ -266,8 +290,20 @@ impl CommandProvider {
         };
         let ended = self.run(ctx, run).await?;
         if ended.termination != Termination::Exited(0) {
+            let prior = Prior {
+                physical_id: Some(&physical_id),
+                attributes: Some(&before),
+                ..Prior::default()
+            };
+            // An object that neither environment finds is really missing.
+            let may_be_outdated = applied.environment != spec.environment
+                && !matches!(
+                    self.run_read(ctx, spec, prior).await,
+                    Ok(ReadOutcome::Absent)
+                );
             let unfinished = CommandSpec {
                 made_of: None,
+                attempt: may_be_outdated.then_some(Attempt::NewEnvironment),
                 ..applied.clone()
             };
             let unfinished = unfinished.to_object(physical_id, before);
@@ -306,12 +342,13 @@ impl CommandProvider {
             let found = self.read_attributes(ctx, &spec, prior).await;
             found.map_err(|failure| Failure::nothing_done(failure.class, failure.message))?;
         }
+        let (physical_id, attributes) = self.id_and_attributes(ctx, &spec, prior).await?;
         let run = Invocation {
             action: "delete",
             program,
             spec: &spec,
-            physical_id: prior.physical_id,
-            attributes: prior.attributes,
+            physical_id: prior.physical_id.and(Some(physical_id.as_str())),
+            attributes: prior.attributes.and(Some(&attributes)),
         };
         let ended = self.run(ctx, run).await?;
         if ended.termination == Termination::Exited(0) {
@@ -336,9 +373,13 @@ impl CommandProvider {
             ));
             return Ok(Applied::Gone);
         }
-        let physical_id = prior.physical_id.unwrap_or(&ctx.idempotency_key).to_owned();
-        let object = spec.to_object(physical_id, prior.attributes.cloned().unwrap_or_default());
-        Err(command_failure("delete", &spec, &ended, Some(object)))
+        let object = spec.to_object(physical_id, attributes);
+        let failure = command_failure("delete", &spec, &ended, None);
+        let message = match spec.attempt {
+            Some(Attempt::NewEnvironment) => format!("{failure}\n{OLD_ENVIRONMENT}"),
+            _ => failure.message,
+        };
+        Err(Failure::left_behind(failure.class, object, message))
     }
 
     /// Runs `read` and returns the printed attributes, or `None` if the object does not exist.

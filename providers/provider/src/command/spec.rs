@@ -64,6 +64,19 @@ pub(super) struct CommandSpec {
     /// Renaming the resource does not rename the object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) resource: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) interruptible: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) attempt: Option<Attempt>,
+}
+
+/// A command that was started after a `CommandSpec` was stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Attempt {
+    /// A `create` whose exit code the guard records. Release 0.2.0 recorded none.
+    Create,
+    /// An `update` that failed with another `environment`, so the stored one may be outdated.
+    NewEnvironment,
 }
 
 impl CommandSpec {
@@ -87,6 +100,8 @@ impl CommandSpec {
             home: sandbox.user().ok().flatten().map(|user| user.home.clone()),
             secret_attributes: BTreeSet::new(),
             resource: None,
+            interruptible: boolean(properties, "interruptible", false)?,
+            attempt: None,
         })
     }
 

@@ -225,7 +225,7 @@ impl HealthProbe {
                     timeout: Some(CHECK_TIMEOUT),
                     exclusive: false,
                     log: None,
-                    failure_marker: None,
+                    exit_record: None,
                 };
                 let ended = guard::run(companion, ctx, command)
                     .await

@@ -196,7 +196,7 @@ async fn probe_distinguishes_lost_create_from_existing_object() {
     let wanted = interrupt_create(&provider, &host.call("1", 1), &path, tagged).await;
     let aim = Aim::new(ActionKind::Create, Some(&wanted));
     let observed = expect_present(probe(&provider, &host.call("1", 2), COMMAND, aim).await);
-    assert!(observed.as_aimed);
+    assert_eq!(observed.differences[0].found, "interrupted");
     // The tag is proof even on a host that has no record of the create.
     expect_present(probe(&provider, &Host::new().call("1", 2), COMMAND, aim).await);
     assert_eq!(
@@ -421,4 +421,26 @@ async fn failed_delete_of_missing_object_succeeds_with_a_remark() {
     );
     let remarks = remarks.text();
     assert!(remarks.contains(&created.physical_id), "{remarks}");
+}
+
+#[tokio::test]
+async fn exit_code_confirms_a_lost_create_and_a_revoked_token_hides_no_object() {
+    let (host, provider) = (Host::new(), provider());
+    let (call, path) = (host.call("1", 1), host.path("made"));
+    let check = format!("test -d {path} && test ! -e {path}/$TOKEN");
+    let more = json!({"read": check, "delete": check, "update": "false"});
+    let mut wanted = directory(&path, more);
+    wanted.insert("environment".to_owned(), json!({"TOKEN": "old"}));
+    let created = expect_done(create(&provider, &call, COMMAND, &wanted).await);
+    let aim = Aim::new(ActionKind::Create, Some(&wanted));
+    let found = expect_present(probe(&provider, &call, COMMAND, aim).await);
+    assert!(found.differences.is_empty());
+
+    fs::write(format!("{path}/old"), "revoked").unwrap();
+    wanted["environment"]["TOKEN"] = "new".into();
+    let updated = crate::support::update(&provider, &call, COMMAND, &created, &wanted).await;
+    let FailureEffect::LeftBehind(left) = updated.unwrap_err().verdict else {
+        panic!("the update should report the object");
+    };
+    delete(&provider, &call, COMMAND, &left).await.unwrap_err();
 }

@@ -110,6 +110,44 @@ resources:
 }
 
 #[test]
+fn interrupted_first_create_command_waits_for_an_operator() {
+    let project = Project::deployed("\nresources: { a: { type: OS::Heat::None } }");
+    let template = r#"
+resources:
+  db:
+    type: Anneal::Command
+    properties:
+      create: echo '{"id":"5432"}' > db; kill -9 $PPID
+      read: cat db
+      delete: rm db
+outputs: { id: { value: { get_resource: db } } }"#;
+    project.write_template("shop.yaml", template);
+    let result = project.run("apply shop.yaml --yes", 3);
+    assert_contains(&(result.stdout + &result.stderr), &["may be incomplete"]);
+    project.run("resource resolve shop db --present --wait", 0);
+    assert_contains(&project.run("output shop", 0).stdout, &["5432"]);
+}
+
+#[test]
+fn renamed_and_edited_command_is_created_after_the_old_object_is_deleted() {
+    const TEMPLATE: &str = "
+resources:
+  NAME:
+    type: Anneal::Command
+    properties: { create: printf NAME > db, delete: rm db, environment: { SIZE: small } }
+  user: { type: OS::Heat::Value, properties: { value: { get_resource: NAME } } }";
+    let project = Project::deployed(&TEMPLATE.replace("NAME", "first"));
+    for (name, size, code) in [("second", "small", 0), ("third", "large", 3)] {
+        project.write_template(
+            "shop.yaml",
+            &TEMPLATE.replace("NAME", name).replace("small", size),
+        );
+        project.run("apply shop.yaml --yes", code);
+        assert_eq!(std::fs::read(project.path("db")).unwrap(), b"second");
+    }
+}
+
+#[test]
 fn template_does_not_select_the_stack_of_another_directory() {
     const EMPTY: &str = "\nresources: { a: { type: OS::Heat::None } }";
     let (_directory, member) = member();

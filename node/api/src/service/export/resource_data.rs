@@ -36,11 +36,13 @@ pub(super) fn read(
         "OS::Heat::SoftwareDeployment" | "OS::Heat::StructuredDeployment" => {
             return deployment(rows, instance);
         }
-        "Anneal::Command" => return command(rows, instance),
         _ => {
             let private = rows.private(instance)?.unwrap_or_default();
             let provider = registry.provider(type_name);
             let data = provider.and_then(|provider| provider.handed_on(&private));
+            if type_name == "Anneal::Command" {
+                return command(rows, instance, &data.unwrap_or_default());
+            }
             return Ok(data.unwrap_or_else(|| Map::new().into()));
         }
     };
@@ -61,7 +63,7 @@ fn deployment(rows: &Rows<'_>, instance: InstanceId) -> io::Result<Value> {
 }
 
 /// `read` need not print again what `create` printed, such as a generated password.
-fn command(rows: &Rows<'_>, instance: InstanceId) -> io::Result<Value> {
+fn command(rows: &Rows<'_>, instance: InstanceId, handed_on: &Value) -> io::Result<Value> {
     let (mut plain, mut secret) = (Map::new(), Map::new());
     for (name, row) in rows.attributes(instance)? {
         let values = if row.sensitive {
@@ -74,6 +76,7 @@ fn command(rows: &Rows<'_>, instance: InstanceId) -> io::Result<Value> {
     Ok(as_strings([
         ("attributes", Value::Object(plain)),
         ("secret_attributes", Value::Object(secret)),
+        ("resource", handed_on["resource"].clone()),
     ]))
 }
 

@@ -1,4 +1,4 @@
-//! Keeps the drift of a stateful object while a stack that only reports drift is adopted.
+//! Keeps the drift of an object while a stack that only reports drift is adopted.
 //!
 //! An update follows every import, but an adoption has no plan that would show that update.
 
