@@ -13,6 +13,9 @@ use crate::{
     stacks::stream_error,
 };
 
+/// gRPC metadata key that lets `Status` return only the cluster's id.
+const ID_ONLY: &str = "anneal-id-only";
+
 /// A backup file, streamed in chunks.
 #[derive(Debug)]
 pub struct Backup(Streaming<v1::BackupChunk>);
@@ -65,6 +68,23 @@ impl Client {
                 .await
         })
         .await
+    }
+
+    /// Returns the cluster's id, without waiting for other members than the responding one.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::Unavailable`] if no member can serve the request.
+    pub async fn cluster_id(&self) -> Result<String, Error> {
+        let status: v1::ClusterStatus = self
+            .read(|channel| async move {
+                let mut request = tonic::Request::new(v1::MembersRequest { local: true });
+                let value = tonic::metadata::MetadataValue::from_static("1");
+                request.metadata_mut().insert(ID_ONLY, value);
+                cluster_stub(channel).status(request).await
+            })
+            .await?;
+        Ok(status.cluster_id)
     }
 
     /// Returns the cluster's status as seen by the responding member.

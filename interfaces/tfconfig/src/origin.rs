@@ -80,6 +80,8 @@ pub struct BackendPrecondition {
 #[derive(Serialize, Deserialize)]
 struct Record {
     place: Place,
+    #[serde(default)]
+    cluster_id: String,
     namespace: Option<String>,
     stack: String,
     /// The stack's identity tag.
@@ -95,15 +97,27 @@ struct Record {
 #[derive(Clone, Debug)]
 pub struct Origin {
     pub location: StateLocation,
+    /// The id of the selected cluster. Empty until the command has connected.
+    pub cluster_id: String,
     record: PathBuf,
     place: Place,
     is_compatible: bool,
 }
 
+/// Returns whether two ids belong to one cluster. Each restore appends a dot and a number to the id.
+fn have_same_origin(id: &str, other: &str) -> bool {
+    !id.is_empty() && id.split('.').next() == other.split('.').next()
+}
+
 impl Record {
-    fn lost_revision(&self, place: &Place, stack: &Stack) -> Option<u64> {
+    fn is_on_cluster(&self, place: &Place, cluster_id: &str) -> bool {
+        matches!(place, Place::Cluster(_))
+            && (self.place.is_same(place) || have_same_origin(&self.cluster_id, cluster_id))
+    }
+
+    fn lost_revision(&self, place: &Place, cluster_id: &str, stack: &Stack) -> Option<u64> {
         let (id, revision) = self.applied?;
-        let is_here = matches!(place, Place::Cluster(_)) && self.place.is_same(place);
+        let is_here = self.is_on_cluster(place, cluster_id);
         (is_here && id == stack.id && self.stack == stack.name && revision > stack.revision)
             .then_some(revision)
     }
@@ -167,6 +181,7 @@ impl Origin {
         Self {
             record: directory.join(data_dir()).join(RECORDS).join(name),
             location,
+            cluster_id: String::new(),
             place,
             is_compatible,
         }
@@ -225,8 +240,7 @@ impl Origin {
     /// namespace. [`Self::check_place`] reports a damaged record.
     pub fn applied_stacks(&self, identity: &str) -> BTreeMap<String, String> {
         let record = self.read().ok().flatten().filter(|record| {
-            matches!(self.place, Place::Cluster(_))
-                && record.place.is_same(&self.place)
+            record.is_on_cluster(&self.place, &self.cluster_id)
                 && record.identity.as_deref() == Some(identity)
         });
         let stacks = record.into_iter().flat_map(|record| {
@@ -244,7 +258,8 @@ impl Origin {
     pub fn check_revision(&self, stack: &Stack) -> Result<(), Refusal> {
         // Like a missing record, a damaged one proves nothing about an existing stack.
         let record = self.read().ok().flatten();
-        let Some(applied) = record.and_then(|record| record.lost_revision(&self.place, stack))
+        let Some(applied) =
+            record.and_then(|record| record.lost_revision(&self.place, &self.cluster_id, stack))
         else {
             return Ok(());
         };
@@ -277,6 +292,7 @@ impl Origin {
         let record = Record {
             earlier: self.applied_stacks(identity.as_deref().unwrap_or_default()),
             place: self.place.clone(),
+            cluster_id: self.cluster_id.clone(),
             namespace: Some(header.namespace.clone()),
             stack: header.name.clone(),
             applied: reply.map(|reply| (reply.stack_id, reply.revision)),
@@ -418,7 +434,8 @@ mod tests {
 
     #[test]
     fn only_the_same_stack_on_the_same_cluster_can_lose_a_revision() {
-        let text = r#"{"place": {"cluster": ["a:1"]}, "stack": "", "applied": [7, 3]}"#;
+        let text = r#"{"place": {"cluster": ["a:1"]}, "cluster_id": "c",
+            "stack": "", "applied": [7, 3]}"#;
         let record: Record = serde_json::from_str(text).unwrap();
         let lost = |member: &str, id, revision| {
             let stack = Stack {
@@ -426,9 +443,10 @@ mod tests {
                 revision,
                 ..Stack::default()
             };
-            record.lost_revision(&Place::new(&[member.to_owned()]), &stack)
+            let cluster_id = if member == "restored:1" { "c.3e8" } else { "d" };
+            record.lost_revision(&Place::new(&[member.to_owned()]), cluster_id, &stack)
         };
-        assert_eq!(lost("a:1", 7, 2), Some(3));
+        assert_eq!([lost("a:1", 7, 2), lost("restored:1", 7, 2)], [Some(3); 2]);
         assert_eq!(
             [lost("a:1", 7, 3), lost("a:1", 8, 1), lost("b:1", 7, 2)],
             [None; 3]

@@ -81,7 +81,20 @@ const READERS: &[(&str, &[&str])] = &[
 const FILE_TYPES: [&str; 3] = ["archive_file", "local_file", "local_sensitive_file"];
 
 /// Variables that describe the machine, and that a command therefore should take from the member.
-const HOST_VARIABLES: [&str; 7] = ["HOME", "HOSTNAME", "PATH", "PWD", "SHELL", "TMPDIR", "USER"];
+const HOST_VARIABLES: [&str; 13] = [
+    "CI", "HOME", "HOSTNAME", "LANG", "LC_ALL", "LOGNAME", "OLDPWD", "PATH", "PWD", "SHELL",
+    "TERM", "TMPDIR", "USER",
+];
+
+/// The starts of further variables that describe the machine, the login session or the CI runner.
+const HOST_PREFIXES: [&str; 6] = [
+    "GITHUB_ACTIONS",
+    "GITHUB_OUTPUT",
+    "GITHUB_STEP_",
+    "RUNNER_",
+    "SSH_A",
+    "XDG_",
+];
 
 /// The providers and the local effects of a configuration.
 #[derive(Clone, Debug)]
@@ -98,22 +111,11 @@ impl Usage {
     pub(crate) fn of_config(config: &Config) -> Self {
         let providers = config.provider_requirements().into_keys();
         let mut resources = (config.modules()).flat_map(|node| node.module.resources.values());
-        let mut shell_variables = BTreeSet::new();
-        for node in config.modules() {
-            for block in node.module.resources.values() {
-                let provisioners = block.provisioners.iter();
-                let program = (&*block.address.type_name == "external")
-                    .then(|| source_texts(&block.body, "program"));
-                let commands =
-                    provisioners.map(|provisioner| source_texts(&provisioner.body, "command"));
-                for [command, environment] in commands.chain(program) {
-                    let text = format!("{command}\n{}", scripts(&command, &node.directory));
-                    shell_variables.extend(inherited_variables(&text, &environment));
-                }
-            }
-        }
+        let commands = commands(config).into_iter();
         Self {
-            shell_variables,
+            shell_variables: commands
+                .flat_map(|command| inherited_variables(&command.text, &command.environment))
+                .collect(),
             providers: providers.map(|name| name.type_name.to_string()).collect(),
             has_local_effects: resources.any(|resource| {
                 let (address, mut provisioners) = (&resource.address, resource.provisioners.iter());
@@ -135,27 +137,57 @@ impl Usage {
     }
 }
 
-/// Returns the variables of this process for which a `local-exec` command has no other source.
-pub(crate) fn required_variables(config: &Config) -> Vec<v1::InheritedVariable> {
-    let mut required = Vec::new();
+/// A `local-exec` command or an `external` program.
+struct Command {
+    resource: ConfigResource,
+    is_destroy: bool,
+    /// The source text of the command line, followed by its [`scripts`].
+    text: String,
+    /// The source text of `environment`.
+    environment: String,
+}
+
+fn commands(config: &Config) -> Vec<Command> {
+    let mut commands = Vec::new();
     for node in config.modules() {
         for (resource, block) in &node.module.resources {
-            for provisioner in &block.provisioners {
-                let [command, environment] = source_texts(&provisioner.body, "command");
-                let mut names = inherited_variables(&command, &environment);
-                names.retain(|name| {
-                    std::env::var_os(name).is_some_and(|value| !value.is_empty())
-                        && !may_set(&command, &environment, name)
-                });
+            let provisioners = block.provisioners.iter().map(|provisioner| {
+                (
+                    source_texts(&provisioner.body, "command"),
+                    provisioner.when == ProvisionerWhen::Destroy,
+                )
+            });
+            let program = (&*block.address.type_name == "external")
+                .then(|| (source_texts(&block.body, "program"), false));
+            for ([line, environment], is_destroy) in provisioners.chain(program) {
                 let (module, resource) = (node.path.clone(), resource.clone());
-                let address = ConfigResource { module, resource };
-                required.extend(names.into_iter().map(|name| v1::InheritedVariable {
-                    name,
-                    resource: address.to_string(),
-                    is_destroy: provisioner.when == ProvisionerWhen::Destroy,
-                }));
+                commands.push(Command {
+                    resource: ConfigResource { module, resource },
+                    is_destroy,
+                    text: format!("{line}\n{}", scripts(&line, &node.directory)),
+                    environment,
+                });
             }
         }
+    }
+    commands
+}
+
+/// Returns the variables of this process for which a command has no other source.
+pub(crate) fn required_variables(config: &Config) -> Vec<v1::InheritedVariable> {
+    let mut required = Vec::new();
+    for command in commands(config) {
+        let mut names =
+            BTreeSet::from_iter(inherited_variables(&command.text, &command.environment));
+        names.retain(|name| {
+            std::env::var_os(name).is_some_and(|value| !value.is_empty())
+                && !may_set(&command.text, &command.environment, name)
+        });
+        required.extend(names.into_iter().map(|name| v1::InheritedVariable {
+            name,
+            resource: command.resource.to_string(),
+            is_destroy: command.is_destroy,
+        }));
     }
     required
 }
@@ -168,7 +200,11 @@ fn scripts(command: &str, module: &str) -> String {
     let words = command.split(|c: char| c.is_whitespace() || "\"';&|()".contains(c));
     let paths = words.filter(|word| word.ends_with(".sh") && std::path::Path::new(word).is_file());
     let texts = paths.filter_map(|path| std::fs::read_to_string(path).ok());
-    Vec::from_iter(texts).join("\n").replace("${", "$${")
+    let text = Vec::from_iter(texts).join("\n");
+    let code = text
+        .lines()
+        .filter(|line| !line.trim_start().starts_with('#'));
+    Vec::from_iter(code).join("\n").replace("${", "$${")
 }
 
 /// Returns the source text of the argument `command`, and of `environment`.
@@ -180,17 +216,15 @@ fn source_texts(body: &Body, command: &str) -> [String; 2] {
     })
 }
 
-/// Returns whether the keys of `environment` are computed, or `command` assigns the variable `name`
-/// or tests, sources or has a default for the variable.
+/// Returns whether the keys of `environment` are computed, or `command` assigns, tests or sources
+/// the variable `name`. Only an empty default counts; another would replace the user's value.
 fn may_set(command: &str, environment: &str, name: &str) -> bool {
     let is_literal = environment.starts_with('{') && !environment.contains("=>");
-    let command = command.replace(&format!("{{{name}-"), &format!("{{{name}:-"));
     let command = command.replace("$${", "$");
     let before_use = command
         .split(&format!("${name}"))
         .next()
         .unwrap_or_default();
-    let has_default = |operator: &&str| command.contains(&format!("${name}{operator}"));
     // `NAME=$NAME` only passes the value on.
     let before_use = before_use.trim_end_matches(['"', '\\']);
     let before_use = before_use.trim_end_matches(&format!("{name}="));
@@ -208,7 +242,7 @@ fn may_set(command: &str, environment: &str, name: &str) -> bool {
         || before_use.split(is_separator).any(|word| word == name)
         || is_tested
         || is_sourced
-        || [":-", ":=", ":+"].iter().any(has_default)
+        || command.contains(&format!("${name}:-}}"))
 }
 
 fn is_separator(c: char) -> bool {
@@ -225,6 +259,7 @@ fn inherited_variables(command: &str, environment: &str) -> Vec<String> {
     let inherited = names.filter(|name| {
         name.starts_with(char::is_alphabetic)
             && !HOST_VARIABLES.contains(name)
+            && !HOST_PREFIXES.iter().any(|start| name.starts_with(*start))
             && !environment.split(is_separator).any(|word| word == *name)
     });
     inherited.map(str::to_owned).collect()
@@ -245,13 +280,12 @@ mod tests {
         for command in [
             "A=1; rm $A",
             "for A in *; do rm $A; done",
-            "rm $${A:-a}",
-            "rm $${A-a}",
             ". ./env && rm $A",
             "[ -n \"$A\" ]",
         ] {
             assert!(may_set(command, "", "A"), "{command}");
         }
+        assert!(!may_set("A=$${A:-prod}; deploy $A", "", "A"));
         assert!(may_set("rm $A", "var.environment", "A"));
         assert!(!may_set("rm $${A}", "{ B = 1 }", "A") && !may_set("make A=$A", "", "A"));
     }

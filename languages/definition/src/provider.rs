@@ -27,6 +27,10 @@ pub const DIRECTORY_KEY: &str = "$directory";
 /// each object that must not run its stored provisioners, as with a `removed` block.
 pub const DESTROY_PROVISIONERS_KEY: &str = "$destroy_provisioners";
 
+/// The hidden parameter that records the conditions under which a `.tf` stack was last planned.
+/// Each provider configuration of the stack receives the value under the same key.
+pub const PLAN_CONDITIONS_KEY: &str = "$plan_conditions";
+
 /// Keys under which Anneal stores its own data in the same map as a provider's secrets. These
 /// entries are not secret, and are never sent to the provider plugin.
 pub const RESERVED_KEYS: [&str; 3] = [PLUGIN_KEY, DIRECTORY_KEY, DESTROY_PROVISIONERS_KEY];

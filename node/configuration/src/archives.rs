@@ -8,7 +8,7 @@ use std::path::Path;
 
 use anneal_hcl_config::Config;
 use anneal_hcl_config::address::{ConfigResource, ResourceMode};
-use anneal_hcl_plan::{DeferralReason, Plan};
+use anneal_hcl_plan::{Action, DeferralReason, Plan};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::Value;
 
@@ -16,7 +16,7 @@ use crate::files::UploadView;
 
 const WILDCARDS: [char; 7] = ['*', '?', '[', ']', '{', '}', '\\'];
 const SHARED_OUTPUT: &str = "All plans on the member's host share this path, so another plan can \
-    replace the archive that an apply deploys. Use a path below `path.module`.";
+    replace the archive during an apply. Use a path below `path.module`.";
 const ADVICE: &str = "To upload the path, add the rule `!PATH` to .terraformignore. To leave the \
     path out of the archive, list it in `excludes`.";
 
@@ -94,6 +94,53 @@ pub(crate) fn check(
         plan.defer(block, DeferralReason::UnknownValue);
     }
     Ok(warnings)
+}
+
+/// Returns the path and the SHA-256 digest of each archive that `plan` has written outside the
+/// stack's directory.
+pub(crate) fn shared<'a>(
+    config: &Config,
+    plan: &'a Plan,
+    upload: &UploadView,
+) -> Vec<(&'a str, &'a str)> {
+    let objects = plan.prior_state.resources.iter().filter(|(address, _)| {
+        &*address.resource.type_name == "archive_file"
+            && address.resource.mode == ResourceMode::Data
+            && plan.configs.contains_key(*address)
+            && !plan
+                .resources
+                .iter()
+                .any(|change| change.action == Action::Read && change.address == **address)
+    });
+    let archives = objects.filter_map(|(address, object)| {
+        let path = object.value.get("output_path")?.as_str()?;
+        let sum = object.value.get("output_sha256")?.as_str()?;
+        (upload.names(path).is_none()
+            && !may_be_edited(config, plan, &address.config_resource(), path))
+        .then_some((path, sum))
+    });
+    archives.collect()
+}
+
+/// Returns whether a provisioner may edit the `archive` at `path` for a later resource.
+fn may_be_edited(config: &Config, plan: &Plan, archive: &ConfigResource, path: &str) -> bool {
+    let mut awaited = plan.dependencies.values().flat_map(|blocks| blocks.iter());
+    awaited.any(|block| {
+        let mut provisioners = config
+            .resource(block)
+            .into_iter()
+            .flat_map(|resource| &resource.provisioners);
+        provisioners.any(|provisioner| {
+            let content = provisioner.body.content(|_| None, &mut Vec::new());
+            content
+                .expr("command")
+                .is_some_and(|command| command.span().text().contains(path))
+                || plan
+                    .dependencies
+                    .get(block)
+                    .is_some_and(|blocks| blocks.contains(archive))
+        })
+    })
 }
 
 /// The user can change neither the files nor the `excludes` of a downloaded module.

@@ -103,6 +103,18 @@ pub(crate) fn secret_copies(
             copies.0.add(text);
         }
     }
+    // A program that ran during an apply may have returned a secret that has been rotated since.
+    let programs = stored.stack.instances.iter().filter(|instance| {
+        instance.type_name == "data.external"
+            && instance
+                .secret_attributes
+                .iter()
+                .any(|name| name == "result")
+    });
+    let results = programs.filter_map(|instance| instance.attributes.get("result")?.as_object());
+    for text in results.flatten().filter_map(|(_, value)| value.as_str()) {
+        copies.0.add(text);
+    }
     copies
 }
 

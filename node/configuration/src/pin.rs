@@ -30,14 +30,12 @@ pub(crate) fn is_needed(
     root: &Path,
     apply_top: &str,
 ) -> bool {
-    let mut blocks = config.modules().flat_map(|it| it.module.resources.values());
     let instances = plan.configs.iter();
     let instances = instances.filter(|it| it.0.resource.mode != ResourceMode::Ephemeral);
     let mut arguments = instances
         .map(|it| it.1)
         .chain(plan.provider_configs.values());
-    blocks.any(|block| !block.provisioners.is_empty())
-        || has_removed_provisioner(config)
+    has_provisioner(config)
         || config.provider_requirements().keys().any(uses_disk)
         || arguments.any(|value| names_file(value, files, root, apply_top))
 }
@@ -54,6 +52,13 @@ pub(crate) fn warn_about_programs(config: &Config, plan: &Plan) -> Option<Diagno
         in `query`, or pass the result in a variable.";
     let warning = Diagnostic::warning(summary).with_detail(detail);
     Some(warning.at(&block.span).for_address(address))
+}
+
+pub(crate) fn has_provisioner(config: &Config) -> bool {
+    let mut blocks = config
+        .modules()
+        .flat_map(|node| node.module.resources.values());
+    blocks.any(|block| !block.provisioners.is_empty()) || has_removed_provisioner(config)
 }
 
 pub(crate) fn has_removed_provisioner(config: &Config) -> bool {

@@ -326,6 +326,7 @@ pub(crate) fn digest_inputs(
         extra_documents: Vec::new(),
         accept_changes: false,
         is_auto_approved: false,
+        hides_sensitive_output: false,
         executables: Vec::new(),
         file_metadata: Vec::new(),
         inherited_variables: Vec::new(),

@@ -1,6 +1,7 @@
 //! The steps of a preview or an apply.
 
 mod changes;
+mod conditions;
 mod directory;
 mod import;
 mod incremental;
@@ -214,7 +215,9 @@ impl Run<'_> {
             let exists = |path: &Path| self.files.metadata(&root.join(path)).is_ok();
             diagnostics.extend(archives::check(&loaded.config, &mut plan, upload, exists)?);
         }
-        let file_secrets = FileSecrets::new(&record.run.data_sources, &stored.stack.parameters);
+        let mut file_secrets = FileSecrets::new(&record.run.data_sources, &stored.stack.parameters);
+        file_secrets.add_program_results(&plan, self.request.sandbox);
+        file_secrets.add(&sources.unmarked_secrets());
         record.run.files = host.digests();
         let mut changes = self.compile_if_possible(&session, &mut plan, &record, diagnostics)?;
         let late = (changes.as_mut())
@@ -231,6 +234,7 @@ impl Run<'_> {
         if let Some(compiled) = compiled {
             let skips_reads = record.run.trusts_observations || self.configuration.skip_refresh;
             environments.store(&mut compiled.parameters, stored, &plan, skips_reads);
+            self.store_conditions(&session, &plan, skips_reads, &mut compiled.parameters);
             Destination::set(&mut compiled.parameters, publishing.after.as_ref());
         }
         record.run.sources = sources.digest(&record.seed());

@@ -9,7 +9,7 @@ use anneal_definition::{
         GROUP_STATE_PREFIX, LAST_SIGNAL_PREFIX, NESTED, RESOLVED_PREFIX, SENSITIVE_KEY,
         is_sensitive,
     },
-    provider::{DIRECTORY_KEY, PLUGIN_KEY, ProviderConfig, RESERVED_KEYS},
+    provider::{DIRECTORY_KEY, PLAN_CONDITIONS_KEY, PLUGIN_KEY, ProviderConfig, RESERVED_KEYS},
     source_stack::STATE_FILE_SECRETS,
 };
 use anneal_provider_core::{PLUGIN_SCOPE_KEY, TypeSchema};
@@ -95,6 +95,11 @@ impl ResolvedConfig {
         let mut config = declared.with_secrets(secrets);
         if let Some(scope) = scope {
             config[PLUGIN_SCOPE_KEY] = scope;
+        }
+        if secrets.get(DIRECTORY_KEY).is_some()
+            && let Some(conditions) = parameters.get(PLAN_CONDITIONS_KEY)
+        {
+            config[PLAN_CONDITIONS_KEY] = conditions.value.clone();
         }
         let mut secrets = hidden_texts(secrets);
         let from_files = parameters.get(STATE_FILE_SECRETS);

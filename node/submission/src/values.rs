@@ -3,6 +3,7 @@
 
 use anneal_definition::{
     Delegated, KnownValue, Lookup, ParameterValues, nested::is_internal_parameter,
+    source_stack::STATE_FILE_SECRETS,
 };
 use anneal_provider_core::{Reference, Registry};
 use anneal_statemachine::{
@@ -99,6 +100,15 @@ pub fn has_hidden_parameters(replica: &Replica, stack: StackId) -> bool {
         let mut values = values.iter();
         values.any(|(name, parameter)| parameter.hidden && !is_internal_parameter(name))
     })
+}
+
+/// Returns the secrets that the stack's data sources have returned without a mark, or `None` if
+/// the stack's parameters cannot be read.
+pub fn unmarked_secrets(replica: &Replica, stack: StackId) -> Option<Vec<String>> {
+    match stored_parameters(replica, stack)?.remove(STATE_FILE_SECRETS) {
+        Some(list) => serde_json::from_value(list.value).ok(),
+        None => Some(Vec::new()),
+    }
 }
 
 /// Returns the credentials that a user has delegated for the stack, if any.

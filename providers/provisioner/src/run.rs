@@ -1,6 +1,6 @@
 //! Runs the provisioners of an object in order, and applies `when` and `on_failure`.
 
-use std::io::{self, Read as _};
+use std::io;
 use std::path::Path;
 
 use anneal_provider_core::{CallContext, Companion, Failure, FailureClass, Sandbox, truncate};
@@ -8,7 +8,6 @@ use anneal_terraform::{FileAccess, ProvisionRequest, ProvisionWhen, Provisioners
 use async_trait::async_trait;
 use serde::Deserialize;
 use serde_json::Value;
-use sha2::{Digest as _, Sha256};
 
 use crate::local::LocalExec;
 use crate::stored::Provisioner;
@@ -106,7 +105,7 @@ fn check_files(
             Some((below, home)) => home.join(below),
             None => directory.join(path),
         };
-        let problem = match digest(&files, &resolved) {
+        let problem = match files.sha256(&resolved) {
             Ok(found) if found == *planned => continue,
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             Ok(_) => "has changed".to_owned(),
@@ -118,21 +117,6 @@ fn check_files(
         )));
     }
     Ok(())
-}
-
-fn digest(files: &FileAccess, path: &Path) -> io::Result<String> {
-    // Opening a pipe would block.
-    if !files.metadata(path)?.is_file() {
-        return Err(io::Error::other("not a regular file"));
-    }
-    let (mut file, mut hasher, mut buffer) = (files.open(path)?, Sha256::new(), [0; 8192]);
-    while let count @ 1.. = file.read(&mut buffer)? {
-        hasher.update(&buffer[..count]);
-    }
-    let bytes = hasher.finalize();
-    Ok(String::from_iter(
-        bytes.iter().map(|byte| format!("{byte:02x}")),
-    ))
 }
 
 fn decode(provisioners: &Value, when: ProvisionWhen) -> Result<Vec<Provisioner>, String> {

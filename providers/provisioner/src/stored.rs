@@ -75,7 +75,9 @@ impl Block {
         }
         let secrets = self.secrets(own, &evaluated);
         transcript.add_secrets(&secrets.texts);
-        if !secrets.is_complete {
+        // Only a `connection` block has a `host`, and no command receives that block's credentials.
+        let is_sensitive = !evaluated.sensitive.is_empty() && evaluated.value.get("host").is_none();
+        if !secrets.is_complete || (own.hides_sensitive_output && is_sensitive) {
             transcript.hide();
         }
         if let Value::Object(arguments) = &mut evaluated.value {

@@ -29,7 +29,7 @@ impl Transcript {
 
     /// Discards all further output.
     pub(crate) fn hide(&mut self) {
-        self.push(b"(the output is hidden, because a secret in the arguments cannot be masked)\n");
+        self.push(b"(the output is hidden, because it may reveal a secret in the arguments)\n");
         self.is_hidden = true;
     }
 

@@ -10,6 +10,7 @@ use anneal_provider_core::Sandbox;
 use anneal_provider_core::os::{PATH_ONLY, Reach, is_in_proc, open_without_magic_links};
 use rustix::fs::{CWD, OFlags};
 use rustix::io::Errno;
+use sha2::{Digest as _, Sha256};
 
 /// The subdirectory of the host directory that holds the working directories of stacks.
 pub const CONFIGURATIONS_DIR: &str = "configurations";
@@ -94,6 +95,22 @@ impl FileAccess {
         } else {
             Err(io::Error::other("the path is not a regular file"))
         }
+    }
+
+    /// Returns the hexadecimal SHA-256 digest of the regular file at `path`.
+    pub fn sha256(&self, path: &Path) -> io::Result<String> {
+        // Opening a pipe would block.
+        if !self.metadata(path)?.is_file() {
+            return Err(io::Error::other("not a regular file"));
+        }
+        let (mut file, mut hasher, mut buffer) = (self.open(path)?, Sha256::new(), [0; 8192]);
+        while let count @ 1.. = io::Read::read(&mut file, &mut buffer)? {
+            hasher.update(&buffer[..count]);
+        }
+        let bytes = hasher.finalize();
+        Ok(String::from_iter(
+            bytes.iter().map(|byte| format!("{byte:02x}")),
+        ))
     }
 
     /// Returns the name and the type of each entry of a directory.

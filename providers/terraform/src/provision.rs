@@ -21,6 +21,7 @@ use async_trait::async_trait;
 use prost::Message as _;
 use serde_json::Value as Json;
 
+use crate::plan_conditions::PlanConditions;
 use crate::reserved::{self, DESTROY_PROVISIONERS, METADATA};
 use crate::stored::{ReplaceGuard, StoredObject};
 use journal::Progress;
@@ -56,6 +57,8 @@ pub struct ProvisionRequest<'a> {
     pub secret_attributes: &'a [String],
     /// The configuration's working directory, which may not exist on this host.
     pub directory: Option<&'a Path>,
+    /// Whether a sensitive argument hides the provisioner's whole output.
+    pub hides_sensitive_output: bool,
 }
 
 /// Runs the provisioners of Terraform configurations.
@@ -145,12 +148,14 @@ impl<'a> Provisioning<'a> {
         attributes: &Values,
         secret_attributes: &[String],
     ) -> Result<(), String> {
+        let conditions = PlanConditions::of(&ctx.config).map_err(|failure| failure.message)?;
         let request = ProvisionRequest {
             when: self.when,
             provisioners: self.provisioners,
             attributes,
             secret_attributes,
             directory: reserved::directory(&ctx.config),
+            hides_sensitive_output: conditions.hides_sensitive_output,
         };
         // Start a new log, so that a client that follows a deletion does not get the output of the
         // creation again.

@@ -28,6 +28,8 @@ pub const DIRECTORY: &str = "$directory";
 pub const DESTROY_PROVISIONERS: &str = "$destroy_provisioners";
 /// A reserved provider configuration key. Present if the credentials are renewed regularly.
 const LATE: &str = "$late";
+/// The configuration key of the [`PlanConditions`](crate::PlanConditions).
+pub(crate) const PLAN_CONDITIONS: &str = "$plan_conditions";
 
 /// Returns whether the configuration changes regularly, because its credentials are renewed.
 pub(crate) fn is_renewed(config: &Json) -> bool {
@@ -86,6 +88,7 @@ pub(crate) fn provider_arguments(config: &Json) -> Values {
         DIRECTORY,
         DESTROY_PROVISIONERS,
         LATE,
+        PLAN_CONDITIONS,
         PLUGIN_SCOPE_KEY,
         BACKGROUND_READ_KEY,
     ] {

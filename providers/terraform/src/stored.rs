@@ -51,6 +51,9 @@ pub(crate) struct StoredObject {
     /// Empty if unknown.
     #[prost(string, tag = "11")]
     pub(crate) account_variables: String,
+    /// Like `account_variables`, but including the credentials. Empty for a template's object.
+    #[prost(string, tag = "12")]
+    pub(crate) credential_variables: String,
 }
 
 /// Prevents automatic retries from replacing an object after a failed call. Applies until the

@@ -135,6 +135,10 @@ fn restored_cluster_stays_paused_until_resumed() {
     // a plain `up` must fail and suggest `--adopt`.
     let template = cluster.dir().join("later.yaml");
     let template = template.to_str().expect("a UTF-8 path");
+    let refused = cluster.anneal().run(&["up", "later", "-f", template]);
+    assert!(refused.err.contains("stack later was lost"), "{refused:?}");
+    // Without the directory's record, only the provider notices the file.
+    fs::remove_dir_all(cluster.dir().join(".anneal-applied")).expect("a record");
     let rejected = cluster.anneal().run(&["up", "later", "-f", template]);
     assert_eq!(rejected.code, 3, "{}{}", rejected.out, rejected.err);
     assert!(

@@ -5,10 +5,11 @@
 use std::fs;
 use std::path::{self, Path, PathBuf};
 
-use super::Place;
+use super::{Place, have_same_origin};
 use crate::identity::{Refusal, TEMPLATE_RECORDS};
 
-/// The file that holds the endpoints of a stack's cluster. A second line names the file's copy.
+/// The file that holds the endpoints of a stack's cluster. A second line names the file's copy,
+/// and a third holds the cluster's id.
 #[derive(Debug)]
 pub struct ClusterRecord(PathBuf);
 
@@ -43,7 +44,7 @@ impl ClusterRecord {
 
     /// Records an accepted change, here and beside `template`. Ignores errors, because a read-only
     /// checkout must remain usable.
-    pub fn write(&self, endpoints: &[String], template: Option<&Path>) {
+    pub fn write(&self, endpoints: &[String], cluster_id: &str, template: Option<&Path>) {
         if endpoints.is_empty() {
             return;
         }
@@ -53,7 +54,7 @@ impl ClusterRecord {
             fs::write(file.with_file_name(".gitignore"), "*\n")?;
             fs::write(
                 file,
-                format!("{}\n{}", endpoints.join(","), other.display()),
+                format!("{}\n{}\n{cluster_id}", endpoints.join(","), other.display()),
             )
         };
         let copy = template.map_or_else(|| self.0.clone(), |file| self.beside(file).0);
@@ -84,6 +85,22 @@ impl ClusterRecord {
             hint: format!(
                 "to use that stack, set {place}\n  to create separate objects, choose another \
                  stack name, or delete {file}"
+            ),
+        })
+    }
+
+    /// Returns why the cluster must not create the stack `name`, of which it has no record, if the
+    /// cluster has been restored since the stack was applied.
+    pub fn restore_refusal(&self, name: &str, cluster_id: &str) -> Option<Refusal> {
+        let applied = self.line(2)?;
+        (applied != cluster_id && have_same_origin(&applied, cluster_id)).then(|| Refusal {
+            message: format!(
+                "stack {name} was lost when the cluster was restored, so a new stack may create its \
+                 objects a second time; nothing was changed"
+            ),
+            hint: format!(
+                "to take over the objects, pass --adopt\n  to create separate objects, delete {}",
+                self.0.display()
             ),
         })
     }

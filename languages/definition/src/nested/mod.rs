@@ -106,7 +106,12 @@ pub fn is_nested(name: &str) -> bool {
 /// secret.
 pub fn is_internal_parameter(name: &str) -> bool {
     [NESTED, BACKEND, crate::provider::COMPUTED_MARKER].contains(&name)
-        || [IMPORTED_STATE, FROZEN_STATES].contains(&name)
+        || [
+            IMPORTED_STATE,
+            FROZEN_STATES,
+            crate::provider::PLAN_CONDITIONS_KEY,
+        ]
+        .contains(&name)
         || [
             RECORD_PREFIX,
             GROUP_STATE_PREFIX,

@@ -35,6 +35,9 @@ use crate::{
 /// Maximum number of unapplied log entries that a healthy member may have. Allows for short bursts
 /// of load.
 const MAX_HEALTHY_LAG: u64 = 1000;
+/// Header set by a client that needs only the cluster's id. A new field in `MembersRequest` would
+/// break the struct literals of released Rust programs.
+const ID_ONLY: &str = "anneal-id-only";
 
 #[tonic::async_trait]
 impl Cluster for Api {
@@ -72,8 +75,15 @@ impl Cluster for Api {
         request: Request<v1::MembersRequest>,
     ) -> Result<Response<v1::ClusterStatus>, Status> {
         let permit = Permit::from_request(&request)?;
+        let is_id_only = request.metadata().contains_key(ID_ONLY);
         begin_read(&self.replica, authorize(request)?.local).await?;
         let cluster = self.replica.cluster();
+        if is_id_only {
+            return Ok(Response::new(v1::ClusterStatus {
+                cluster_id: cluster.cluster_id,
+                ..Default::default()
+            }));
+        }
         let (totals, feature_level, paused) = self
             .replica
             .read(|state| (Totals::of(state), state.feature_level(), state.is_paused()));

@@ -1,17 +1,20 @@
 //! Evaluates stack outputs on demand from the resources' current attributes.
 
-use anneal_definition::{EvaluatedOutput, Evaluator, nested::NestedView};
+use std::cell::OnceCell;
+
+use anneal_definition::{EvaluatedOutput, Evaluator, KnownValue, Lookup, nested::NestedView};
 use anneal_mask::mask_pointers;
 use anneal_policy::Policy;
 use anneal_proto::{stored::v1 as stored, v1};
-use anneal_provider_core::Registry;
+use anneal_provider_core::{Registry, scrub};
 use anneal_resource::ceilings::evaluate_for_read;
+use anneal_resource::secrets::{SecretSet, Secrets, contains_secret};
 use anneal_statemachine::{
     id::StackId,
     view::{Phase, Status},
 };
 use anneal_store::replica::Replica;
-use anneal_submission::values::{SecretScope, StackValues, present_instance};
+use anneal_submission::values::{SecretScope, StackValues, present_instance, unmarked_secrets};
 use serde_json::Value as Json;
 
 use super::redact::{MarkingLookup, Redactor};
@@ -41,6 +44,57 @@ const RESPONSE_FULL: &str =
     "omitted because the response is too large: request this output by name";
 const TOO_LARGE: &str = "the value exceeds the maximum response size";
 
+/// Masks the secrets inside each attribute, instead of marking the whole attribute. An attribute
+/// stays marked if its secret cannot be found.
+struct MaskingLookup<'a>(&'a OutputRenderer<'a>);
+
+impl Lookup for MaskingLookup<'_> {
+    fn stack_id(&self) -> Option<String> {
+        None
+    }
+
+    fn reference_id(&self, _resource: &str) -> Option<KnownValue> {
+        None
+    }
+
+    fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
+        let OutputRenderer {
+            replica,
+            registry,
+            evaluator,
+            stack,
+            ..
+        } = *self.0;
+        let values = StackValues {
+            replica,
+            registry,
+            stack,
+            secret: SecretScope::Any,
+        };
+        let mut known = values.attribute(resource, attribute)?;
+        if known.sensitive {
+            let definition = replica.read_then(
+                |state| {
+                    Some(
+                        state
+                            .instance(present_instance(state, stack, resource)?.0)?
+                            .row
+                            .definition,
+                    )
+                },
+                |digest, rows| rows.definition(digest?).ok()?,
+            )?;
+            let applied = evaluator.evaluate(&definition.body, &values).ok()?;
+            let secrets = Secrets::at(&applied.properties, &applied.sensitive);
+            known.sensitive = !scrub::json(&secrets.set(), &mut known.value);
+        }
+        let redactor = self.0.redactor.as_ref()?;
+        redactor.load_resource(resource);
+        redactor.value(&mut known.value);
+        Some(known)
+    }
+}
+
 impl OutputRenderer<'_> {
     /// Evaluates each output to a value or an error. Outputs that do not fit within the size limit
     /// must be requested individually by name.
@@ -58,11 +112,11 @@ impl OutputRenderer<'_> {
 
     fn evaluate_all(&self, outputs: &[&stored::Output]) -> Vec<v1::Output> {
         let (mut remaining, mut is_full) = (MAX_VALUES_BYTES, false);
-        let mut rendered = Vec::new();
+        let (mut rendered, unmarked) = (Vec::new(), OnceCell::new());
         for output in outputs {
             let mut error = RESPONSE_FULL;
             if !is_full {
-                let evaluated = self.output(output);
+                let evaluated = self.output(output, &unmarked);
                 let bytes = evaluated.json.len();
                 if bytes <= remaining {
                     remaining -= bytes;
@@ -85,8 +139,27 @@ impl OutputRenderer<'_> {
         rendered
     }
 
-    /// Evaluates and masks a single output.
-    fn output(&self, output: &stored::Output) -> v1::Output {
+    /// Returns whether a `.tf` output is not sensitive in Terraform, and keeps its `value` when the
+    /// secrets in its inputs are masked.
+    pub(crate) fn is_unmarked(&self, output: &stored::Output, value: &Json) -> bool {
+        let evaluated = self
+            .evaluator
+            .evaluate_typed_output(&output.body, &MaskingLookup(self));
+        let (Ok((mut masked, Some(_))), Some(redactor)) = (evaluated, &self.redactor) else {
+            return false;
+        };
+        masked.sensitive.is_empty()
+            && masked.unknown.is_empty()
+            && masked.value == *value
+            && !redactor.value(&mut masked.value)
+    }
+
+    /// Evaluates and masks a single output. `unmarked` caches the stack's [`unmarked_secrets`].
+    fn output(
+        &self,
+        output: &stored::Output,
+        unmarked: &OnceCell<Option<SecretSet>>,
+    ) -> v1::Output {
         let rendered = v1::Output {
             name: output.name.clone(),
             description: output.description.clone(),
@@ -132,7 +205,16 @@ impl OutputRenderer<'_> {
                 ..rendered
             };
         }
+        // A `.tf` plan compiles the result of a data source to a constant, which has no mark.
+        let load =
+            || unmarked_secrets(self.replica, self.stack).map(|texts| texts.iter().collect());
+        let has_copy = ty.is_some()
+            && unmarked
+                .get_or_init(load)
+                .as_ref()
+                .is_none_or(|secrets| contains_secret(&evaluated.value, secrets));
         let hidden = match sensitive.then(|| self.evaluate(output, SecretScope::Hidden)) {
+            _ if has_copy => vec![String::new()],
             None => Vec::new(),
             Some(Ok((again, _))) if again.value == evaluated.value => again.sensitive,
             // The output is evaluated a second time to locate its hidden parts. That evaluation
@@ -147,7 +229,7 @@ impl OutputRenderer<'_> {
         v1::Output {
             json: value.to_string(),
             type_json: type_json(is_masked),
-            sensitive,
+            sensitive: sensitive || has_copy,
             hidden: !hidden.is_empty(),
             ..rendered
         }

@@ -206,7 +206,11 @@ impl Api {
                     full.map(|it| source_output(it, true))
                 }
             };
-            let output = output.unwrap_or(SourceOutput::Withheld);
+            let mut output = output.unwrap_or(SourceOutput::Withheld);
+            if let SourceOutput::Known(value) = &mut output {
+                value.is_unmarked =
+                    value.is_sensitive && renderer.is_unmarked(declared, &value.value);
+            }
             (declared.name.clone(), output)
         });
         permitted.collect()
@@ -315,6 +319,7 @@ fn source_output(output: v1::Output, is_sensitive: bool) -> SourceOutput {
             value,
             ty: serde_json::from_str(&output.type_json).unwrap_or_default(),
             is_sensitive,
+            is_unmarked: false,
         }),
         Err(error) => SourceOutput::Unavailable(error.to_string()),
     }

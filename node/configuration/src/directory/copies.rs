@@ -111,8 +111,8 @@ impl<'a> Copies<'a> {
                 if matches!(entry, Entry::File { .. })
                     && self.prepared.get(&path) != Some(&entry)
                     && !path.iter().any(|part| part == "__pycache__")
-                    && let Some(content) = digest(&self.plan.join(&path), sandbox)
                 {
+                    let content = digest(&self.plan.join(&path), sandbox)?;
                     hasher.update(format!("{}\0{content}", path.display()).as_bytes());
                 }
             }
@@ -198,7 +198,7 @@ impl<'a> Copies<'a> {
             let target = self.upload.layout.prefix.join(name);
             if let (Some((old, entry)), Some(previous)) = (survivors.get(&target), &self.previous) {
                 let is_modified = !matches!(entry, Entry::File { .. })
-                    || digest(&self.plan.join(&target), self.upload.sandbox)
+                    || digest(&self.plan.join(&target), self.upload.sandbox).ok()
                         != Some(blake3::hash(content));
                 let is_touched = match (
                     previous.metadata.get(old),
@@ -321,7 +321,7 @@ impl<'a> Copies<'a> {
     /// Returns whether the entry at `path` in `plan/` still equals the entry that was copied from
     /// `apply/`. A file that was rewritten with the same content and mode counts as equal.
     fn is_inherited(&self, path: &Path, entry: &Entry) -> bool {
-        let digest = |top: &Path| digest(&top.join(path), self.upload.sandbox);
+        let digest = |top: &Path| digest(&top.join(path), self.upload.sandbox).ok();
         match (self.inherited.get(path), entry) {
             (Some(inherited), _) if inherited == entry => true,
             (Some(Entry::File { mode: old, .. }), Entry::File { mode, .. }) if old == mode => {
@@ -332,9 +332,9 @@ impl<'a> Copies<'a> {
     }
 }
 
-fn digest(path: &Path, sandbox: &Sandbox) -> Option<blake3::Hash> {
-    let file = tree::open(path, sandbox).ok()?;
-    Some(blake3::Hasher::new().update_reader(file).ok()?.finalize())
+fn digest(path: &Path, sandbox: &Sandbox) -> io::Result<blake3::Hash> {
+    let file = tree::open(path, sandbox)?;
+    Ok(blake3::Hasher::new().update_reader(file)?.finalize())
 }
 
 /// Returns the new path of an entry after the root module has moved from `old_root` to `new_root`.

@@ -69,6 +69,7 @@ pub(super) fn read(
             value,
             ty: output.kind,
             is_sensitive: output.sensitive,
+            is_unmarked: false,
         };
         (name, SourceOutput::Known(output))
     });

@@ -286,6 +286,22 @@ impl<'a> SourceStacks<'a> {
         (self.warnings.borrow_mut()).push(warning.for_address(&request.address));
     }
 
+    /// Returns the used outputs that must be masked although expressions see no mark on them.
+    pub(crate) fn unmarked_secrets(&self) -> Vec<Value> {
+        let mut secrets = Vec::new();
+        for source in self.read.borrow().values() {
+            for (name, output) in source.outputs() {
+                if let SourceOutput::Known(output) = output
+                    && output.is_unmarked
+                    && source.is_used(name)
+                {
+                    secrets.extend(typed(output).map(|value| value.with_marks(Marks::SENSITIVE)));
+                }
+            }
+        }
+        secrets
+    }
+
     pub(crate) fn take_warnings(&self) -> Diagnostics {
         self.warnings.take()
     }
@@ -372,7 +388,7 @@ fn typed(output: &OutputValue) -> Option<Value> {
     let value = json::decode(&output.value.to_string()).ok()?;
     let ty = json::decode_type(&output.ty).ok();
     let value = ty.and_then(|ty| convert(&value, &ty).ok()).unwrap_or(value);
-    Some(if output.is_sensitive {
+    Some(if output.is_sensitive && !output.is_unmarked {
         value.with_marks(Marks::SENSITIVE)
     } else {
         value

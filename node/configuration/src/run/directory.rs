@@ -1,5 +1,6 @@
 //! The effects of a plan on the stack's working directory, and on the commands that run there.
 
+use anneal_hcl_config::address::ResourceMode;
 use anneal_hcl_config::{Config, ProvisionerWhen};
 use anneal_hcl_plan::{Action, Plan};
 use anneal_hcl_syntax::Diagnostic;
@@ -79,15 +80,18 @@ impl Run<'_> {
                 };
                 runs && change.address.config_resource().to_string() == variable.resource
             });
-            if let Some(change) = running {
+            let program = plan.configs.keys().find(|address| {
+                !self.configuration.destroy
+                    && address.resource.mode == ResourceMode::Data
+                    && address.config_resource().to_string() == variable.resource
+            });
+            if let Some(address) = running.map(|change| &change.address).or(program) {
                 let summary = format!(
-                    "a `local-exec` command of {} reads ${name}, which is set here but not on the \
-                     cluster",
-                    change.address
+                    "a command of {address} reads ${name}, which is set here but not on the cluster"
                 );
                 return Err(Diagnostic::error(summary).with_detail(format!(
-                    "Set {name} in the provisioner's `environment`, or on the members. If the \
-                     command does not need the value, run `unset {name}`."
+                    "Set {name} in a provisioner's `environment`, or on the members. \
+                     If the command does not need the value, run `unset {name}`."
                 )));
             }
         }

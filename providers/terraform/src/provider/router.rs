@@ -7,13 +7,14 @@ use std::time::Duration;
 use anneal_provider_core::{
     AcceptRequest, Accepted, ActionKind, Aim, Applied, ApplyRequest, CallContext, CommandLog,
     Diagnostic, Failure, ImportRequest, Logs, LogsRequest, LookUpRequest, ObjectState, Observed,
-    Plan, PlanRequest, PropertyPath, Provider, ReadRequest, TypeSchema, Values,
+    Plan, PlanRequest, PropertyPath, Provider, ReadRequest, Sandbox, TypeSchema, Values,
 };
 use async_trait::async_trait;
 use serde_json::Value as Json;
 
 use super::PluginProvider;
 use crate::builtin::BuiltinProvider;
+use crate::plan_conditions::PlanConditions;
 use crate::portable::PortableState;
 use crate::provision::{self, LostProvisioning, ProvisionWhen, Provisioners, Provisioning};
 use crate::realm::Realm;
@@ -137,8 +138,15 @@ impl Provider for Router {
         request: ApplyRequest<'_>,
     ) -> Result<Applied, Failure> {
         let (runner, type_name) = (self.provisioners.as_ref(), request.type_name());
+        let conditions = PlanConditions::of(&ctx.config)?;
+        conditions.check_account(&Sandbox::current(), &ctx.config, type_name)?;
         if !type_name.starts_with("data.") {
             self.check_not_blocked(ctx).await?;
+            if let ApplyRequest::Create { properties, .. }
+            | ApplyRequest::Update { properties, .. } = request
+            {
+                conditions.check_archives(ctx, properties)?;
+            }
         }
         let mut after_create = None;
         match request {

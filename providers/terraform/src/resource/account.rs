@@ -3,43 +3,15 @@
 //! Many AWS objects are identified by name. In a different account, the provider could find an
 //! unrelated object with the same name and update or delete it. Any other object looks deleted there.
 
-use std::collections::BTreeMap;
-
 use anneal_provider_core::{Failure, FailureClass, Sandbox};
 
 use super::{ExistingObject, Resource};
-use crate::digest::digest;
+use crate::plan_conditions::PlanConditions;
+use crate::provider_variables::ProviderVariables;
 use crate::stored::StoredObject;
 
 /// The position of the account in `arn:PARTITION:SERVICE:REGION:ACCOUNT:RESOURCE`.
 const ARN_ACCOUNT_FIELD: usize = 4;
-
-/// Returns whether `variable` names the account or location of the provider of `type_name`. Keys and
-/// tokens do not count, because they change with every rotation.
-fn selects_account(variable: &str, type_name: &str) -> bool {
-    let prefix = match type_name.split('_').next().unwrap_or_default() {
-        "azapi" | "azuread" | "azurerm" => "arm",
-        "openstack" => "os",
-        provider => provider,
-    };
-    let mut words = variable.split('_');
-    words
-        .next()
-        .is_some_and(|first| first.eq_ignore_ascii_case(prefix))
-        && matches!(
-            words.rfind(|word| !matches!(*word, "ID" | "NAME" | "URL")),
-            Some(
-                "ACCOUNT"
-                    | "CLOUD"
-                    | "ENDPOINT"
-                    | "PROFILE"
-                    | "PROJECT"
-                    | "REGION"
-                    | "SUBSCRIPTION"
-                    | "TENANT"
-            )
-        )
-}
 
 impl ExistingObject {
     /// Returns the account in the object's ARN. Some ARNs, such as S3 bucket ARNs, have no account.
@@ -51,25 +23,24 @@ impl ExistingObject {
 }
 
 impl Resource<'_> {
-    /// Returns the current value of [`StoredObject::account_variables`].
-    pub(super) fn account_variables(&self) -> String {
-        let sandbox = Sandbox::current();
-        let inherited = std::env::vars_os()
-            .filter(|_| sandbox.inherits_environment())
-            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-        let variables: BTreeMap<String, String> = inherited
-            .chain(sandbox.secrets().clone())
-            .filter(|(name, _)| selects_account(name, self.type_name))
-            .collect();
-        digest(
-            variables
-                .iter()
-                .flat_map(|(name, value)| [name.as_bytes(), value.as_bytes()]),
-        )
+    pub(super) fn variables(&self) -> ProviderVariables {
+        ProviderVariables::of(&Sandbox::current(), self.type_name)
     }
 
+    /// Returns whether the current variables may select another account than that of `stored`.
     fn has_other_variables(&self, stored: &StoredObject) -> bool {
-        !stored.account_variables.is_empty() && stored.account_variables != self.account_variables()
+        let variables = self.variables();
+        if stored.credential_variables == variables.digest() {
+            return false;
+        }
+        let verified = self
+            .ctx
+            .and_then(|ctx| match PlanConditions::of(&ctx.config) {
+                Ok(conditions) => conditions.has_verified(self.type_name, &variables),
+                Err(_) => Some(false),
+            });
+        let applied = &stored.account_variables;
+        !verified.unwrap_or_else(|| applied.is_empty() || *applied == variables.selectors_digest())
     }
 
     /// Fails if a read that did not find the `stored` object may have searched another account.
@@ -79,9 +50,9 @@ impl Resource<'_> {
         }
         Err(Failure::cannot_tell(format!(
             "{}: the object is not found, but it was applied with other variables for the \
-             provider's account, profile or region. Restore those variables on every member. If \
-             the object is gone, have it recreated with `anneal resource mark`, or end its \
-             deletion with `anneal resource resolve --absent`",
+             provider's account, key or region. Check those variables on every member. If the \
+             object is gone, apply its `.tf` directory, have it recreated with `anneal resource \
+             mark`, or end its deletion with `anneal resource resolve --absent`",
             self.provider()
         )))
     }

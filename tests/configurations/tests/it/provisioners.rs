@@ -363,3 +363,21 @@ fn unsupported_features_are_rejected_before_any_change() {
         assert!(error.contains("nothing was changed"), "{error}");
     }
 }
+
+#[test]
+fn compatible_command_hides_the_output_of_a_sensitive_provisioner() {
+    let project = Project::new(
+        r#"resource "terraform_data" "a" {
+             provisioner "local-exec" { command = "echo ${sensitive("root:swordfish")} | cut -c6-" }
+             provisioner "local-exec" { command = "echo public-$((6 * 7))" }
+           }"#,
+    );
+    project.ok(&["tofu", "apply", "-auto-approve"]);
+    let log = project
+        .ok(&["resource", "logs", "app", "terraform_data.a"])
+        .out;
+    assert!(
+        log.contains("public-42") && !log.contains("swordfish"),
+        "{log}"
+    );
+}

@@ -114,3 +114,27 @@ fn sensitive_output_of_a_state_file_is_masked_but_stays_usable() {
     }
     project.assert_no_changes();
 }
+
+#[test]
+fn output_beside_a_secret_is_valid_in_for_each() {
+    let reader = r#"
+        data "terraform_remote_state" "db" {
+          backend = "anneal"
+          config  = { stack = "db" }
+        }
+        resource "terraform_data" "a" {
+          for_each = toset([data.terraform_remote_state.db.outputs.host])
+        }
+        output "copy" { value = data.terraform_remote_state.db.outputs.host }"#;
+    let source = r#"
+        variable "key" { sensitive = true }
+        resource "terraform_data" "db" { input = { key = upper(var.key), host = "db.local" } }
+        output "host" { value = terraform_data.db.output.host }
+        output "key" { value = strrev(terraform_data.db.output.key) }"#;
+    let project = Project::new(reader).served();
+    apply_sibling(&project, "db", source, &["-var=key=swordfish"]);
+    project.apply();
+    assert_contains(&project.ok(&["output"]).out, "copy = <sensitive>");
+    project.edit("outputs.host]", "outputs.key]");
+    assert_contains(&project.fails(&["plan"]), "must not be sensitive");
+}

@@ -36,7 +36,8 @@ impl PlanRequest {
             let template = self.template().filter(|file| {
                 default_stack_name(file).is_ok_and(|name| name == self.stack().name)
             });
-            self.cluster_record().write(ctx.endpoints(), template);
+            self.cluster_record()
+                .write(ctx.endpoints(), &self.cluster_id, template);
         }
     }
 
@@ -55,17 +56,32 @@ impl PlanRequest {
         Ok(())
     }
 
-    /// Warns if the request would create a stack that the working directory has already applied on
-    /// this cluster. A refusal would be wrong, because the record may be about another template.
-    pub(super) async fn warn_about_last_apply(&self, ctx: &CliContext, client: &Client) -> Outcome {
-        let stack = self.stack();
+    /// Fails if the request would create a stack that a restore has lost. Other signs of an earlier
+    /// apply cause a warning, because the cluster at that address may be a new one.
+    pub(super) async fn check_last_apply(
+        &mut self,
+        ctx: &CliContext,
+        session: &Session,
+    ) -> Outcome {
+        if ctx.has_endpoints() {
+            self.cluster_id = super::cluster_id(session).await?;
+        }
+        let (stack, client) = (self.stack(), &session.client);
         let namespaces = ClusterRecord::namespaces(&stack.name, ctx.endpoints());
-        if namespaces.is_empty()
+        let lost = self
+            .cluster_record()
+            .restore_refusal(&stack.name, &self.cluster_id);
+        if (namespaces.is_empty() && lost.is_none())
             || !self.may_duplicate()
             || self.options.submit.adopt
             || find_stack(client, stack).await?.is_some()
         {
             return Ok(());
+        }
+        if let Some(refusal) = lost
+            && duplicate_risk(client, stack, true, stack).await?.is_some()
+        {
+            return Err(refused(refusal));
         }
         for namespace in namespaces {
             let last = StackName::within(namespace, &stack.name);

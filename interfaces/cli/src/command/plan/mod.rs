@@ -176,6 +176,5 @@ fn print_saved(ctx: &CliContext, stack: &StackName, path: &Path) -> Outcome {
 }
 
 async fn cluster_id(session: &Session) -> Outcome<String> {
-    let status = session.client.cluster_status(true).await;
-    Ok(status.map_err(failure)?.cluster_id)
+    session.client.cluster_id().await.map_err(failure)
 }

@@ -34,6 +34,8 @@ pub(crate) struct PlanRequest {
     pub(super) protected: Option<ProtectedResources>,
     /// The layout of the progress lines.
     pub(super) columns: EventColumns,
+    /// Empty with local state, and until the session is open.
+    pub(super) cluster_id: String,
 }
 
 /// A plan, as returned by the cluster.
@@ -63,6 +65,7 @@ impl PlanRequest {
             link: None,
             protected: None,
             columns: EventColumns::default(),
+            cluster_id: String::new(),
         }
     }
 
@@ -129,7 +132,7 @@ impl PlanRequest {
             _ => ctx.open(purpose).await?,
         };
         self.check_local_state(ctx, &session).await?;
-        self.warn_about_last_apply(ctx, &session.client).await?;
+        self.check_last_apply(ctx, &session).await?;
         if let Some((file, choice)) = &self.link {
             match template_link::to_submit(&session, self.stack(), file, choice).await {
                 Ok(link) => self.options.template_link = link,

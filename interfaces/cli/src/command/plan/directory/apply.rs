@@ -141,7 +141,10 @@ pub(in crate::command::plan) async fn apply_saved(
     if args.state.start_empty && precondition.imported.is_none() {
         precondition.start = StartMode::Empty;
     }
-    let origin = find_origin(ctx, &request, &precondition, path)?;
+    let mut origin = find_origin(ctx, &request, &precondition, path)?;
+    if let Some(origin) = &mut origin {
+        origin.cluster_id.clone_from(&saved.cluster_id);
+    }
     if let Some(origin) = origin.as_ref().filter(|_| ctx.compatible.is_some()) {
         let cwd = ctx.original_directory.as_deref();
         relocate_plan(&mut request.header, origin.location.directory(), cwd);

@@ -86,6 +86,7 @@ impl Change {
             excludes,
             refresh_only: args.refresh_only,
             skip_refresh: args.refresh == Some(false),
+            hides_sensitive_output: ctx.compatible.is_some(),
             accept_changes: args.state.accept_changes,
             color: flags.color() && ctx.output_choice() == OutputChoice::Table,
             terraform_json: ctx.output_choice() == OutputChoice::TerraformJson,
@@ -248,6 +249,7 @@ impl Change {
             .related
             .into_iter()
             .min_by_key(|stack| (!stack.is_selectable, stack.is_distinct));
+        self.origin.cluster_id = crate::command::plan::cluster_id(session).await?;
         self.consult_record(client).await?;
         self.consult_backend(Some(client)).await
     }
