@@ -73,9 +73,10 @@ def test_undo_receives_the_default_with_which_the_step_ran() -> None:
     assert undone == ["staging"]
 
 
-def test_step_does_not_start_if_read_fails() -> None:
-    step = run_cell("@anneal.step(read=lambda: 1 / 0, undo=lambda: None)\ndef cell(): pass")
-    assert "`read` failed" in execute(Executor(None, lambda _: step), action=CREATE).failure.message
+@pytest.mark.parametrize(("error", "expected"), [(ConnectionError, "failure"), (KeyError, "made")])
+def test_only_a_transient_error_from_read_delays_the_step(error, expected) -> None:
+    step = run_cell("def find(): raise error\n@anneal.step(read=find, undo=lambda: None)\ndef cell(): pass", error=error)
+    assert execute(Executor(None, lambda _: step), action=CREATE).HasField(expected)
 
 
 def test_empty_search_does_not_overrule_an_exception() -> None:

@@ -147,7 +147,7 @@ class Executor:
         failure = self._failure(step, call, error)
         failure.effect = EFFECT_NONE
         if call.action == CREATE and not isinstance(error, (Retry, Pending)):
-            failure.message += "; the step did not start, because `read` failed. For an absent object, `read` must return None"
+            failure.message += "; the step did not start, because `read` failed"
         if not failure.message.startswith(OWNERSHIP_CHECK):
             failure.message = f"{OWNERSHIP_CHECK}: {failure.message}"
         return Outcome(work.Answer(failure=failure), step)
@@ -183,8 +183,8 @@ class Executor:
                 unused_key.key = secrets.token_hex(16)
                 found = step.call(step.read, unused_key, arguments)
         except Exception as error:
-            lacks_result = step.takes_result(step.read) and getattr(to_failure(step, call, error), "class") == PERMANENT
-            if lacks_result or isinstance(error, FileNotFoundError):
+            # A `read` may need the step's result, or raise an exception such as `KeyError` for an absent object.
+            if isinstance(error, FileNotFoundError) or getattr(to_failure(step, call, error), "class") == PERMANENT:
                 return None
             raise
         if ctx.cancelled:
