@@ -20,6 +20,8 @@ enum ResourceEffect {
     Imported,
     Created,
     Updated,
+    /// A replacement has begun. If only a deletion follows, the resource has no new object.
+    Replacing,
     Replaced,
     Reused,
     Deleted,
@@ -40,7 +42,7 @@ impl ResourceEffect {
             "created" if classify::is_import(event) => Self::Imported,
             "created" => Self::Created,
             "updated" => Self::Updated,
-            "replacing" => Self::Replaced,
+            "replacing" => Self::Replacing,
             "taken_back" => Self::Reused,
             "instance_deleted" => Self::Deleted,
             _ => return None,
@@ -49,8 +51,10 @@ impl ResourceEffect {
 
     fn then(self, next: Self) -> Self {
         match (self, next) {
-            (Self::Created | Self::Replaced, Self::Deleted)
-            | (Self::Deleted | Self::Replaced, Self::Created | Self::Updated) => Self::Replaced,
+            (Self::Created | Self::Replaced, Self::Deleted | Self::Replacing)
+            | (Self::Deleted | Self::Replacing | Self::Replaced, Self::Created | Self::Updated) => {
+                Self::Replaced
+            }
             (Self::Created, Self::Updated) => Self::Created,
             // The cluster emits an update event after every import, even if the object did not
             // change. Report the pair as an import.
@@ -68,7 +72,7 @@ impl ResourceEffect {
             Self::Imported => "imported",
             Self::Created => "created",
             Self::Updated => "updated",
-            Self::Replaced => "replaced",
+            Self::Replacing | Self::Replaced => "replaced",
             Self::Reused => "reused",
             Self::Deleted => "deleted",
         }
@@ -127,7 +131,10 @@ impl ChangeSummary {
     pub fn line(&self) -> String {
         let mut parts = Vec::new();
         for effect in ResourceEffect::ALL {
-            let matching = self.resources.iter().filter(|(_, it)| **it == effect);
+            let matching = self
+                .resources
+                .iter()
+                .filter(|(_, own)| own.label() == effect.label());
             let names: Vec<&str> = matching.map(|(name, _)| name.as_str()).collect();
             if names.is_empty() {
                 continue;
@@ -188,6 +195,8 @@ mod tests {
             assert_eq!(line(&events), "1 replaced: server");
         }
         assert_eq!(line(&[("old", "instance_deleted")]), "1 deleted: old");
+        let deleted_early = [("old", "replacing"), ("old", "instance_deleted")];
+        assert_eq!(line(&deleted_early), "1 deleted: old");
     }
 
     #[test]

@@ -60,6 +60,7 @@ pub(crate) fn hold_reason(state: &State, id: InstanceId) -> Option<HoldReason> {
         let is_held = !is_kept && Permit::to_delete(state, id).is_none();
         return is_held.then(|| match cascade_source(state, id) {
             _ if is_shielded(state, id) => HoldReason::Protected,
+            None if row.tainted && resource.definition().is_none() => HoldReason::Deletion,
             _ if is_unproven_leftover(state, id) => replacement(UNPROVEN_LEFTOVER.into()),
             _ if row.tainted => replacement(FAILED_RECREATE.into()),
             _ if is_spared_by_rollback(state, id) => replacement(UNFINISHED_DELETION.into()),
