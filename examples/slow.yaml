@@ -18,7 +18,6 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-0", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/1-0
       delete: rmdir /tmp/anneal-slow/1-0
   step_1_1:
@@ -26,7 +25,6 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-1", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/1-1
       delete: rmdir /tmp/anneal-slow/1-1
   step_1_2:
@@ -34,7 +32,6 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-2", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/1-2
       delete: rmdir /tmp/anneal-slow/1-2
   step_1_3:
@@ -42,7 +39,6 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-3", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/1-3
       delete: rmdir /tmp/anneal-slow/1-3
   step_1_4:
@@ -50,7 +46,6 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-4", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/1-4
       delete: rmdir /tmp/anneal-slow/1-4
   step_1_5:
@@ -58,7 +53,6 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-5", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/1-5
       delete: rmdir /tmp/anneal-slow/1-5
   step_1_6:
@@ -66,7 +60,6 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-6", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/1-6
       delete: rmdir /tmp/anneal-slow/1-6
   step_1_7:
@@ -74,7 +67,6 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-7", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/1-7
       delete: rmdir /tmp/anneal-slow/1-7
   step_1_8:
@@ -82,7 +74,6 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-8", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/1-8
       delete: rmdir /tmp/anneal-slow/1-8
   step_1_9:
@@ -90,7 +81,6 @@ resources:
     depends_on: layers
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/1-9", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/1-9
       delete: rmdir /tmp/anneal-slow/1-9
   step_2_0:
@@ -98,7 +88,6 @@ resources:
     depends_on: step_1_0
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-0", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/2-0
       delete: rmdir /tmp/anneal-slow/2-0
   step_2_1:
@@ -106,7 +95,6 @@ resources:
     depends_on: step_1_1
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-1", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/2-1
       delete: rmdir /tmp/anneal-slow/2-1
   step_2_2:
@@ -114,7 +102,6 @@ resources:
     depends_on: step_1_2
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-2", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/2-2
       delete: rmdir /tmp/anneal-slow/2-2
   step_2_3:
@@ -122,7 +109,6 @@ resources:
     depends_on: step_1_3
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-3", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/2-3
       delete: rmdir /tmp/anneal-slow/2-3
   step_2_4:
@@ -130,7 +116,6 @@ resources:
     depends_on: step_1_4
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-4", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/2-4
       delete: rmdir /tmp/anneal-slow/2-4
   step_2_5:
@@ -138,7 +123,6 @@ resources:
     depends_on: step_1_5
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-5", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/2-5
       delete: rmdir /tmp/anneal-slow/2-5
   step_2_6:
@@ -146,7 +130,6 @@ resources:
     depends_on: step_1_6
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-6", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/2-6
       delete: rmdir /tmp/anneal-slow/2-6
   step_2_7:
@@ -154,7 +137,6 @@ resources:
     depends_on: step_1_7
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-7", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/2-7
       delete: rmdir /tmp/anneal-slow/2-7
   step_2_8:
@@ -162,7 +144,6 @@ resources:
     depends_on: step_1_8
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-8", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/2-8
       delete: rmdir /tmp/anneal-slow/2-8
   step_2_9:
@@ -170,7 +151,6 @@ resources:
     depends_on: step_1_9
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/2-9", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/2-9
       delete: rmdir /tmp/anneal-slow/2-9
   step_3_0:
@@ -178,7 +158,6 @@ resources:
     depends_on: step_2_0
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-0", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/3-0
       delete: rmdir /tmp/anneal-slow/3-0
   step_3_1:
@@ -186,7 +165,6 @@ resources:
     depends_on: step_2_1
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-1", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/3-1
       delete: rmdir /tmp/anneal-slow/3-1
   step_3_2:
@@ -194,7 +172,6 @@ resources:
     depends_on: step_2_2
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-2", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/3-2
       delete: rmdir /tmp/anneal-slow/3-2
   step_3_3:
@@ -202,7 +179,6 @@ resources:
     depends_on: step_2_3
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-3", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/3-3
       delete: rmdir /tmp/anneal-slow/3-3
   step_3_4:
@@ -210,7 +186,6 @@ resources:
     depends_on: step_2_4
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-4", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/3-4
       delete: rmdir /tmp/anneal-slow/3-4
   step_3_5:
@@ -218,7 +193,6 @@ resources:
     depends_on: step_2_5
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-5", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/3-5
       delete: rmdir /tmp/anneal-slow/3-5
   step_3_6:
@@ -226,7 +200,6 @@ resources:
     depends_on: step_2_6
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-6", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/3-6
       delete: rmdir /tmp/anneal-slow/3-6
   step_3_7:
@@ -234,7 +207,6 @@ resources:
     depends_on: step_2_7
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-7", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/3-7
       delete: rmdir /tmp/anneal-slow/3-7
   step_3_8:
@@ -242,7 +214,6 @@ resources:
     depends_on: step_2_8
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-8", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/3-8
       delete: rmdir /tmp/anneal-slow/3-8
   step_3_9:
@@ -250,6 +221,5 @@ resources:
     depends_on: step_2_9
     properties:
       create: { str_replace: { template: "sleep SECONDS && mkdir /tmp/anneal-slow/3-9", params: { SECONDS: { get_param: seconds } } } }
-      interruptible: true
       read: test -d /tmp/anneal-slow/3-9
       delete: rmdir /tmp/anneal-slow/3-9

@@ -153,7 +153,7 @@ interrupted() { # paused, cancelled and superseded updates, and a crash during a
   ok stack delete waits --wait=60s
   template lost <<END
 resources:
-$(for n in $(seq 8); do echo "  c$n: { type: Anneal::Command, properties: { interruptible: true, create: 'sleep 0.7; mktemp $world/c$n.XXXX', read: 'ls $world/c$n.* || exit 1', delete: 'rm -f $world/c$n.*' } }"; done)
+$(for n in $(seq 8); do echo "  c$n: { type: Anneal::Command, properties: { create: 'sleep 0.7; mktemp $world/c$n.XXXX', read: 'ls $world/c$n.* || exit 1', delete: 'rm -f $world/c$n.*' } }"; done)
   blind: { type: Anneal::Command, properties: { create: 'sleep 2', delete: 'true' } }
 END
   ok stack create lost -f lost.yaml --parallelism 3
@@ -273,7 +273,7 @@ END
 busy() { # at the crash, some commands have created their object and others have not
   template busy <<END
 resources:
-$(for n in $(seq 0 39); do echo "  c$n: { type: Anneal::Command, properties: { interruptible: true, create: 'sleep $((n % 2)); mktemp $world/c$n.XXXX; sleep $((1 - n % 2))', read: 'ls $world/c$n.* || exit 1', delete: 'rm -f $world/c$n.*' } }"; done)
+$(for n in $(seq 0 39); do echo "  c$n: { type: Anneal::Command, properties: { create: 'sleep $((n % 2)); mktemp $world/c$n.XXXX; sleep $((1 - n % 2))', read: 'ls $world/c$n.* || exit 1', delete: 'rm -f $world/c$n.*' } }"; done)
 END
   ok stack create busy -f busy.yaml --parallelism 8
   sleep 1

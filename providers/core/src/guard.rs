@@ -60,10 +60,9 @@ struct GuardRequest {
     /// Strings to mask in the command's output, besides the secrets of `sandbox`.
     #[serde(default)]
     secrets: Vec<String>,
-    /// A file that receives the command's exit code, even if the engine has died. A command that is
-    /// killed leaves no file.
+    /// A file to create if the command exits with an error.
     #[serde(default)]
-    exit_record: Option<PathBuf>,
+    failure_marker: Option<PathBuf>,
     #[serde(default)]
     sandbox: ProgramSandbox,
 }
@@ -139,7 +138,7 @@ mod tests {
             log: Some("/run/log".into()),
             log_key: None,
             secrets: vec!["swordfish".to_owned()],
-            exit_record: Some("/run/failed".into()),
+            failure_marker: Some("/run/failed".into()),
             sandbox: ProgramSandbox::default(),
         }
     }

@@ -74,7 +74,7 @@ impl ShellCommand {
             timeout: None,
             exclusive: true,
             log: log.map(CommandLog::target),
-            exit_record: None,
+            failure_marker: None,
         };
         let exit = guard::run(companion, ctx, command).await?;
         Ok(ShellExit {

@@ -15,8 +15,7 @@ use serde_json::Value;
 
 use self::actions::{READ_NEEDS_ID, physical_id_of};
 use self::ownership::{
-    ObjectOwnership, ReadOutcome, determine_ownership, may_be_incomplete, record_owner,
-    withdraw_claim,
+    ObjectOwnership, ReadOutcome, determine_ownership, record_owner, withdraw_claim,
 };
 use self::schema::{on_change, schema};
 use self::spec::CommandSpec;
@@ -34,7 +33,7 @@ use anneal_provider_core::provider::Provider;
 use anneal_provider_core::read_values::{from_private, given};
 use anneal_provider_core::request::{
     ActionKind, Applied, ApplyRequest, Diagnostic, Found, ImportRequest, LookUpRequest,
-    ObjectState, Observed, Plan, PlanRequest, Prior, PropertyDifference, ReadRequest, Values,
+    ObjectState, Observed, Plan, PlanRequest, Prior, ReadRequest, Values,
 };
 use anneal_provider_core::sandbox::Sandbox;
 use anneal_provider_core::schema::{OnChange, TypeSchema};
@@ -43,9 +42,9 @@ use anneal_provider_core::schema::{OnChange, TypeSchema};
 /// even if the result of the create is lost.
 const RECORDS: InstanceRecords = InstanceRecords { kind: "commands" };
 
-/// Holds the exit code of each instance's latest `create` command. The guard process writes the
-/// file, so the code is known even if the engine has died.
-const EXIT_CODES: InstanceRecords = InstanceRecords { kind: "exits" };
+/// Holds an empty file for each instance whose latest `create` command has failed. The guard
+/// process creates the file, so the failure is known even if the engine has died.
+const FAILURE_MARKERS: InstanceRecords = InstanceRecords { kind: "failed" };
 
 /// The provider of `Anneal::Command`.
 pub struct CommandProvider {
@@ -136,7 +135,7 @@ impl Provider for CommandProvider {
                 let deleted = self.delete(ctx, prior, tainted).await;
                 if deleted.is_ok() {
                     CommandLog::remove(ctx);
-                    EXIT_CODES.remove(ctx);
+                    FAILURE_MARKERS.remove(ctx);
                 }
                 deleted
             }
@@ -188,14 +187,8 @@ impl Provider for CommandProvider {
         // completed.
         //
         // A delete clearly has not. An update cannot be confirmed, because the object existed
-        // before as well. An `update` command follows any lost create. If `create` may have stopped
-        // halfway, the difference makes the engine ask an operator, unless the object is unwanted.
-        let unfinished =
-            (lost_create && may_be_incomplete(ctx, &spec)?).then(|| PropertyDifference {
-                path: PropertyPath::property("create"),
-                desired: "finished".into(),
-                found: "interrupted".into(),
-            });
+        // before as well. A create may have stopped halfway: report it as incomplete if an `update`
+        // command can finish the job, and as complete otherwise.
         let as_aimed = match request.aim.map(|aim| aim.action) {
             None => true,
             Some(ActionKind::Create) => spec.update.is_none(),
@@ -228,7 +221,7 @@ impl Provider for CommandProvider {
         Ok(Observed::Present(Box::new(Found {
             made: object,
             as_aimed,
-            differences: Vec::from_iter(unfinished),
+            differences: Vec::new(),
         })))
     }
 

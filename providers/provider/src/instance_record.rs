@@ -37,13 +37,9 @@ impl InstanceRecords {
 
     /// Returns whether this host has a record for `ctx.instance_id`, whatever its content.
     pub(crate) fn exists(self, ctx: &CallContext) -> Result<bool, Failure> {
-        Ok(self.load_raw(ctx)?.is_some())
-    }
-
-    /// Reads a record that another process has written without encryption.
-    pub(crate) fn load_raw(self, ctx: &CallContext) -> Result<Option<Vec<u8>>, Failure> {
-        self.record(ctx, &ctx.instance_id)
-            .read_raw()
+        let stored = self.record(ctx, &ctx.instance_id).read_raw();
+        stored
+            .map(|stored| stored.is_some())
             .map_err(|error| Failure::nothing_done(FailureClass::Transient, error.to_string()))
     }
 

@@ -25,11 +25,11 @@ fn start() -> (Cluster, Objects) {
 
 fn with_template(cluster: Cluster) -> (Cluster, Objects) {
     let objects = Objects::new_in(cluster.dir());
-    // A script that is killed after its only side effect leaves a complete object.
-    let template = objects
-        .template(LAYERS, WIDTH, 0.3)
-        .replace("properties:", "properties:\n      interruptible: true");
-    fs::write(cluster.dir().join("stack.yaml"), template).expect("a template");
+    fs::write(
+        cluster.dir().join("stack.yaml"),
+        objects.template(LAYERS, WIDTH, 0.3),
+    )
+    .expect("a template");
     (cluster, objects)
 }
 

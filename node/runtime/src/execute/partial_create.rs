@@ -1,7 +1,7 @@
-//! Keeps an interrupted `create` command from counting as complete.
+//! Keeps an interrupted `create` command from replacing the only complete object.
 //!
 //! The `read` command shows that an object exists, but not that the rest of the script has run. That
-//! part may have been meant to fill the object with data.
+//! part may have been meant to copy the data of the object that is being replaced.
 
 use anneal_provider_core::{ActionKind, Failure, Observed, ReadRequest};
 use anneal_statemachine::{StateMachine, id::InstanceId};
@@ -14,34 +14,29 @@ pub(super) fn check(
     replica: &Replica,
     instance: InstanceId,
     read: ReadRequest<'_>,
-    mut response: ProviderResponse,
+    response: ProviderResponse,
 ) -> ProviderResponse {
-    let is_lost_create = read.type_name == "Anneal::Command"
+    let is_doubtful = read.type_name == "Anneal::Command"
         && read.aim.is_some_and(|aim| aim.action == ActionKind::Create)
-        && read.prior.physical_id.is_none();
-    if is_lost_create
-        && let ProviderResponse::Observed(Ok(Observed::Present(found))) = &mut response
-    {
-        let is_unfinished = !std::mem::take(&mut found.differences).is_empty();
-        if replica.read(|state| needs_operator(state, instance, is_unfinished)) {
-            return ProviderResponse::Observed(Err(Failure::cannot_tell(format!(
-                "`create` was interrupted, so the object may be incomplete. Complete the object and \
-                 run `anneal resource resolve --present={}`, or remove it and use `--absent`",
-                found.made.physical_id
-            ))));
-        }
+        && read.prior.physical_id.is_none()
+        && matches!(
+            response,
+            ProviderResponse::Observed(Ok(Observed::Present(_)))
+        )
+        && replica.read(|state| replaces_data(state, instance));
+    if !is_doubtful {
+        return response;
     }
-    response
+    ProviderResponse::Observed(Err(Failure::cannot_tell(
+        "`create` was interrupted, so the new object may be incomplete, and the old object is kept. \
+         Complete or remove the new object, and run `anneal resource resolve`",
+    )))
 }
 
-/// Even an `interruptible` command must not replace the only complete copy of the data.
-fn needs_operator(state: &StateMachine, id: InstanceId, is_unfinished: bool) -> bool {
+fn replaces_data(state: &StateMachine, id: InstanceId) -> bool {
     let Some(new) = state.instance(id).filter(|new| new.wanted) else {
         return false;
     };
-    if is_unfinished {
-        return true;
-    }
     let deposed = state.deposed(new.row.resource);
     deposed
         .filter(|old| old.row.seen_present && !old.row.consent.is_missing)

@@ -54,9 +54,9 @@ pub struct GuardedCommand {
     pub exclusive: bool,
     /// Where to write the command's output, if anywhere.
     pub log: Option<LogTarget>,
-    /// A file that receives the command's exit code, even if the engine has died. A command that is
-    /// killed leaves no file.
-    pub exit_record: Option<PathBuf>,
+    /// A file that the guard creates if the command exits with an error, before releasing the
+    /// instance lock. The file shows the failure even if the engine never receives the guard's report.
+    pub failure_marker: Option<PathBuf>,
 }
 
 /// Where the guard writes a command's output.
@@ -116,7 +116,7 @@ pub async fn run(
         log,
         log_key,
         secrets,
-        exit_record: command.exit_record,
+        failure_marker: command.failure_marker,
         sandbox: Sandbox::current().program()?,
     };
     let mut guard = Command::new(&companion.program);

@@ -187,11 +187,11 @@ fn run_guarded(
 
     let end = wait_for_stop(request, inbox, lease_end);
     let exited = matches!(end, StopReason::CommandExited);
-    if let Some(path) = &request.exit_record
-        && let Some(code) = exit_code(group)
+    if let Some(marker) = &request.failure_marker
+        && has_failed(group)
     {
         // The report below also carries the exit code, so a write error is not fatal.
-        let _ = record_exit(path, code);
+        let _ = create_marker(marker);
     }
     let mut background = if exited {
         background_processes(group)
@@ -258,19 +258,19 @@ fn newest_lease_end(inbox: &Receiver<GuardEvent>, mut lease_end: BootTime) -> Op
     }
 }
 
-/// Returns the exit code of `command`, if it has already exited. Does not reap the process.
-fn exit_code(command: Pid) -> Option<i32> {
+/// Returns `true` if `command` has already exited with an error. Does not reap the process.
+fn has_failed(command: Pid) -> bool {
     let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
     let status = waitid(WaitId::Pid(command), options);
-    status.ok()??.exit_status()
+    matches!(status, Ok(Some(status)) if status.exit_status().is_some_and(|code| code != 0))
 }
 
-fn record_exit(path: &Path, code: i32) -> io::Result<()> {
+fn create_marker(path: &Path) -> io::Result<()> {
     if let Some(directory) = path.parent() {
         let mut builder = fs::DirBuilder::new();
         builder.recursive(true).mode(0o700).create(directory)?;
     }
-    fs::write(path, code.to_string())
+    fs::write(path, [])
 }
 
 /// Starts the command through the `guard-start` wrapper, which checks the lease just before

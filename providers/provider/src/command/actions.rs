@@ -9,8 +9,8 @@ use super::ownership::{
     lock_for_create, record_owner, release_ownership,
 };
 use super::schema::{ENDED_ATTRIBUTE, on_change};
-use super::spec::{Attempt, CommandSpec};
-use super::{CommandProvider, EXIT_CODES, RECORDS};
+use super::spec::CommandSpec;
+use super::{CommandProvider, FAILURE_MARKERS, RECORDS};
 use anneal_provider_core::call::CallContext;
 use anneal_provider_core::command_log::CommandLog;
 use anneal_provider_core::failure::{Failure, FailureClass, FailureEffect};
@@ -77,7 +77,7 @@ impl CommandProvider {
             // 0. Drift checks thus neither block an action nor wait for an action.
             exclusive: ctx.fencing_token > 0,
             log: output.as_ref().map(CommandLog::target),
-            exit_record: (invocation.action == "create").then(|| EXIT_CODES.path(ctx)),
+            failure_marker: (invocation.action == "create").then(|| FAILURE_MARKERS.path(ctx)),
         };
         let ended = guard::run(&self.companion, ctx, command).await;
         if let Some(output) = output {
@@ -104,10 +104,9 @@ impl CommandProvider {
         };
         let spec = CommandSpec {
             ours: Some(ours),
-            attempt: Some(Attempt::Create),
             ..spec
         };
-        EXIT_CODES.remove(ctx);
+        FAILURE_MARKERS.remove(ctx);
         RECORDS.save(ctx, &spec)?;
         let run = Invocation {
             action: "create",
@@ -303,7 +302,7 @@ impl CommandProvider {
                 );
             let unfinished = CommandSpec {
                 made_of: None,
-                attempt: may_be_outdated.then_some(Attempt::NewEnvironment),
+                may_be_outdated,
                 ..applied.clone()
             };
             let unfinished = unfinished.to_object(physical_id, before);
@@ -375,9 +374,10 @@ impl CommandProvider {
         }
         let object = spec.to_object(physical_id, attributes);
         let failure = command_failure("delete", &spec, &ended, None);
-        let message = match spec.attempt {
-            Some(Attempt::NewEnvironment) => format!("{failure}\n{OLD_ENVIRONMENT}"),
-            _ => failure.message,
+        let message = if spec.may_be_outdated {
+            format!("{failure}\n{OLD_ENVIRONMENT}")
+        } else {
+            failure.message
         };
         Err(Failure::left_behind(failure.class, object, message))
     }

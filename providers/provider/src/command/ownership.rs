@@ -13,8 +13,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::actions::physical_id_of;
-use super::spec::{Attempt, CommandSpec};
-use super::{CommandProvider, EXIT_CODES, RECORDS};
+use super::spec::CommandSpec;
+use super::{CommandProvider, FAILURE_MARKERS, RECORDS};
 use anneal_provider_core::call::CallContext;
 use anneal_provider_core::failure::{Failure, FailureClass};
 use anneal_provider_core::guard::CommandExit;
@@ -210,10 +210,7 @@ pub(super) fn confirm_absence(
         return Ok(ReadOutcome::Inconclusive(failure));
     }
     let stored = CommandSpec::from_prior_or_host(ctx, prior)?;
-    if stored
-        .as_ref()
-        .is_some_and(|stored| stored.attempt == Some(Attempt::NewEnvironment))
-    {
+    if stored.as_ref().is_some_and(|stored| stored.may_be_outdated) {
         let message =
             format!("`read` found no object, but may have lost access. {OLD_ENVIRONMENT}");
         return Ok(ReadOutcome::Inconclusive(Failure::cannot_tell(message)));
@@ -272,7 +269,7 @@ pub(super) fn determine_ownership(
         //
         // `Some(None)`: the record is from Anneal's first release, which had no `ours` field. Keep
         // that release's behavior, which was to always claim the object.
-        Some(None | Some(true)) if create_succeeded(ctx)? != Some(false) => ObjectOwnership::Ours,
+        Some(None | Some(true)) if !FAILURE_MARKERS.exists(ctx)? => ObjectOwnership::Ours,
         // The interrupted call ran on this host, and would have saved a record before running
         // `create`. No record exists, so `create` never started and cannot have produced this
         // object.
@@ -282,20 +279,6 @@ pub(super) fn determine_ownership(
         _ if spec.delete.is_none() => ObjectOwnership::Ours,
         _ => ObjectOwnership::Unknown,
     })
-}
-
-/// Returns whether the latest `create` command exited with 0, or `None` if it did not exit.
-fn create_succeeded(ctx: &CallContext) -> Result<Option<bool>, Failure> {
-    Ok(EXIT_CODES.load_raw(ctx)?.map(|code| code == b"0"))
-}
-
-/// Returns whether the `create` command whose result was lost may have stopped halfway.
-pub(super) fn may_be_incomplete(ctx: &CallContext, spec: &CommandSpec) -> Result<bool, Failure> {
-    let may_have_run = match RECORDS.load::<CommandSpec>(ctx)? {
-        Some(record) => record.attempt == Some(Attempt::Create),
-        None => !ctx.host_bound,
-    };
-    Ok(may_have_run && !spec.interruptible && create_succeeded(ctx)? != Some(true))
 }
 
 /// Records that an interrupted `create` command created no object, or none that is provably its

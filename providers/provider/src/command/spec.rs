@@ -64,19 +64,9 @@ pub(super) struct CommandSpec {
     /// Renaming the resource does not rename the object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) resource: Option<String>,
+    /// Whether an `update` has since failed with another `environment`, such as a rotated token.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) interruptible: bool,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) attempt: Option<Attempt>,
-}
-
-/// A command that was started after a `CommandSpec` was stored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Attempt {
-    /// A `create` whose exit code the guard records. Release 0.2.0 recorded none.
-    Create,
-    /// An `update` that failed with another `environment`, so the stored one may be outdated.
-    NewEnvironment,
+    pub(super) may_be_outdated: bool,
 }
 
 impl CommandSpec {
@@ -100,8 +90,7 @@ impl CommandSpec {
             home: sandbox.user().ok().flatten().map(|user| user.home.clone()),
             secret_attributes: BTreeSet::new(),
             resource: None,
-            interruptible: boolean(properties, "interruptible", false)?,
-            attempt: None,
+            may_be_outdated: false,
         })
     }
 

@@ -225,7 +225,7 @@ impl HealthProbe {
                     timeout: Some(CHECK_TIMEOUT),
                     exclusive: false,
                     log: None,
-                    exit_record: None,
+                    failure_marker: None,
                 };
                 let ended = guard::run(companion, ctx, command)
                     .await

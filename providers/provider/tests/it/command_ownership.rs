@@ -196,7 +196,7 @@ async fn probe_distinguishes_lost_create_from_existing_object() {
     let wanted = interrupt_create(&provider, &host.call("1", 1), &path, tagged).await;
     let aim = Aim::new(ActionKind::Create, Some(&wanted));
     let observed = expect_present(probe(&provider, &host.call("1", 2), COMMAND, aim).await);
-    assert_eq!(observed.differences[0].found, "interrupted");
+    assert!(observed.as_aimed);
     // The tag is proof even on a host that has no record of the create.
     expect_present(probe(&provider, &Host::new().call("1", 2), COMMAND, aim).await);
     assert_eq!(
@@ -424,7 +424,7 @@ async fn failed_delete_of_missing_object_succeeds_with_a_remark() {
 }
 
 #[tokio::test]
-async fn exit_code_confirms_a_lost_create_and_a_revoked_token_hides_no_object() {
+async fn revoked_token_hides_no_object() {
     let (host, provider) = (Host::new(), provider());
     let (call, path) = (host.call("1", 1), host.path("made"));
     let check = format!("test -d {path} && test ! -e {path}/$TOKEN");
@@ -432,9 +432,6 @@ async fn exit_code_confirms_a_lost_create_and_a_revoked_token_hides_no_object() 
     let mut wanted = directory(&path, more);
     wanted.insert("environment".to_owned(), json!({"TOKEN": "old"}));
     let created = expect_done(create(&provider, &call, COMMAND, &wanted).await);
-    let aim = Aim::new(ActionKind::Create, Some(&wanted));
-    let found = expect_present(probe(&provider, &call, COMMAND, aim).await);
-    assert!(found.differences.is_empty());
 
     fs::write(format!("{path}/old"), "revoked").unwrap();
     wanted["environment"]["TOKEN"] = "new".into();

@@ -110,20 +110,19 @@ resources:
 }
 
 #[test]
-fn interrupted_first_create_command_waits_for_an_operator() {
+fn command_that_is_resolved_without_an_id_takes_the_id_from_read() {
     let project = Project::deployed("\nresources: { a: { type: OS::Heat::None } }");
     let template = r#"
 resources:
   db:
     type: Anneal::Command
     properties:
-      create: echo '{"id":"5432"}' > db; kill -9 $PPID
+      create: echo '{"id":"5432"}' > db; exit 2
       read: cat db
       delete: rm db
 outputs: { id: { value: { get_resource: db } } }"#;
     project.write_template("shop.yaml", template);
-    let result = project.run("apply shop.yaml --yes", 3);
-    assert_contains(&(result.stdout + &result.stderr), &["may be incomplete"]);
+    project.run("apply shop.yaml --yes", 3);
     project.run("resource resolve shop db --present --wait", 0);
     assert_contains(&project.run("output shop", 0).stdout, &["5432"]);
 }
