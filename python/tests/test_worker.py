@@ -74,7 +74,7 @@ def test_undo_receives_the_default_with_which_the_step_ran() -> None:
 
 
 @pytest.mark.parametrize(("error", "expected"), [(ConnectionError, "failure"), (KeyError, "made")])
-def test_only_a_transient_error_from_read_delays_the_step(error, expected) -> None:
+def test_only_a_transient_error_from_read_delays_the_step(error: type[Exception], expected: str) -> None:
     step = run_cell("def find(): raise error\n@anneal.step(read=find, undo=lambda: None)\ndef cell(): pass", error=error)
     assert execute(Executor(None, lambda _: step), action=CREATE).HasField(expected)
 
