@@ -45,7 +45,8 @@ const RESPONSE_FULL: &str =
 const TOO_LARGE: &str = "the value exceeds the maximum response size";
 
 /// Masks the secrets inside each attribute, instead of marking the whole attribute. An attribute
-/// stays marked if its secret cannot be found.
+/// stays marked unless it contains every declared secret of its resource: in place of a missing
+/// secret, the attribute may hold an older or a transformed one.
 struct MaskingLookup<'a>(&'a OutputRenderer<'a>);
 
 impl Lookup for MaskingLookup<'_> {
@@ -86,7 +87,9 @@ impl Lookup for MaskingLookup<'_> {
             )?;
             let applied = evaluator.evaluate(&definition.body, &values).ok()?;
             let secrets = Secrets::at(&applied.properties, &applied.sensitive);
-            known.sensitive = !scrub::json(&secrets.set(), &mut known.value);
+            let is_present = |text| contains_secret(&known.value, &SecretSet::from_iter([text]));
+            let has_all = secrets.texts.iter().all(is_present);
+            known.sensitive = !(has_all && scrub::json(&secrets.set(), &mut known.value));
         }
         let redactor = self.0.redactor.as_ref()?;
         redactor.load_resource(resource);

@@ -138,3 +138,25 @@ fn output_beside_a_secret_is_valid_in_for_each() {
     project.edit("outputs.host]", "outputs.key]");
     assert_contains(&project.fails(&["plan"]), "must not be sensitive");
 }
+
+#[test]
+fn ignored_secret_stays_marked_after_its_rotation() {
+    let reader = r#"
+        data "terraform_remote_state" "db" {
+          backend = "anneal"
+          config  = { stack = "db" }
+        }
+        output "copy" { value = strrev(data.terraform_remote_state.db.outputs.first) }"#;
+    let source = r#"
+        variable "key" { sensitive = true }
+        resource "terraform_data" "db" {
+          input = { first = upper(var.key), current = var.key }
+          lifecycle { ignore_changes = [input["first"]] }
+        }
+        output "first" { value = terraform_data.db.output.first }"#;
+    let project = Project::new(reader).served();
+    for key in ["-var=key=swordfish", "-var=key=rotated"] {
+        apply_sibling(&project, "db", source, &[key]);
+    }
+    assert_contains(&project.fails(&["plan"]), "sensitive");
+}
