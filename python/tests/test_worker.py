@@ -2,6 +2,7 @@
 
 import logging
 import threading
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -91,7 +92,14 @@ def test_empty_search_does_not_overrule_an_exception() -> None:
 )
 def test_rollback_does_not_repeat_a_step_that_timed_out(phase: str, undo: Any, expected: str) -> None:
     step = run_cell("@anneal.step(undo=undo, retry=anneal.RetryPolicy(attempts=1))\ndef cell(): pass", undo=undo)
-    cluster = type("Cluster", (), {"namespace": "default", "call": lambda *_: api.Resource(instance=1, phase=phase)})()
+
+    def call(method: str, request: Any) -> Any:
+        if method.endswith("/List"):
+            return SimpleNamespace(stacks=[api.Stack(namespace="shop")])
+        # The worker's own namespace has another flow of the same name.
+        return api.Resource(instance=1 if request.stack.namespace == "shop" else 2, phase=phase)
+
+    cluster = type("Cluster", (), {"namespace": "default", "call": staticmethod(call)})()
     assert execute(Executor(cluster, lambda _: step), action=READ, lost=CREATE, instance="a-1").WhichOneof("answer") == expected
 
 

@@ -188,6 +188,7 @@ def find_stack(cluster: Cluster, call: Any) -> StackClient | None:
             if (resource := stack.resource(call.resource)) and instances_of(resource, call):
                 return stack
         except ClusterError as error:
+            # A worker is an operator of each namespace that it serves, so a forbidden stack did not send the call.
             if error.reason not in ("stack_not_found", "not_allowed"):
                 raise
     return None

@@ -16,7 +16,7 @@ from anneal._context import Context
 from anneal._errors import ClusterError, Fail, Pending, Retry
 from anneal._loop import Interrupted, TimedOut
 from anneal._stacks._released_indexes import plain_index_paths
-from anneal._stacks._stack import StackClient
+from anneal._stacks._stack import find_stack
 from anneal._values._format import is_equivalent
 from anneal._wire import work
 
@@ -300,13 +300,10 @@ class Executor:
             self._repeat_lost_call(step, ctx, call, answer)
 
     def _is_removed(self, call: Any) -> bool:
-        """Return whether a call's step is being rolled back or undone. Only the flows of the worker's own namespace are found."""
-        try:
-            resource = StackClient(self._cluster, call.stack).resource(call.resource)
-        except ClusterError as error:
-            if error.reason == "stack_not_found":
-                return False
-            raise Retry(f"cannot check whether the step is still declared: {error}") from error
+        """Return whether a call's step is being rolled back or undone."""
+        with _retrying_requests():
+            stack = find_stack(self._cluster, call)
+            resource = stack.resource(call.resource) if stack else None
         return resource is not None and call.instance.endswith(f"-{resource.instance}") and resource.phase == "unwanted"
 
     def _probe_after_failure(self, outcome: Outcome, step: Step[Any], ctx: Context, call: Any, answer: Any) -> None:
