@@ -387,6 +387,23 @@ def test_copies_of_a_secret_argument_stay_out_of_the_template(anneal_member: Any
     assert run(block) == []
 
 
+@pytest.mark.parametrize("roles", [{"swordfish": 1}, {"zoe": 1, "key swordfish": {"swordfish": 2, "ann": 3}}])
+def test_secret_dictionary_keys_stay_out_of_the_template(anneal_member: Any, roles: dict[str, Any]) -> None:
+    @anneal.step
+    def grant(roles: dict[str, Any], site: str) -> None:
+        JOURNAL.append(f"{site} {roles}")
+
+    def block() -> None:
+        sign("", "swordfish")
+        grant(roles, "call")
+        grant.map([roles], site="item")
+        grant.map(["shared"], roles=roles)
+
+    assert sorted(run(block)) == [f"{site} {roles}" for site in ("call", "item", "shared")]
+    assert "swordfish" not in repr(StackClient(anneal_member.cluster, "job").load())
+    assert run(block) == []
+
+
 def test_caught_failure_does_not_repeat_rolled_back_run() -> None:
     @anneal.step
     def decline(member: str) -> None:

@@ -77,11 +77,18 @@ fn credentials_in(header: &str) -> Option<&str> {
     Some(credentials.trim()).filter(|it| is_header && !it.is_empty())
 }
 
-/// Returns whether `value` contains any of `secrets`.
+/// Returns whether a string, number or key in `value` contains any of `secrets`.
 pub fn contains_secret(value: &Json, secrets: &SecretSet) -> bool {
-    let mut found = false;
-    visit_scalars(value, &mut |text| found = found || secrets.occurs_in(text));
-    found
+    match value {
+        _ if secrets.is_empty() => false,
+        Json::Null | Json::Bool(_) => false,
+        Json::Number(number) => secrets.occurs_in(&number.to_string()),
+        Json::String(text) => !text.is_empty() && secrets.occurs_in(text),
+        Json::Array(items) => items.iter().any(|item| contains_secret(item, secrets)),
+        Json::Object(entries) => entries
+            .iter()
+            .any(|(key, item)| secrets.occurs_in(key) || contains_secret(item, secrets)),
+    }
 }
 
 /// Masks `secrets` in a message.
@@ -120,6 +127,7 @@ mod tests {
             &secrets
         ));
         assert!(contains_secret(&json!("12"), &secrets));
+        assert!(contains_secret(&json!([{"swordfish": true}]), &secrets));
         assert!(!contains_secret(&json!("admin, 1234, swordfis"), &secrets));
         assert!(!contains_secret(&json!(null), &secrets));
     }

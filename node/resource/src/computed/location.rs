@@ -16,7 +16,7 @@ use anneal_store::replica::{Replica, Rows};
 use serde_json::{Value as Json, json};
 
 use super::ConfigError;
-use crate::secrets::{SecretSet, contains_secret};
+use crate::secrets::{SecretSet, texts_of};
 use crate::values::reported_value;
 
 /// The provider settings that determine where an object lives, such as an endpoint address, as of
@@ -74,7 +74,10 @@ impl AppliedLocation {
     pub(super) fn of_public(computed: &Json, secrets: &[String]) -> Self {
         let mut location = Self::default();
         let secrets = SecretSet::from_iter(secrets);
-        location.record(computed, |value| contains_secret(value, &secrets));
+        // The keys come from the provider's schema, and so hold no secret.
+        location.record(computed, |value| {
+            texts_of(value).iter().any(|text| secrets.occurs_in(text))
+        });
         location
     }
 

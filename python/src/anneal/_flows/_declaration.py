@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from anneal._calls import Call, results_in
 from anneal._errors import AnnealError
 from anneal._stacks import _map_template
-from anneal._stacks._secret_copies import COPY_PREFIX, contains_secret, literals_in, strings_in
+from anneal._stacks._secret_copies import COPY_PREFIX, contains_secret, literals_in, secrets_of
 from anneal._stacks._template import OPEN, WAIT_TYPE, Resource, Template, is_internal
 from anneal._values._format import plain
 
@@ -111,9 +111,10 @@ class Declaration:
     def _mask_copied_secrets(self, previous: Template) -> frozenset[str]:
         """Keep secrets out of the labels of new calls, and return the secrets that occur in their visible arguments."""
         arguments = [plain(data) for call in self.calls for name, data in call.encoded.items() if name in call.step.secret]
-        known = {text for text in (*strings_in(arguments), *_map_template.secret_strings(previous)) if len(text) >= _MIN_SECRET_LENGTH}
+        known = {text for text in (*secrets_of(arguments), *_map_template.secret_strings(previous)) if len(text) >= _MIN_SECRET_LENGTH}
         new = self.calls[self.submitted :] if known else []
-        visible = "\0".join(strings_in([data for call in new for name, data in call.encoded.items() if not call.is_hidden(name)]))
+        literals = literals_in([data for call in new for name, data in call.encoded.items() if not call.is_hidden(name)])
+        visible = "\0".join(map(str, literals))
         copied = frozenset(secret for secret in known if secret in visible)
         for call in new if copied else ():
             call.mask_label(copied)
@@ -122,9 +123,9 @@ class Declaration:
     def _copies(self, template: Template, previous: Template, copied: frozenset[str]) -> dict[str | int, str]:
         """Return the literals to hide. A stored literal stays hidden or visible, because a change would repeat its step."""
         calls = _map_template.collectors(template.resources).values()
-        shared = {call["properties"]["call"]: _map_template.ItemCall.of(call).shared for call in calls}
+        shared = {call["properties"]["call"]: list(_map_template.ItemCall.of(call).shared.values()) for call in calls}
         used = {value for value in (*_property_literals(template), *literals_in(shared)) if not isinstance(value, float)}
-        new = set(literals_in([call.encoded for call in self.calls[self.submitted :]])) - _property_literals(previous)
+        new = set(literals_in([list(call.encoded.values()) for call in self.calls[self.submitted :]])) - _property_literals(previous)
         hidden = {value for value in used if value in previous.copies or (value in new and contains_secret(value, copied))}
         hidden |= {text for text, arguments in shared.items() if not hidden.isdisjoint(literals_in(arguments))}
         return {value: previous.copies.get(value) or COPY_PREFIX + secrets.token_hex(8) for value in sorted(hidden, key=repr)}
@@ -173,4 +174,4 @@ class Declaration:
 
 
 def _property_literals(template: Template) -> set[Any]:
-    return set(literals_in([resource.get("properties") for resource in template.resources.values()]))
+    return set(literals_in([list((resource.get("properties") or {}).values()) for resource in template.resources.values()]))

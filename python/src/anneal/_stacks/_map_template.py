@@ -22,7 +22,7 @@ from anneal._errors import Fail
 from anneal._values._format import canonical, is_equivalent, plain, split_sequence, tag_of, without_layout
 from anneal._values._template import from_template, to_template
 
-from ._secret_copies import COPY_PREFIX, contains_secret, strings_in
+from ._secret_copies import COPY_PREFIX, contains_secret, secrets_of
 from ._template import EXPANDER_PREFIX, SWEEP, Resource, Template, dependencies, is_held, is_internal, references, result_of
 
 if TYPE_CHECKING:
@@ -238,7 +238,7 @@ def has_secret_items(template: Template) -> bool:
 def secret_strings(template: Template) -> set[str]:
     """Return the strings in the secret arguments of a flow."""
     arguments = [secret for name, secret in template.secrets.items() if not name.startswith(_SECRET_ITEM_PREFIX)]
-    return {text for kind, value in arguments for text in strings_in(plain(json.loads(value)) if kind == "json" else value) if text}
+    return {text for kind, value in arguments for text in secrets_of(plain(json.loads(value)) if kind == "json" else value) if text}
 
 
 def _match_items(call: ItemCall, items: dict[str, Any], reusable: list[str], existing: Mapping[str, Resource]) -> dict[str, str]:

@@ -10,46 +10,65 @@ if TYPE_CHECKING:
 COPY_PREFIX = "secret_copy_"
 
 
-def literals_in(value: Any) -> list[Any]:
+def literals_in(value: Any, *, with_keys: bool = True) -> list[Any]:
     """Return the strings and numbers in a JSON value."""
-    if isinstance(value, (dict, list)):
-        return [leaf for item in (value.values() if isinstance(value, dict) else value) for leaf in literals_in(item)]
+    if isinstance(value, dict):
+        value = [*(value if with_keys else ()), *value.values()]
+    if isinstance(value, list):
+        return [leaf for item in value for leaf in literals_in(item, with_keys=with_keys)]
     return [value] if isinstance(value, (str, int, float)) and not isinstance(value, bool) else []
 
 
-def strings_in(value: Any) -> list[str]:
-    """Return the strings and numbers in a JSON value, as strings."""
-    return list(map(str, literals_in(value)))
+def secrets_of(argument: Any) -> list[str]:
+    """Return the strings to hide for a secret argument. Its keys are field names, such as `user`."""
+    return list(map(str, literals_in(argument, with_keys=False)))
 
 
 def contains_secret(value: Any, secrets: Collection[str]) -> bool:
     """Return whether one of `secrets` occurs in a JSON value."""
-    return any(secret in text for text in strings_in(value) for secret in secrets)
+    return any(secret in str(literal) for literal in literals_in(value) for secret in secrets)
 
 
 def hide_copies(resources: dict[str, Any], copies: Mapping[str | int, str]) -> dict[str, Any]:
     """Replace each literal in `copies` with a reference to its parameter."""
 
-    def hide(leaf: Any) -> Any:
-        return {"get_param": copies[leaf]} if isinstance(leaf, (str, int)) and leaf in copies else leaf
+    def hide(value: Any) -> Any:
+        # A single key names an intrinsic function.
+        if isinstance(value, dict) and len(value) > 1 and (names := [copies[key] for key in value if key in copies]):
+            renamed = {copies.get(key, key): item for key, item in value.items()}
+            return {"map_replace": [renamed, {"keys": {name: {"get_param": name} for name in names}}]}
+        return {"get_param": copies[value]} if isinstance(value, (str, int)) and value in copies else value
 
-    return _replace_leaves(resources, hide) if copies else resources
+    return _rewrite_arguments(resources, hide) if copies else resources
 
 
 def reveal_copies(resources: dict[str, Any], copies: Mapping[str | int, str]) -> dict[str, Any]:
     """Reverse `hide_copies`."""
     texts = {parameter: text for text, parameter in copies.items()}
 
-    def reveal(leaf: Any) -> Any:
-        return texts.get(str(leaf.get("get_param")), leaf) if isinstance(leaf, dict) else leaf
+    def reveal(value: Any) -> Any:
+        match value:
+            case {"get_param": str(parameter)} if len(value) == 1:
+                return texts.get(parameter, value)
+            case {"map_replace": [dict(renamed), _]} if any(key in texts for key in renamed):
+                return {texts.get(key, key): item for key, item in renamed.items()}
+        return value
 
-    return _replace_leaves(resources, reveal) if copies else resources
+    return _rewrite_arguments(resources, reveal) if copies else resources
 
 
-def _replace_leaves(resources: dict[str, Any], replace: Callable[[Any], Any]) -> dict[str, Any]:
+def _rewrite_arguments(resources: dict[str, Any], rewrite: Callable[[Any], Any]) -> dict[str, Any]:
+    """Apply `rewrite` to each part of each argument, innermost first."""
+
+    def visit_entries(entries: dict[str, Any]) -> dict[str, Any]:
+        return {key: visit(item) for key, item in entries.items()}
+
     def visit(value: Any) -> Any:
         if isinstance(value, dict) and value.keys() not in ({"get_param"}, {"get_attr"}):
-            return {key: visit(item) for key, item in value.items()}
-        return list(map(visit, value)) if isinstance(value, list) else replace(value)
+            value = visit_entries(value)
+        return list(map(visit, value)) if isinstance(value, list) else rewrite(value)
 
-    return {name: {**item, "properties": visit(item["properties"])} if "properties" in item else item for name, item in resources.items()}
+    return {
+        name: {**item, "properties": visit_entries(item["properties"])} if item.get("properties") else item
+        for name, item in resources.items()
+    }
