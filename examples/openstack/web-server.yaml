@@ -61,6 +61,7 @@ resources:
             cd /srv/www && exec python3 -m http.server 80
   address:
     type: OS::Neutron::FloatingIP
+    depends_on: router_interface
     properties:
       floating_network: { get_param: public_network }
       port_id: { get_resource: port }
