@@ -129,7 +129,10 @@ impl OpenStack {
     ///
     /// Returns an error if the cloud is not defined or authentication fails.
     pub async fn named(name: &str) -> Result<Self, String> {
-        let file = ConfigFile::new().map_err(|error| error.to_string())?;
+        let [clouds, secure] =
+            ["OS_CLIENT_CONFIG_FILE", "OS_CLIENT_SECURE_FILE"].map(std::env::var_os);
+        let file = ConfigFile::new_with_user_specified_configs(clouds, secure)
+            .map_err(|error| error.to_string())?;
         let config = file.get_cloud_config(name);
         let config = config.map_err(|error| error.to_string())?;
         let config = config.ok_or_else(|| format!("cloud {name} is not defined in clouds.yaml"))?;
