@@ -4,6 +4,7 @@ mod git_ignore;
 mod ignore;
 mod reads;
 mod scan;
+mod scripts;
 mod sites;
 mod walk;
 
@@ -126,6 +127,9 @@ impl<'a> Layout<'a> {
             config,
             variables,
         )?);
+        if git_ignore::runs_programs(config) {
+            warnings.extend(scripts::missing_directories(&selection, root));
+        }
         let Selection {
             files, inventory, ..
         } = selection;

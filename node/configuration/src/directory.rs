@@ -223,6 +223,17 @@ impl<'a> WorkingDirectory<'a> {
         ))
     }
 
+    /// Returns a note if a file that an earlier apply generated has outlived its source.
+    pub(crate) fn leftover_note(&self) -> Option<String> {
+        let (source, generated) = self.copies.as_ref()?.leftover()?;
+        Some(format!(
+            "{} is gone from this checkout, but the cluster keeps {}, which an earlier apply \
+             generated.\nTo stop deploying that file, make the build delete its output directory first.",
+            source.display(),
+            generated.display()
+        ))
+    }
+
     /// Carries the files that the preview with `seed` has written over to that preview's apply.
     /// Returns the digest of the written files. An apply passes the `reviewed` digest.
     pub(crate) fn carry_preview(

@@ -465,6 +465,7 @@ impl Run<'_> {
         }
         notes.extend(self.lost_directory_note());
         notes.extend(self.directory.modified_files_note());
+        notes.extend(self.directory.leftover_note());
         notes
     }
 

@@ -12,14 +12,13 @@ use anneal_proto::v1::VariableSource;
 
 use super::ignore::{Rules, names_below};
 use super::normalized;
+use super::scripts::{file_name, mentioned_names};
 use super::walk::{IGNORE_FILE, Selection};
 
 /// Maximum length of a string that is checked for being a path, in bytes.
 const MAX_PATH_BYTES: usize = 1024;
 /// Maximum number of paths that the warning names.
 const MAX_LISTED: usize = 5;
-/// Maximum size of a file that is searched for file names, in bytes. A larger file is no script.
-const MAX_SCRIPT_BYTES: u64 = 256 << 10;
 /// Maximum size of a file that is searched for a private key, in bytes. A key with its certificates
 /// fits, but a bundled program that parses keys does not.
 const MAX_KEY_BYTES: u64 = 32 << 10;
@@ -147,10 +146,6 @@ fn has_word(list: &str, word: &str) -> bool {
     list.split(' ').any(|listed| listed == word)
 }
 
-fn file_name(name: &Path) -> &str {
-    name.file_name().and_then(OsStr::to_str).unwrap_or_default()
-}
-
 /// Returns whether an ignored path is hidden, or is named like credentials. Other ignored paths are
 /// usually build products, which a program may open without naming them.
 fn is_personal(name: &Path) -> bool {
@@ -171,33 +166,6 @@ fn has_private_key(path: &Path) -> bool {
             .is_ok_and(|text| KEY_MARKERS.iter().any(|marker| text.contains(marker)))
 }
 
-/// Splits a script or a path into possible file names, without the comment lines.
-pub(super) fn words(text: &str) -> impl Iterator<Item = String> {
-    let lines = text
-        .lines()
-        .filter(|line| !line.trim_start().starts_with('#'));
-    let is_separator = |c: char| !c.is_alphanumeric() && !"._-".contains(c);
-    lines
-        .flat_map(move |line| line.split(is_separator))
-        .map(str::to_owned)
-}
-
-/// Returns the names that the configuration mentions, directly or through uploaded scripts.
-fn mentioned_names(selection: &Selection) -> BTreeSet<String> {
-    let mut names = selection.mentioned.clone();
-    let mut unread = Vec::from_iter(selection.files.keys());
-    while let Some(at) = unread
-        .iter()
-        .position(|name| names.contains(file_name(name)))
-    {
-        let path = selection.top.join(unread.swap_remove(at));
-        if fs::metadata(&path).is_ok_and(|file| file.len() <= MAX_SCRIPT_BYTES) {
-            names.extend(words(&fs::read_to_string(path).unwrap_or_default()));
-        }
-    }
-    names
-}
-
 /// Adds the ignored paths that the strings in `text` spell out. Any argument may be a path to a
 /// provider. A plain word that matches a directory does not count, because it is more likely a name.
 fn add_strings(
@@ -216,7 +184,7 @@ fn add_strings(
 }
 
 /// Returns whether the configuration runs a program, which may open any file.
-fn runs_programs(config: &Config) -> bool {
+pub(super) fn runs_programs(config: &Config) -> bool {
     config.modules().any(|node| {
         let mut removed = node.module.removed.iter();
         removed.any(|block| !block.provisioners.is_empty())

@@ -11,9 +11,9 @@ use anneal_hcl_host::files::{LocalHost, Phase};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Span};
 use anneal_proto::v1::inventory_entry::Kind;
 
-use super::git_ignore::words;
 use super::ignore::{Rules, names_below};
 use super::normalized;
+use super::scripts::words;
 use super::sites::is_command_line;
 use super::walk::Selection;
 

@@ -302,3 +302,17 @@ fn credentials_inside_an_ignored_directory_are_uploaded_only_if_they_are_named()
         assert_eq!(upload.warnings.contains("omits"), count < 4, "{command}");
     }
 }
+
+#[test]
+fn directory_that_only_a_script_mentions_is_reported() {
+    let program = r#"data "external" "a" { program = ["../../bin/run.sh"] }"#;
+    // Each file contains the path by which it was written, so `run.sh` mentions `..` and `sql`.
+    let files = "sql/1.sql docs/a.md sql/../bin/run.sh";
+    let warnings = Upload::of(program, "", files).warnings;
+    assert_eq!(warnings, "bin/run.sh mentions sql, which is not uploaded");
+
+    let local = r#"locals { sql = fileset("../../sql", "**") }"#;
+    let upload = Upload::of(&format!("{program}\n{local}"), "", files);
+    assert_eq!(upload.names, ["bin/run.sh", "sql/1.sql"]);
+    assert_eq!(upload.warnings, "");
+}

@@ -142,6 +142,18 @@ impl Selection {
         self.files.contains_key(name) || self.inventory.get(name) == Some(&Kind::Directory)
     }
 
+    /// Returns whether `name` is a directory that could be uploaded, but of which no part is.
+    pub(super) fn lacks_directory(&self, name: &Path) -> bool {
+        let next_file = self.files.range(name.to_owned()..).next();
+        !self.is_uploaded(name)
+            && !self.git_ignored.contains(name)
+            && next_file.is_none_or(|(file, _)| !file.starts_with(name))
+            && matches!(
+                self.descend(name, &mut Vec::new()),
+                Ok(Some((_, Kind::UnreadDirectory)))
+            )
+    }
+
     pub(super) fn is_downloaded(&self, name: &Path) -> bool {
         let mut packages = self.packages.iter();
         packages.any(|package| name.starts_with(package))
