@@ -404,6 +404,21 @@ def test_secret_dictionary_keys_stay_out_of_the_template(anneal_member: Any, rol
     assert run(block) == []
 
 
+def test_secret_key_of_a_result_stays_hidden(anneal_member: Any) -> None:
+    @anneal.step(secret="token")
+    def owners(token: str) -> dict[str, str]:
+        return {token: "ann"}
+
+    def block() -> None:
+        enrol(owners("swordfish")["swordfish"], "bob")
+
+    assert run(block) == ["+bob"]
+    stack = StackClient(anneal_member.cluster, "job")
+    assert "swordfish" not in repr((stack.load(), stack.resource("owners()")))
+    assert stack.attributes("owners()")["swordfish"] == "ann"
+    assert run(block) == []
+
+
 def test_caught_failure_does_not_repeat_rolled_back_run() -> None:
     @anneal.step
     def decline(member: str) -> None:

@@ -63,10 +63,15 @@ class Call:
         self.unmasked_label = self.short_label
         """The label by which the program can look up the result. Never stored."""
 
+    def contents(self, argument: str) -> list[Any]:
+        """Return the data that the program has put into an argument, including the keys that it selects from results."""
+        data = self.encoded[argument]
+        return [plain(data), *(str(key) for result in results_in(data) for key in result.path)]
+
     def mask_label(self, hidden: frozenset[str]) -> None:
         """Label the arguments that contain a `hidden` string randomly. A digest would let a reader verify guesses."""
-        for name, data in self.encoded.items():
-            if name not in self.step.secret and contains_secret(data, hidden):
+        for name in self.encoded:
+            if name not in self.step.secret and contains_secret(self.contents(name), hidden):
                 self._masks.setdefault(name, f"secret {secrets.token_hex(4)}")
         # The label also contains the labels of referenced calls.
         self.short_label = self.label()

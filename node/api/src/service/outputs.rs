@@ -3,7 +3,7 @@
 use std::cell::OnceCell;
 
 use anneal_definition::{EvaluatedOutput, Evaluator, KnownValue, Lookup, nested::NestedView};
-use anneal_mask::mask_pointers;
+use anneal_mask::{MASK, mask_pointers};
 use anneal_policy::Policy;
 use anneal_proto::{stored::v1 as stored, v1};
 use anneal_provider_core::{Registry, scrub};
@@ -45,8 +45,7 @@ const RESPONSE_FULL: &str =
 const TOO_LARGE: &str = "the value exceeds the maximum response size";
 
 /// Masks the secrets inside each attribute, instead of marking the whole attribute. An attribute
-/// stays marked unless it contains every declared secret of its resource: in place of a missing
-/// secret, the attribute may hold an older or a transformed one.
+/// stays marked if its secret cannot be found.
 struct MaskingLookup<'a>(&'a OutputRenderer<'a>);
 
 impl Lookup for MaskingLookup<'_> {
@@ -87,14 +86,30 @@ impl Lookup for MaskingLookup<'_> {
             )?;
             let applied = evaluator.evaluate(&definition.body, &values).ok()?;
             let secrets = Secrets::at(&applied.properties, &applied.sensitive);
-            let is_present = |text| contains_secret(&known.value, &SecretSet::from_iter([text]));
-            let has_all = secrets.texts.iter().all(is_present);
-            known.sensitive = !(has_all && scrub::json(&secrets.set(), &mut known.value));
+            known.sensitive = !scrub::json(&secrets.set(), &mut known.value);
+            mask_declared_paths(attribute, &mut known.value, &applied.sensitive);
         }
         let redactor = self.0.redactor.as_ref()?;
         redactor.load_resource(resource);
         redactor.value(&mut known.value);
         Some(known)
+    }
+}
+
+/// Masks the parts of an attribute at which a property declares a secret. With `ignore_changes`,
+/// such a part holds an older secret, whose text is unknown.
+fn mask_declared_paths(attribute: &str, value: &mut Json, pointers: &[String]) {
+    for pointer in pointers {
+        let path = pointer.trim_start_matches('/');
+        let (property, inner) = path.split_at(path.find('/').unwrap_or(path.len()));
+        // `terraform_data` copies `input` to `output`.
+        let is_copy = property == attribute || (property, attribute) == ("input", "output");
+        if let Some(part) = value
+            .pointer_mut(inner)
+            .filter(|_| is_copy || !inner.is_empty())
+        {
+            *part = MASK.into();
+        }
     }
 }
 

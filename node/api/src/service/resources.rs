@@ -83,6 +83,7 @@ impl Resources for Api {
                 .iter_mut()
                 .for_each(|it| redactor.resource(it));
         }
+        self.mask_attribute_names(stack, disclosure, &mut page.resources);
         Ok(Response::new(page))
     }
 

@@ -165,6 +165,7 @@ impl Api {
         if let Some(redactor) = self.redactor(stack, disclosure) {
             redactor.resource(&mut resource);
         }
+        self.mask_attribute_names(stack, disclosure, std::slice::from_mut(&mut resource));
         Ok(resource)
     }
 

@@ -113,7 +113,7 @@ class Declaration:
         arguments = [plain(data) for call in self.calls for name, data in call.encoded.items() if name in call.step.secret]
         known = {text for text in (*secrets_of(arguments), *_map_template.secret_strings(previous)) if len(text) >= _MIN_SECRET_LENGTH}
         new = self.calls[self.submitted :] if known else []
-        literals = literals_in([data for call in new for name, data in call.encoded.items() if not call.is_hidden(name)])
+        literals = literals_in([call.contents(name) for call in new for name in call.encoded if not call.is_hidden(name)])
         visible = "\0".join(map(str, literals))
         copied = frozenset(secret for secret in known if secret in visible)
         for call in new if copied else ():
@@ -124,8 +124,10 @@ class Declaration:
         """Return the literals to hide. A stored literal stays hidden or visible, because a change would repeat its step."""
         calls = _map_template.collectors(template.resources).values()
         shared = {call["properties"]["call"]: list(_map_template.ItemCall.of(call).shared.values()) for call in calls}
-        used = {value for value in (*_property_literals(template), *literals_in(shared)) if not isinstance(value, float)}
-        new = set(literals_in([list(call.encoded.values()) for call in self.calls[self.submitted :]])) - _property_literals(previous)
+        used = {value for value in literals_in([_arguments(template), shared]) if not isinstance(value, float)}
+        arguments = [[data, call.contents(name)] for call in self.calls[self.submitted :] for name, data in call.encoded.items()]
+        # A visible key is usually a field name, and no reason to show an equal value.
+        new = set(literals_in(arguments)) - set(literals_in(_arguments(previous), with_keys=False))
         hidden = {value for value in used if value in previous.copies or (value in new and contains_secret(value, copied))}
         hidden |= {text for text, arguments in shared.items() if not hidden.isdisjoint(literals_in(arguments))}
         return {value: previous.copies.get(value) or COPY_PREFIX + secrets.token_hex(8) for value in sorted(hidden, key=repr)}
@@ -173,5 +175,5 @@ class Declaration:
         return used
 
 
-def _property_literals(template: Template) -> set[Any]:
-    return set(literals_in([list((resource.get("properties") or {}).values()) for resource in template.resources.values()]))
+def _arguments(template: Template) -> list[Any]:
+    return [value for resource in template.resources.values() for value in (resource.get("properties") or {}).values()]

@@ -64,7 +64,10 @@ def _rewrite_arguments(resources: dict[str, Any], rewrite: Callable[[Any], Any])
         return {key: visit(item) for key, item in entries.items()}
 
     def visit(value: Any) -> Any:
-        if isinstance(value, dict) and value.keys() not in ({"get_param"}, {"get_attr"}):
+        if isinstance(value, dict) and value.keys() == {"get_attr"}:
+            path = value["get_attr"]
+            return {"get_attr": [*path[:2], *map(rewrite, path[2:])]}
+        if isinstance(value, dict) and value.keys() != {"get_param"}:
             value = visit_entries(value)
         return list(map(visit, value)) if isinstance(value, list) else rewrite(value)
 

@@ -128,7 +128,10 @@ fn output_beside_a_secret_is_valid_in_for_each() {
         output "copy" { value = data.terraform_remote_state.db.outputs.host }"#;
     let source = r#"
         variable "key" { sensitive = true }
-        resource "terraform_data" "db" { input = { key = upper(var.key), host = "db.local" } }
+        resource "terraform_data" "db" {
+          input            = { key = upper(var.key), host = "db.local" }
+          triggers_replace = sha256(var.key)
+        }
         output "host" { value = terraform_data.db.output.host }
         output "key" { value = strrev(terraform_data.db.output.key) }"#;
     let project = Project::new(reader).served();
@@ -150,7 +153,7 @@ fn ignored_secret_stays_marked_after_its_rotation() {
     let source = r#"
         variable "key" { sensitive = true }
         resource "terraform_data" "db" {
-          input = { first = upper(var.key), current = var.key }
+          input = { first = upper(var.key), current = upper(var.key) }
           lifecycle { ignore_changes = [input["first"]] }
         }
         output "first" { value = terraform_data.db.output.first }"#;

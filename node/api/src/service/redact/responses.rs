@@ -1,8 +1,11 @@
 //! Redacts resources, events, explanations and outputs.
 
+use std::cell::LazyCell;
+
 use anneal_definition::{KnownValue, Lookup};
 use anneal_mask::MASK;
 use anneal_proto::v1::{self, watch_reply::Reply};
+use anneal_provider_core::is_hosted;
 use anneal_provider_core::shown_id;
 use anneal_statemachine::id::{InstanceId, StackId};
 use anneal_submission::values::is_secret_by_type;
@@ -48,6 +51,34 @@ const ROUTINE_EVENTS: [&str; 20] = [
 /// Name of a software deployment's map attribute. The map's values are secret, but its keys are
 /// public server ids.
 const DEPLOYMENTS: &str = "deployments";
+
+impl Api {
+    /// Masks the secrets in the attribute names that come from the keys of a step's result.
+    pub(in crate::service) fn mask_attribute_names(
+        &self,
+        stack: StackId,
+        disclosure: Disclosure,
+        resources: &mut [v1::Resource],
+    ) {
+        let redactor = LazyCell::new(|| self.redactor(stack, Disclosure::Redacted));
+        for resource in resources {
+            let has_secret = resource.attributes.iter().any(|attribute| attribute.hidden);
+            if !has_secret || disclosure.shows_derived() || is_hosted(&resource.r#type) {
+                continue;
+            }
+            let schema = self.registry.schema(&resource.r#type);
+            for v1::Attribute { name, .. } in &mut resource.attributes {
+                if schema
+                    .as_ref()
+                    .is_none_or(|schema| schema.attribute(name).is_none())
+                    && let Some(redactor) = &*redactor
+                {
+                    redactor.text(name);
+                }
+            }
+        }
+    }
+}
 
 impl Redactor {
     /// Masks the loaded secrets in free text.
