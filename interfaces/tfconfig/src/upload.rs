@@ -128,7 +128,7 @@ impl<'a> Layout<'a> {
             variables,
         )?);
         if git_ignore::runs_programs(config) {
-            warnings.extend(scripts::missing_directories(&selection, root));
+            warnings.extend(scripts::warn_about_missing_directories(&selection, root));
         }
         let Selection {
             files, inventory, ..

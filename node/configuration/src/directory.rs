@@ -38,6 +38,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
+use anneal_hcl_syntax::Diagnostic;
 use anneal_planner::configuration::ConfigurationRequest;
 use anneal_proto::v1::{self, inventory_entry::Kind};
 use anneal_submission::SubmitError;
@@ -223,14 +224,17 @@ impl<'a> WorkingDirectory<'a> {
         ))
     }
 
-    /// Returns a note if a file that an earlier apply generated has outlived its source.
-    pub(crate) fn leftover_note(&self) -> Option<String> {
-        let (source, generated) = self.copies.as_ref()?.leftover()?;
-        Some(format!(
-            "{} is gone from this checkout, but the cluster keeps {}, which an earlier apply \
-             generated.\nTo stop deploying that file, make the build delete its output directory first.",
-            source.display(),
-            generated.display()
+    /// Warns if files that an earlier apply generated have outlived their sources.
+    pub(crate) fn warn_about_leftovers(&self) -> Option<Diagnostic> {
+        let leftovers = self.copies.as_ref()?.leftovers();
+        let summary = format!(
+            "the sources of {} of the generated files on the cluster are gone, such as that of {:?}",
+            leftovers.len(),
+            leftovers.first()?
+        );
+        Some(Diagnostic::warning(summary).with_detail(
+            "Generated files outlive a clean checkout, and may be deployed again. Make sure that the \
+             build deletes its output directory first. To repeat a build, pass -replace=ADDRESS.",
         ))
     }
 

@@ -208,6 +208,7 @@ impl Run<'_> {
         if self.directory.copies().is_some() {
             self.check_inherited_variables(&plan)?;
             diagnostics.extend(pin::warn_about_programs(&loaded.config, &plan));
+            diagnostics.extend(self.directory.warn_about_leftovers());
         }
         if let Some(upload) = &self.directory.view
             && !(self.configuration.destroy || plan.is_refresh_only || self.import.is_some())
@@ -465,7 +466,6 @@ impl Run<'_> {
         }
         notes.extend(self.lost_directory_note());
         notes.extend(self.directory.modified_files_note());
-        notes.extend(self.directory.leftover_note());
         notes
     }
 

@@ -13,7 +13,7 @@ use anneal_proto::v1::inventory_entry::Kind;
 
 use super::ignore::{Rules, names_below};
 use super::normalized;
-use super::scripts::words;
+use super::scripts::{leaves_directory, operands, words};
 use super::sites::is_command_line;
 use super::walk::Selection;
 
@@ -89,6 +89,9 @@ impl RecordingHost {
             return;
         }
         self.mention(value);
+        if leaves_directory(value) {
+            self.selection.borrow_mut().operands.extend(operands(value));
+        }
         let words = value.split(|c: char| c.is_whitespace() || "\"'=;&|<()`".contains(c));
         for word in words.filter(|word| word.contains("../") || word.starts_with(REPORTED_TOP)) {
             // A pattern needs the directory in which the shell expands the pattern.

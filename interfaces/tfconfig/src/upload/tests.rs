@@ -309,7 +309,11 @@ fn directory_that_only_a_script_mentions_is_reported() {
     // Each file contains the path by which it was written, so `run.sh` mentions `..` and `sql`.
     let files = "sql/1.sql docs/a.md sql/../bin/run.sh";
     let warnings = Upload::of(program, "", files).warnings;
-    assert_eq!(warnings, "bin/run.sh mentions sql, which is not uploaded");
+    assert!(warnings.ends_with("not uploaded: ../../sql"), "{warnings}");
+    let inline = r#"data "external" "a" { command = "cd ../..; echo docs; /bin/ls sql # docs" }"#;
+    assert_eq!(Upload::of(inline, "", files).warnings, warnings);
+    let silenced = format!("{program}\nlocals {{ a = fileset(\"../../sql\", \"*.none\") }}");
+    assert_eq!(Upload::of(&silenced, "", files).warnings, "");
 
     let local = r#"locals { sql = fileset("../../sql", "**") }"#;
     let upload = Upload::of(&format!("{program}\n{local}"), "", files);

@@ -55,6 +55,8 @@ pub(super) struct Selection {
     pub(super) has_unknown_path: bool,
     /// The words of the command lines, and the known parts of unknown paths.
     pub(super) mentioned: BTreeSet<String>,
+    /// The operands of the command lines that may leave the root module.
+    pub(super) operands: BTreeSet<String>,
     /// The directories of the downloaded packages.
     packages: Vec<PathBuf>,
     file_bytes: u64,
@@ -88,6 +90,7 @@ impl Selection {
             git_ignored: BTreeSet::new(),
             has_unknown_path: false,
             mentioned: BTreeSet::new(),
+            operands: BTreeSet::new(),
             packages: Vec::new(),
             file_bytes: 0,
             inventory_bytes: 0,
@@ -142,16 +145,28 @@ impl Selection {
         self.files.contains_key(name) || self.inventory.get(name) == Some(&Kind::Directory)
     }
 
+    /// Lists a directory without recording anything. An unreadable directory has no children.
+    pub(super) fn children(&self, directory: &Path) -> BTreeSet<PathBuf> {
+        let entries = fs::read_dir(self.top.join(directory)).into_iter().flatten();
+        entries
+            .flatten()
+            .map(|entry| directory.join(entry.file_name()))
+            .collect()
+    }
+
     /// Returns whether `name` is a directory that could be uploaded, but of which no part is.
     pub(super) fn lacks_directory(&self, name: &Path) -> bool {
         let next_file = self.files.range(name.to_owned()..).next();
         !self.is_uploaded(name)
             && !self.git_ignored.contains(name)
             && next_file.is_none_or(|(file, _)| !file.starts_with(name))
-            && matches!(
-                self.descend(name, &mut Vec::new()),
-                Ok(Some((_, Kind::UnreadDirectory)))
-            )
+            && self.children(name).iter().any(|child| {
+                let found = self.descend(child, &mut Vec::new());
+                matches!(
+                    found,
+                    Ok(Some((_, Kind::UnreadFile | Kind::UnreadDirectory)))
+                )
+            })
     }
 
     pub(super) fn is_downloaded(&self, name: &Path) -> bool {

@@ -125,18 +125,25 @@ impl<'a> Copies<'a> {
         self.previous.is_some()
     }
 
-    /// Returns a file that this upload drops, and a generated file that is named after that file.
-    /// A build that does not clean its output directory would deploy the generated file again.
-    pub(super) fn leftover(&self) -> Option<(&Path, &Path)> {
-        let previous = self.previous.as_ref().filter(|_| !self.upload.is_destroy)?;
-        let is_uploaded = |path: &Path| self.manifest.files.contains_key(path);
-        let dropped = previous.files.keys().filter(|path| !is_uploaded(path));
-        let dropped = BTreeMap::from_iter(dropped.map(|path| (path.file_stem(), path.as_path())));
-        let mut generated = self
-            .inherited
-            .iter()
-            .filter(|(path, entry)| matches!(entry, Entry::File { .. }) && !is_uploaded(path));
-        generated.find_map(|(path, _)| Some((*dropped.get(&path.file_stem())?, path.as_path())))
+    /// Returns the generated files that are named after a source file which this upload drops.
+    pub(super) fn leftovers(&self) -> Vec<&PathBuf> {
+        let Some(previous) = self.previous.as_ref().filter(|_| !self.upload.is_destroy) else {
+            return Vec::new();
+        };
+        let uploaded = &self.manifest.files;
+        let dropped = previous.files.keys().filter(|path| {
+            !uploaded.contains_key(*path)
+                && path
+                    .extension()
+                    .is_none_or(|end| end != "tf" && end != "md")
+        });
+        let stems = BTreeSet::from_iter(dropped.map(|path| path.file_stem()));
+        let found = self.inherited.iter().filter(|(path, entry)| {
+            stems.contains(&path.file_stem())
+                && matches!(entry, Entry::File { .. })
+                && !uploaded.contains_key(*path)
+        });
+        found.map(|(path, _)| path).collect()
     }
 
     pub(super) fn needs_destroy_upload(&self) -> bool {
