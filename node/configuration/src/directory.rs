@@ -228,9 +228,9 @@ impl<'a> WorkingDirectory<'a> {
     pub(crate) fn warn_about_leftovers(&self) -> Option<Diagnostic> {
         let leftovers = self.copies.as_ref()?.leftovers();
         let summary = format!(
-            "the sources of {} of the generated files on the cluster are gone, such as that of {:?}",
-            leftovers.len(),
-            leftovers.first()?
+            "the cluster keeps generated files whose sources are gone, such as {:?} ({} in all)",
+            leftovers.first()?,
+            leftovers.len()
         );
         Some(Diagnostic::warning(summary).with_detail(
             "Generated files outlive a clean checkout, and may be deployed again. Make sure that the \

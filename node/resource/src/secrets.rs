@@ -87,8 +87,16 @@ pub fn contains_secret(value: &Json, secrets: &SecretSet) -> bool {
         Json::Array(items) => items.iter().any(|item| contains_secret(item, secrets)),
         Json::Object(entries) => entries
             .iter()
-            .any(|(key, item)| secrets.occurs_in(key) || contains_secret(item, secrets)),
+            .any(|(key, item)| is_secret_key(key, secrets) || contains_secret(item, secrets)),
     }
+}
+
+/// A field name such as `postgres_port` does not reveal the password `postgres`.
+fn is_secret_key(key: &str, secrets: &SecretSet) -> bool {
+    let is_field_name = key
+        .bytes()
+        .all(|byte| byte.is_ascii_lowercase() || byte == b'_');
+    secrets.occurs_in(key) && (!is_field_name || secrets.mask(key) == anneal_mask::MASK)
 }
 
 /// Masks `secrets` in a message.
@@ -128,6 +136,8 @@ mod tests {
         ));
         assert!(contains_secret(&json!("12"), &secrets));
         assert!(contains_secret(&json!([{"swordfish": true}]), &secrets));
+        assert!(contains_secret(&json!({"db://swordfish@x": 1}), &secrets));
+        assert!(!contains_secret(&json!({"swordfish_port": 1}), &secrets));
         assert!(!contains_secret(&json!("admin, 1234, swordfis"), &secrets));
         assert!(!contains_secret(&json!(null), &secrets));
     }
