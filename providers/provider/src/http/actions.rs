@@ -101,7 +101,7 @@ impl HttpProvider {
         clear_pending_create(ctx, &sent);
         if let Ok(Applied::Done(object)) = &mut sent {
             ctx.report_physical_id(&object.physical_id);
-            self.sync_server_fields(ctx, object).await;
+            self.sync_server_fields(ctx, object, None).await;
         }
         sent
     }
@@ -222,7 +222,8 @@ impl HttpProvider {
                     }
                     let spec = spec.with_observed_fields(&response);
                     let mut object = spec.to_object(id, Some(&response), Some(&attributes));
-                    self.sync_server_fields(ctx, &mut object).await;
+                    self.sync_server_fields(ctx, &mut object, previous.as_ref())
+                        .await;
                     Ok(Applied::Done(object))
                 }
             };

@@ -1,7 +1,7 @@
-//! Removes the fields that the service has removed from the attribute `body`.
+//! Reads an object back after a write, to learn which fields the service has removed.
 //!
-//! `body` keeps the fields that a response omits, because some are returned only once, such as a
-//! generated key. Only `read` can tell the two kinds apart.
+//! The attribute `body` keeps the fields that a response omits, because some are returned only
+//! once, such as a generated key. Only `read` can tell the two kinds apart.
 
 use std::time::Duration;
 
@@ -16,6 +16,11 @@ use anneal_provider_core::request::{ObjectState, Values};
 
 /// Limits the read that follows a write, because the result of the write is not stored yet.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Only a warning, because the old value may be the service's default. Names no field, because an
+/// old key may be a secret that the engine no longer masks.
+const KEPT_FIELD: &str = "the service still returns the old value of a field that this update \
+    removed; to change that field, declare its new value";
 
 impl HttpSpec {
     fn undeclared_fields(&self, body: &Value) -> Vec<String> {
@@ -55,23 +60,54 @@ impl HttpSpec {
     }
 }
 
+/// Returns whether `found` has the old value of a field that `before` has and `after` lacks.
+fn keeps_removed_field(before: &Value, after: &Value, found: &Value) -> bool {
+    let (Value::Object(before), Value::Object(after)) = (before, after) else {
+        return false;
+    };
+    before.iter().any(|(name, old)| match after.get(name) {
+        Some(new) => keeps_removed_field(old, new, &found[name]),
+        None => !old.is_null() && found[name] == *old,
+    })
+}
+
 impl HttpProvider {
-    /// Reads a written `object` if its `body` has fields that the service added. A failed read keeps
-    /// every field.
-    pub(super) async fn sync_server_fields(&self, ctx: &CallContext, object: &mut ObjectState) {
-        if let Some(spec) = from_private::<HttpSpec>(&object.private)
-            && let Some(read) = &spec.read
-            && let Some(body) = object.attributes.get("body")
-            && !spec.undeclared_fields(body).is_empty()
-        {
-            let request = self.send(ctx, &spec, read, Some(&object.physical_id));
-            let response = tokio::time::timeout(READ_TIMEOUT, request).await;
-            if let Ok(Ok(found)) = response
-                && read.expects(found.status)
-                && !found.is_not_found()
-            {
-                spec.apply_read(object, &found.json());
+    /// Reads a written `object` if its `body` has fields that the service added, or if a field of
+    /// `previous` was removed. The write has succeeded, so a failed read is only a warning.
+    pub(super) async fn sync_server_fields(
+        &self,
+        ctx: &CallContext,
+        object: &mut ObjectState,
+        previous: Option<&HttpSpec>,
+    ) {
+        let Some(spec) = from_private::<HttpSpec>(&object.private) else {
+            return;
+        };
+        let bodies = spec.previous_body(previous).zip(spec.desired());
+        let has_removal = bodies.is_some_and(|(old, new)| keeps_removed_field(old, new, old));
+        let body = object.attributes.get("body").unwrap_or(&Value::Null);
+        let is_needed = has_removal || !spec.undeclared_fields(body).is_empty();
+        let Some(read) = spec.read.as_ref().filter(|_| is_needed) else {
+            return;
+        };
+        let request = self.send(ctx, &spec, read, Some(&object.physical_id));
+        let reason = match tokio::time::timeout(READ_TIMEOUT, request).await {
+            Ok(Ok(found)) if read.expects(found.status) && !found.is_not_found() => {
+                let found = found.json();
+                if bodies.is_some_and(|(old, new)| keeps_removed_field(old, new, &found)) {
+                    ctx.remark(KEPT_FIELD);
+                }
+                return spec.apply_read(object, &found);
             }
+            Ok(Ok(found)) => format!("status {}", found.status),
+            Ok(Err(failure)) => failure.message,
+            Err(_) => format!("no response within {READ_TIMEOUT:?}"),
+        };
+        // After status 202, the object is not expected to exist yet.
+        if spec.accepted_at.is_none() {
+            ctx.remark(&format!(
+                "cannot read the object back ({reason}), so the attribute `body` may be outdated"
+            ));
         }
     }
 }

@@ -172,12 +172,9 @@ impl HttpSpec {
         update: &RequestSpec,
         previous: Option<&Self>,
     ) -> RequestSpec {
-        // A new `update.body` omits the fields that only the create sets, without removing them.
-        let source = |spec: &Self| spec.desired_request().map(|(name, _)| name);
-        let previous = previous.filter(|previous| source(previous) == source(self));
         let mut update = update.clone();
         if update.method == "PATCH"
-            && let Some(before) = previous.and_then(Self::desired)
+            && let Some(before) = self.previous_body(previous)
         {
             update.body = update.body.or_else(|| self.body.clone());
             if let Some(body) = &mut update.body {
@@ -185,6 +182,15 @@ impl HttpSpec {
             }
         }
         update
+    }
+
+    /// Returns the desired state of `previous`, if the fields that only it has were removed.
+    pub(super) fn previous_body<'a>(&self, previous: Option<&'a Self>) -> Option<&'a Value> {
+        // A new `update.body` omits the fields that only the create sets, without removing them.
+        let source = |spec: &Self| spec.desired_request().map(|(name, _)| name);
+        previous
+            .filter(|previous| source(previous) == source(self))?
+            .desired()
     }
 
     /// Returns `true` if the request body contains `{token}` and therefore differs between

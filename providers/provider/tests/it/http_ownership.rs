@@ -32,7 +32,7 @@ pub(crate) struct FakeSite {
     /// Return an error for the next mutating request without executing it.
     drop_request: bool,
     /// The number of upcoming reads that wrongly return 404.
-    false_not_found: u32,
+    pub(crate) false_not_found: u32,
     /// Answer 404 to every request, like a proxy that has lost its backend.
     pub(crate) is_down: bool,
 }
@@ -130,6 +130,7 @@ impl FakeSite {
                 self.objects.insert(path, body);
                 response
             }
+            ("PATCH", Some("ignored")) => StatusCode::NO_CONTENT.into_response(),
             ("PATCH", _) => {
                 let object = self
                     .objects

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::http_ownership::{lost_create, named, serve};
 use crate::support::{
-    Host, create, delete, expect_done, expect_present, failed_probe, prior, update,
+    Host, Remarks, create, delete, expect_done, expect_present, failed_probe, prior, update,
 };
 
 const HTTP: &str = "Anneal::Http";
@@ -99,6 +99,31 @@ async fn removed_fields_leave_the_object_and_its_attributes() {
     let expected = json!({"id": "1", "name": "web"});
     assert_eq!(site.lock().unwrap().objects["/things/1"], expected);
     assert_eq!(updated.attributes["body"], expected);
+}
+
+#[tokio::test]
+async fn ignored_or_unconfirmed_removal_is_reported() {
+    for (path, failed_reads, expected) in [
+        ("/{id}", 0, ""),
+        ("/{id}?ignored", 0, "still returns the old value"),
+        ("/{id}", 1, "cannot read the object back (status 404)"),
+    ] {
+        let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+        let mut call = host.call("1", 1);
+        let remarks = Remarks::of(&mut call);
+        let more = json!({
+            "body": {"name": "web", "acl": {"public": true}},
+            "update": {"method": "PATCH", "path": path},
+        });
+        let mut wanted = named(&url, more);
+        let object = expect_done(create(&provider, &call, HTTP, &wanted).await);
+        wanted["body"]["acl"] = json!({});
+        site.lock().unwrap().false_not_found = failed_reads;
+        expect_done(update(&provider, &call, HTTP, &object, &wanted).await);
+        let remarks = remarks.text();
+        assert!(remarks.contains(expected), "{remarks}");
+        assert_eq!(remarks.is_empty(), expected.is_empty(), "{remarks}");
+    }
 }
 
 #[tokio::test]
