@@ -11,6 +11,9 @@ use serde_json::Value as Json;
 /// itself, because servers may echo a token without its scheme.
 const AUTHORIZATION_SCHEMES: [&str; 5] = ["ApiKey", "Basic", "Bearer", "OAuth", "Token"];
 
+/// The longest secret that may be part of a field name by chance, such as `postgres` or `password`.
+const MAX_WORD_BYTES: usize = 8;
+
 /// The secrets among a resource's properties.
 #[derive(Clone, Debug, Default)]
 pub struct Secrets {
@@ -96,7 +99,11 @@ fn is_secret_key(key: &str, secrets: &SecretSet) -> bool {
     let is_field_name = key
         .bytes()
         .all(|byte| byte.is_ascii_lowercase() || byte == b'_');
-    secrets.occurs_in(key) && (!is_field_name || secrets.mask(key) == anneal_mask::MASK)
+    let is_chance = || {
+        let rest = secrets.mask(key).replace(anneal_mask::MASK, "");
+        !rest.is_empty() && key.len() <= rest.len() + MAX_WORD_BYTES
+    };
+    secrets.occurs_in(key) && !(is_field_name && is_chance())
 }
 
 /// Masks `secrets` in a message.
@@ -137,7 +144,10 @@ mod tests {
         assert!(contains_secret(&json!("12"), &secrets));
         assert!(contains_secret(&json!([{"swordfish": true}]), &secrets));
         assert!(contains_secret(&json!({"db://swordfish@x": 1}), &secrets));
-        assert!(!contains_secret(&json!({"swordfish_port": 1}), &secrets));
+        assert!(contains_secret(&json!({"user_swordfish": 1}), &secrets));
+        let word = SecretSet::from_iter(["postgres".to_owned()]);
+        assert!(contains_secret(&json!({"postgres": 1}), &word));
+        assert!(!contains_secret(&json!({"postgres_port": 1}), &word));
         assert!(!contains_secret(&json!("admin, 1234, swordfis"), &secrets));
         assert!(!contains_secret(&json!(null), &secrets));
     }
