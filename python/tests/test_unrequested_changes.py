@@ -237,6 +237,23 @@ def test_undo_removes_only_the_object_that_a_failed_step_created() -> None:
     assert objects == {"removed", "kept"}
 
 
+def test_one_failed_read_does_not_hide_an_older_object() -> None:
+    objects, faults = {"older": True}, {"older": [RuntimeError("503")]}
+
+    def find(name: str) -> bool:
+        if faults.get(name):
+            raise faults[name].pop()
+        return objects[name]
+
+    @anneal.step(read=find, undo=lambda name: JOURNAL.append(f"-{name}"))
+    def queue(name: str) -> None:
+        objects[name] = True
+
+    run(lambda: [queue(name) for name in ("older", "own")])
+    anneal.flow("job").undo(TIMEOUT_SECONDS)
+    assert JOURNAL == ["-own"]
+
+
 def test_object_of_a_failed_run_belongs_to_the_flow() -> None:
     objects: set[str] = set()
 

@@ -176,12 +176,12 @@ class Executor:
             return earlier.before
         arguments = arguments_of(step, call, call.properties_json)
         try:
-            found = step.call(step.read, ctx, arguments)
+            found = _confirming_errors(functools.partial(step.call, step.read, ctx, arguments))
             if not _is_nothing(found) and takes_context(step.read):
                 # An object that is found only by its key belongs to an attempt in another worker.
                 unused_key = copy.copy(ctx)
                 unused_key.key = secrets.token_hex(16)
-                found = step.call(step.read, unused_key, arguments)
+                found = _confirming_errors(functools.partial(step.call, step.read, unused_key, arguments))
         except Exception as error:
             # A `read` may need the step's result, or raise an exception such as `KeyError` for an absent object.
             if isinstance(error, FileNotFoundError) or getattr(to_failure(step, call, error), "class") == PERMANENT:
@@ -427,6 +427,17 @@ def _has_object(answer: Any) -> bool:
 
 def _is_older(answer: Any) -> bool:
     return _has_object(answer) and origin_in(json.loads(answer.made.attributes_json)).is_older
+
+
+def _confirming_errors(read: Callable[[], Any]) -> Any:
+    """Repeat a `read` that raises. An exception that means "absent" recurs, whereas a passing fault would hide an older object."""
+    try:
+        return read()
+    except (Retry, ConnectionError, TimeoutError):
+        # The cluster retries these after a delay.
+        raise
+    except Exception:  # noqa: BLE001 - the second exception is reported
+        return read()
 
 
 def _is_nothing(found: Any) -> bool:
