@@ -119,7 +119,8 @@ class Engine:
         deadline = time.monotonic() + START_TIMEOUT_SECONDS
         while True:
             try:
-                self.session.get(f"{self.endpoint}/stacks?limit=1")
+                # Heat never answers a request that arrives before its engine has started.
+                self.session.get(f"{self.endpoint}/stacks?limit=1", timeout=10)
                 return
             except ClientException:
                 if time.monotonic() > deadline:

@@ -4,7 +4,7 @@
     cargo build --release -p anneal-hcl-eval --example answers
     tests/hcl/expressions/compare.py --anneal target/release/examples/answers --cases 100000
 
-Exits with 1 if an answer differs, unless the difference is in `KNOWN`. Cases on which tofu panics
+Exits with 1 if an answer differs, unless the difference is known. Cases on which tofu panics
 have no reference answer, and are counted separately. `--record` rewrites the subset that the tests
 of `anneal-hcl-eval` replay.
 """
@@ -31,6 +31,15 @@ KNOWN = {
     "a negative prefix length": re.compile(r'cidrsubnet\((\w+\()*"[^"]*/0"\)*, (\w+\()*\(-'),
     "a subnet number above 64 bits": re.compile(r"cidrsubnet\(.*, 18446744073709551617\)"),
 }
+# From OpenTofu 1.12, a comparison with null does not inherit the marks of nested values.
+NULL_COMPARISON = re.compile(r"[=!]= (null|one\(|var\.no_)|(null|var\.no_\w+) [=!]=")
+
+
+def differs_since_1_12(case: str, theirs: str, ours: str) -> bool:
+    """Returns whether a comparison with null has the same value, which only tofu marks."""
+    value, _, rest = ours.partition(" | ")
+    marked = f"<S> | {rest.partition(' | ')[0]} | [ {value},"
+    return theirs.startswith(marked) and bool(NULL_COMPARISON.search(case))
 
 
 def known_difference(case: str) -> str | None:
@@ -81,6 +90,8 @@ def report(cases: list[str], theirs: dict[str, str], ours: dict[str, str]) -> bo
             counts["agree on " + ("an error" if ours[case] == oracle.ERROR else "a value")] += 1
         elif known := known_difference(case):
             counts[f"differ as documented: {known}"] += 1
+        elif differs_since_1_12(case, theirs[case], ours[case]):
+            counts["follow OpenTofu 1.12: a comparison with null is not sensitive"] += 1
         elif ours[case] in oracle.repeated_answers(case):
             counts["agree with one of several answers that tofu gives at random"] += 1
         else:
@@ -115,7 +126,11 @@ def main() -> int:
     )
 
     if options.record:
-        recorded = [(case, theirs[case]) for case in cases if not known_difference(case)]
+        recorded = [
+            (case, theirs[case])
+            for case in cases
+            if not (known_difference(case) or differs_since_1_12(case, theirs[case], ours[case]))
+        ]
         answered = [pair for pair in recorded if pair[1] != oracle.CRASH]
         (oracle.DATA / "generated.jsonl").write_text(encode(answered), encoding="utf-8")
     return 0 if report(cases, theirs, ours) else 1
