@@ -238,7 +238,7 @@ def test_undo_removes_only_the_object_that_a_failed_step_created() -> None:
 
 
 def test_one_failed_read_does_not_hide_an_older_object() -> None:
-    objects, faults = {"older": True}, {"older": [RuntimeError("503")]}
+    objects, faults = {"older": True}, {"older": [RuntimeError("503")], "own": [RuntimeError("404")] * 9}
 
     def find(name: str) -> bool:
         if faults.get(name):
@@ -252,6 +252,37 @@ def test_one_failed_read_does_not_hide_an_older_object() -> None:
     run(lambda: [queue(name) for name in ("older", "own")])
     anneal.flow("job").undo(TIMEOUT_SECONDS)
     assert JOURNAL == ["-own"]
+
+
+@pytest.mark.parametrize("error", [anneal.Fail, PermissionError, ConnectionError])
+def test_step_does_not_start_if_its_read_has_no_access(error: type[Exception]) -> None:
+    def find() -> bool:
+        raise error("denied")
+
+    @anneal.step(read=find, undo=lambda: JOURNAL.append("-"), retry=anneal.RetryPolicy(never=ConnectionError))
+    def topic() -> None:
+        JOURNAL.append("+")
+
+    with pytest.raises(anneal.StepFailed, match="did not start"):
+        run(topic)
+    assert JOURNAL == []
+
+
+def test_step_does_not_start_if_cancelled_during_its_read() -> None:
+    def find(ctx: anneal.Context) -> bool:
+        JOURNAL.append("read")
+        wait_until(lambda: ctx.cancelled)
+        raise KeyError
+
+    @anneal.step(read=find, undo=lambda: JOURNAL.append("-"))
+    def topic() -> None:
+        JOURNAL.append("+")
+
+    with anneal.flow("job"):
+        topic()
+    wait_until(lambda: JOURNAL)
+    assert anneal.attach("job").cancel(timeout=TIMEOUT_SECONDS)
+    assert JOURNAL == ["read"]
 
 
 def test_object_of_a_failed_run_belongs_to_the_flow() -> None:

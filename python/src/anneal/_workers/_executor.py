@@ -33,7 +33,15 @@ from ._call_state import (
 )
 from ._failures import CREATE, DELETE, EFFECT_NONE, EFFECT_UNKNOWN, OWNERSHIP_CHECK, PERMANENT, READ, UPDATE, to_failure
 from ._flow_hints import used_paths
-from ._older_objects import FOUND_MESSAGE, has_found_object, may_be_leftover, reject_replacement, replaces_own_object
+from ._older_objects import (
+    ABSENCE_ERRORS,
+    FOUND_MESSAGE,
+    has_found_object,
+    may_be_leftover,
+    may_mean_absent,
+    reject_replacement,
+    replaces_own_object,
+)
 from ._outcomes import Outcome, OutcomeCache
 from ._shared_objects import SharedObjects, takes_context
 from ._values_results import encode_result, stored_result
@@ -48,6 +56,8 @@ if TYPE_CHECKING:
 _MAX_ERRORS = 1_000
 # The result of a probe is needed only until the next call for the same object.
 _MAX_PROBE_RECORDS = 10_000
+# Short, because a step whose `read` always raises for an absent object waits this long.
+_REREAD_SECONDS = 0.5
 _log = logging.getLogger("anneal")
 
 
@@ -63,6 +73,7 @@ class Executor:
         self._outcomes = OutcomeCache()
         self._shared = SharedObjects(cluster)
         self._undone_keys: BoundedDict[str, None] = BoundedDict(_MAX_PROBE_RECORDS)
+        self._doubtful_reads: BoundedDict[tuple[str, str], bool] = BoundedDict(_MAX_PROBE_RECORDS)
         # Permanent failures that `read` did not overrule, by instance and arguments. The cluster retries a create or an update
         # after such a probe, and receives the stored failure without the step running again, unless the step was redefined.
         self._permanent_failures: BoundedDict[tuple[str, bytes], Outcome] = BoundedDict(_MAX_PROBE_RECORDS)
@@ -175,20 +186,24 @@ class Executor:
         if (earlier := self._outcomes.last_finished(call.key)) and earlier.before and not _has_object(earlier.before):
             return earlier.before
         arguments = arguments_of(step, call, call.properties_json)
+        has_raised = self._doubtful_reads.pop((call.stack, call.resource), False)
         try:
-            found = _confirming_errors(functools.partial(step.call, step.read, ctx, arguments))
+            found = step.call(step.read, ctx, arguments)
             if not _is_nothing(found) and takes_context(step.read):
                 # An object that is found only by its key belongs to an attempt in another worker.
                 unused_key = copy.copy(ctx)
                 unused_key.key = secrets.token_hex(16)
-                found = _confirming_errors(functools.partial(step.call, step.read, unused_key, arguments))
+                found = step.call(step.read, unused_key, arguments)
         except Exception as error:
-            # A `read` may need the step's result, or raise an exception such as `KeyError` for an absent object.
-            if isinstance(error, FileNotFoundError) or getattr(to_failure(step, call, error), "class") == PERMANENT:
+            if not may_mean_absent(step, call, error):
+                raise
+            _ensure_active(ctx)
+            if has_raised or isinstance(error, ABSENCE_ERRORS):
                 return None
-            raise
-        if ctx.cancelled:
-            raise Retry("the step did not start, because its call ended during `read`")
+            # An exception that means "absent" recurs, whereas a passing fault would hide an older object.
+            self._doubtful_reads[call.stack, call.resource] = True
+            raise Pending(f"`read` raised {type(error).__name__}, and runs once more", after=_REREAD_SECONDS) from error
+        _ensure_active(ctx)
         if _is_nothing(found) or replaces_own_object(self._cluster, call):
             return work.Answer(absent=work.Absent())
         if may_be_leftover(self._cluster, call):
@@ -429,15 +444,9 @@ def _is_older(answer: Any) -> bool:
     return _has_object(answer) and origin_in(json.loads(answer.made.attributes_json)).is_older
 
 
-def _confirming_errors(read: Callable[[], Any]) -> Any:
-    """Repeat a `read` that raises. An exception that means "absent" recurs, whereas a passing fault would hide an older object."""
-    try:
-        return read()
-    except (Retry, ConnectionError, TimeoutError):
-        # The cluster retries these after a delay.
-        raise
-    except Exception:  # noqa: BLE001 - the second exception is reported
-        return read()
+def _ensure_active(ctx: Context) -> None:
+    if ctx.cancelled:
+        raise Retry("the step did not start, because its call ended during `read`")
 
 
 def _is_nothing(found: Any) -> bool:

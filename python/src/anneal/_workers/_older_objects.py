@@ -12,7 +12,7 @@ from anneal._stacks._stack import StackClient, find_stack
 from anneal._values._format import is_equivalent
 
 from ._call_state import origin_in
-from ._failures import OWNERSHIP_CHECK
+from ._failures import OWNERSHIP_CHECK, PERMANENT, to_failure
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -23,8 +23,17 @@ if TYPE_CHECKING:
 #: A create that finds an object first answers `Pending` with this message, and runs the step in its next attempt. The resulting
 #: event is the only record that survives a crash during the step, so this text is durable.
 FOUND_MESSAGE = f"{OWNERSHIP_CHECK}: the object already exists"
+#: What `read` usually raises for an absent object, or for lack of the step's result.
+ABSENCE_ERRORS = (FileNotFoundError, LookupError, TypeError, AttributeError)
 # How members display a secret.
 _MASK = "******"
+
+
+def may_mean_absent(step: Step[Any], call: Any, error: Exception) -> bool:
+    """Return whether a step may start although its `read` has raised `error`. Many libraries raise for an absent object."""
+    if isinstance(error, (Fail, ConnectionError, TimeoutError, PermissionError)):
+        return False
+    return isinstance(error, FileNotFoundError) or getattr(to_failure(step, call, error), "class") == PERMANENT
 
 
 def replaces_own_object(cluster: Cluster, call: Any) -> bool:
