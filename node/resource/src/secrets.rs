@@ -11,8 +11,10 @@ use serde_json::Value as Json;
 /// itself, because servers may echo a token without its scheme.
 const AUTHORIZATION_SCHEMES: [&str; 5] = ["ApiKey", "Basic", "Bearer", "OAuth", "Token"];
 
-/// The longest secret that may be part of a field name by chance, such as `postgres` or `password`.
-const MAX_WORD_BYTES: usize = 8;
+/// Well-known passwords that are also common in field names.
+const DEFAULT_PASSWORDS: [&str; 10] = [
+    "admin", "default", "mysql", "password", "postgres", "redis", "root", "secret", "test", "user",
+];
 
 /// The secrets among a resource's properties.
 #[derive(Clone, Debug, Default)]
@@ -96,14 +98,13 @@ pub fn contains_secret(value: &Json, secrets: &SecretSet) -> bool {
 
 /// A field name such as `postgres_port` does not reveal the password `postgres`.
 fn is_secret_key(key: &str, secrets: &SecretSet) -> bool {
-    let is_field_name = key
-        .bytes()
-        .all(|byte| byte.is_ascii_lowercase() || byte == b'_');
-    let is_chance = || {
-        let rest = secrets.mask(key).replace(anneal_mask::MASK, "");
-        !rest.is_empty() && key.len() <= rest.len() + MAX_WORD_BYTES
+    let is_only_match =
+        |word: &&str| key != *word && secrets.mask(key) == key.replace(word, anneal_mask::MASK);
+    let is_field_name = || {
+        key.bytes()
+            .all(|byte| byte.is_ascii_lowercase() || byte == b'_')
     };
-    secrets.occurs_in(key) && !(is_field_name && is_chance())
+    secrets.occurs_in(key) && !(is_field_name() && DEFAULT_PASSWORDS.iter().any(is_only_match))
 }
 
 /// Masks `secrets` in a message.
