@@ -222,8 +222,9 @@ impl HttpProvider {
                     }
                     let spec = spec.with_observed_fields(&response);
                     let mut object = spec.to_object(id, Some(&response), Some(&attributes));
-                    self.sync_server_fields(ctx, &mut object, previous.as_ref())
-                        .await;
+                    // After status 202, a read says nothing about the update.
+                    let previous = previous.as_ref().filter(|_| response.status != 202);
+                    self.sync_server_fields(ctx, &mut object, previous).await;
                     Ok(Applied::Done(object))
                 }
             };

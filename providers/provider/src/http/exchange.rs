@@ -158,7 +158,8 @@ async fn execute_request(
     client: &Client,
     request: reqwest::Request,
 ) -> Result<ApiResponse, Failure> {
-    let operation = format!("{} {}", request.method(), request.url().path());
+    // Omit the path: masking recognizes neither a part of a secret URL nor a normalized secret.
+    let operation = format!("{} request failed", request.method());
     let failed = |error: &reqwest::Error| {
         let mut message = format!("{operation}: {}", error_chain(error));
         if message.contains("UnknownIssuer") {

@@ -19,8 +19,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Only a warning, because the old value may be the service's default. Names no field, because an
 /// old key may be a secret that the engine no longer masks.
-const KEPT_FIELD: &str = "the service still returns the old value of a field that this update \
-    removed; to change that field, declare its new value";
+const KEPT_FIELD: &str = "warning: the service still returns the old value of a field that this \
+    update removed; if that lasts, declare the field with its new value";
 
 impl HttpSpec {
     fn undeclared_fields(&self, body: &Value) -> Vec<String> {
@@ -103,10 +103,10 @@ impl HttpProvider {
             Ok(Err(failure)) => failure.message,
             Err(_) => format!("no response within {READ_TIMEOUT:?}"),
         };
-        // After status 202, the object is not expected to exist yet.
-        if spec.accepted_at.is_none() {
+        // After a create, `body` holds only the latest response.
+        if previous.is_some() {
             ctx.remark(&format!(
-                "cannot read the object back ({reason}), so the attribute `body` may be outdated"
+                "warning: cannot read the object back ({reason}), so `body` may be outdated"
             ));
         }
     }

@@ -199,7 +199,7 @@ impl HealthProbe {
                 Err(error) => Err(format!("cannot connect to {address}: {error}").into()),
             },
             Self::Http(url) => {
-                let shown = Url::parse(url).map_or("the health check URL".into(), redacted_url);
+                let shown = describe_url(url);
                 let mut headers = HeaderMap::new();
                 Sandbox::current().mark_request(&mut headers);
                 let request = HEALTH_CHECK_CLIENT.get(url).headers(headers);
@@ -242,6 +242,32 @@ impl HealthProbe {
                     }
                 }
             }
+        }
+    }
+}
+
+/// Returns all of `url` or none of it, because masking does not recognize a part of a secret.
+fn describe_url(url: &str) -> &str {
+    if Url::parse(url).is_ok() && redacted_url(url) == url {
+        url
+    } else {
+        "the health check URL"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn url_is_neither_cut_nor_normalized() {
+        assert_eq!(describe_url("http://h/a b"), "http://h/a b");
+        for url in [
+            "http://h/swordfish?full",
+            "http://h/sword#fish",
+            "http://me:pw@h",
+        ] {
+            assert_eq!(describe_url(url), "the health check URL");
         }
     }
 }

@@ -32,6 +32,17 @@ async fn read(page: &Values) -> String {
 }
 
 #[tokio::test]
+async fn connection_error_omits_the_path() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/hooks/swordfish", listener.local_addr().unwrap());
+    let server = thread::spawn(move || drop(listener.accept()));
+    let message = read(&values(page(&url))).await;
+    assert!(message.starts_with("GET request failed"), "{message}");
+    assert!(!message.contains("swordfish"), "{message}");
+    server.join().unwrap();
+}
+
+#[tokio::test]
 async fn client_process() {
     let Ok(page) = env::var(PAGE_VAR) else { return };
     let page = values(serde_json::from_str(&page).unwrap());
