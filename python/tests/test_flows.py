@@ -522,8 +522,10 @@ class Flows(unittest.TestCase):
             time.sleep(0.02)
         first.kill()
         first.wait()
+        assert "0" not in undo_journal.read_text(), "the undo finished before the kill"
         assert run(path, "undo").returncode == 0
         order = undo_journal.read_text().split()
+        assert set(order) == set("012345"), order
         assert sorted(set(order), reverse=True) == list(dict.fromkeys(order)), order
 
     def test_read_and_undo_receive_creation_key(self) -> None:

@@ -232,14 +232,12 @@ async fn checkpoints_transfer_between_members_with_different_keys() {
     }
 }
 
-/// Entry point of the child process that is killed while encrypting its directory. Returns
-/// immediately in a normal test run.
+/// Entry point of the child process that is killed while encrypting its directory.
 #[cfg(feature = "failpoints")]
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "entry point of a child process"]
 async fn process_that_dies() {
-    let Ok(directory) = std::env::var(DIRECTORY_VAR) else {
-        return;
-    };
+    let directory = std::env::var(DIRECTORY_VAR).expect("the parent test sets the variable");
     let _armed = anneal_node::failpoint::arm();
     let member = start(encrypted(Path::new(&directory), &[], &key('a'))).await;
     member.shutdown().await.unwrap();
@@ -266,7 +264,12 @@ async fn crash_during_encryption_loses_no_data() {
     ] {
         let this = std::env::current_exe().unwrap();
         let output = Command::new(this)
-            .args(["encryption::process_that_dies", "--exact", "--nocapture"])
+            .args([
+                "encryption::process_that_dies",
+                "--exact",
+                "--ignored",
+                "--nocapture",
+            ])
             .env(DIRECTORY_VAR, directory.path())
             .env("FAILPOINTS", format!("{point}=return(die)"))
             .output()

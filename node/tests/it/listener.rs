@@ -7,7 +7,7 @@ use std::{
 };
 
 use crate::cluster::{config, propose, register, registered, start, until_leading, until_voters};
-use anneal_node::{Config, Member, member::TlsFiles};
+use anneal_node::{Config, Member, member::TlsFiles, replica::ReadError};
 use anneal_proto::peer::v1::{
     AdmitRequest, IdentifyRequest, ReadIndexRequest, admission_client::AdmissionClient,
     peer_client::PeerClient,
@@ -71,7 +71,13 @@ async fn member_is_serving_only_while_it_has_a_leader() {
     })
     .await;
     let read = second.replica().linearize().await;
-    assert!(read.is_err(), "a read without a quorum: {read:?}");
+    assert!(
+        matches!(
+            read,
+            Err(ReadError::Unavailable(_) | ReadError::NotLeader(_))
+        ),
+        "a read without a quorum: {read:?}"
+    );
     second.shutdown().await.unwrap();
 }
 

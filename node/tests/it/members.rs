@@ -87,7 +87,10 @@ async fn joining_member_catches_up_and_becomes_voter() {
         member.replica().linearize().await.unwrap();
         assert!(registered(member.replica(), 1));
         let refused = member.replica().propose(allocate()).await;
-        assert!(refused.is_err(), "a follower accepted a proposal");
+        assert!(
+            matches!(refused, Err(ProposeError::NotLeader(_))),
+            "{refused:?}"
+        );
     }
     for member in [first, second, third] {
         member.shutdown().await.unwrap();

@@ -30,12 +30,11 @@ const ENGINES: u64 = 40;
 const ROUNDS: u64 = 6;
 
 /// Entry point of the child process, which proposes commands until killed and prints each
-/// acknowledged value. Returns immediately in a normal test run.
+/// acknowledged value.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "entry point of a child process"]
 async fn member_process() {
-    let Ok(directory) = std::env::var(DIRECTORY_VAR) else {
-        return;
-    };
+    let directory = std::env::var(DIRECTORY_VAR).expect("the parent test sets the variable");
     let mut config = config(Path::new(&directory), &[]);
     if std::env::var(CHECKPOINTS_VAR).is_ok() {
         config.replica.limits = small_log();
@@ -98,7 +97,8 @@ fn spawn(directory: &Path, limit_blocks: Option<u64>) -> KillOnDrop {
     let this = std::env::current_exe().unwrap();
     let limit = limit_blocks.map_or("unlimited".into(), |blocks| blocks.to_string());
     let script = format!(
-        "trap '' XFSZ; ulimit -f {limit}; exec \"$0\" restart::member_process --exact --nocapture"
+        "trap '' XFSZ; ulimit -f {limit}; exec \"$0\" restart::member_process \
+         --exact --ignored --nocapture"
     );
     let mut command = Command::new("sh");
     if limit_blocks.is_none() {

@@ -194,6 +194,12 @@ mod tests {
         assert_eq!(files.count(), 1, "no temporary file should remain");
 
         fs::copy(host_dir.join("kind/one"), host_dir.join("kind/two")).unwrap();
-        assert!(HostRecord::at(&host_dir, "kind/two").read(&ours).is_err());
+        let error = HostRecord::at(&host_dir, "kind/two")
+            .read(&ours)
+            .unwrap_err();
+        assert!(
+            error.to_string().contains("integrity check failed"),
+            "{error}"
+        );
     }
 }

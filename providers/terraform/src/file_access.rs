@@ -187,7 +187,8 @@ mod tests {
         settings.deny_host_access = true;
         settings.namespace = "other".to_owned();
         let foreign = FileAccess::new(Sandbox::new(settings.clone()), host.path(), &[&root]);
-        foreign.open(&root.join("near")).unwrap_err();
+        let error = foreign.open(&root.join("near")).unwrap_err();
+        assert!(error.to_string().contains("host-access"), "{error}");
         settings.namespace = "team".to_owned();
         let files = FileAccess::new(Sandbox::new(settings), host.path(), &[&root]);
 

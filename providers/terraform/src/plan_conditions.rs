@@ -235,6 +235,7 @@ mod tests {
         let planned = digest([files.sha256(&path).unwrap().as_bytes()]);
         assert!(check_archive(&files, &path, &planned).is_ok());
         std::fs::write(&path, "unmerged").unwrap();
-        assert!(check_archive(&files, &path, &planned).is_err());
+        let failure = check_archive(&files, &path, &planned).unwrap_err();
+        assert!(failure.message.contains("was overwritten"), "{failure}");
     }
 }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use anneal_test_support::write_executable;
-use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, binary, eventually};
+use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, binary, eventually, skip};
 use rustix::process::geteuid;
 use tempfile::TempDir;
 
@@ -66,8 +66,7 @@ fn assert_contains_all(output: &str, expected: &[&str]) {
 #[test]
 fn other_local_users_need_a_token_and_get_its_role() {
     if !geteuid().is_root() {
-        println!("skipped: running as another user requires root");
-        return;
+        skip("needs root, to run as another user");
     }
     let cluster = Cluster::start(1, &[]);
     let anneal = cluster.anneal();
@@ -153,8 +152,7 @@ fn other_local_users_need_a_token_and_get_its_role() {
 #[test]
 fn open_loopback_admits_all_local_users() {
     if !geteuid().is_root() {
-        println!("skipped: running as another user requires root");
-        return;
+        skip("needs root, to run as another user");
     }
     let cluster = Cluster::start(1, &["--open-loopback"]);
     assert_contains_all(

@@ -3,7 +3,11 @@
 //! The stack must still converge without creating any object twice. The resources' commands write a
 //! journal that the tests check.
 
-use std::{fs, process::Stdio};
+use std::{
+    fs,
+    process::Stdio,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
 
 use anneal_client::{Read, StackName};
 use anneal_test_support::isolated_command;
@@ -44,6 +48,14 @@ fn wait_until_in_flight(objects: &Objects) {
     );
 }
 
+#[track_caller]
+fn assert_unfinished(objects: &Objects) {
+    assert!(
+        objects.present().len() < LAYERS * WIDTH,
+        "the apply finished before the kill"
+    );
+}
+
 fn assert_converges_without_duplicates(cluster: &Cluster, objects: &Objects) {
     let anneal = cluster.anneal();
     let status = eventually("the stack converges", TEST_TIMEOUT, || {
@@ -81,13 +93,14 @@ fn assert_deletion_leaves_nothing(cluster: &Cluster, objects: &Objects) {
 #[test]
 fn converges_after_follower_is_killed() {
     let (mut cluster, objects) = start();
+    let leader = cluster.leader();
+    let follower = (0..3).find(|&n| n != leader).expect("two members follow");
     cluster
         .anneal()
         .ok(&["stack", "create", "work", "-f", "stack.yaml"]);
     wait_until_in_flight(&objects);
-    let leader = cluster.leader();
-    let follower = (0..3).find(|&n| n != leader).expect("two members follow");
     cluster.members[follower].kill();
+    assert_unfinished(&objects);
     assert_converges_without_duplicates(&cluster, &objects);
     cluster.members[follower].restart();
     assert_deletion_leaves_nothing(&cluster, &objects);
@@ -134,10 +147,7 @@ fn client_example_sees_the_stack_converge_after_leader_is_killed() {
         log.contains("\ncreated ").then_some(()).ok_or(log)
     });
     cluster.members[leader].kill();
-    assert!(
-        objects.present().len() < LAYERS * WIDTH,
-        "the apply finished before the leader was killed"
-    );
+    assert_unfinished(&objects);
 
     let status = eventually("the example exits", TEST_TIMEOUT, || {
         example.exit_status().ok_or_else(|| example.log())
@@ -167,6 +177,7 @@ fn converges_after_all_members_are_killed() {
     for member in &mut cluster.members {
         member.kill();
     }
+    assert_unfinished(&objects);
     for member in &mut cluster.members {
         member.restart();
     }
@@ -185,9 +196,43 @@ fn applied_index(cluster: &Cluster) -> Result<u64, String> {
     end.ok_or_else(|| status.to_string())
 }
 
+/// Starts a cluster whose leader applies entries slowly. A leader proposes further parts of a
+/// change only after it has applied earlier parts, so staging takes seconds.
+fn start_with_slow_leader() -> Cluster {
+    let mut cluster = Cluster::start(1, &FLAGS);
+    cluster.members[0].restart_with_failpoints("apply_begins=return(sleep 300)");
+    cluster.wait_for_voters(1);
+    cluster.add(&FLAGS);
+    cluster.add(&FLAGS);
+    cluster.wait_for_voters(3);
+    cluster
+}
+
+/// Returns when a leader proposed the entry that created the stack.
+fn creation_time(cluster: &Cluster, name: &str) -> SystemTime {
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let stack = runtime.block_on(async {
+        let client = cluster.connector().client(TEST_TIMEOUT).expect("a client");
+        let name = StackName::new(name);
+        let shown = client.show_stack(&name, Read::default()).await;
+        shown.expect("the stack exists")
+    });
+    UNIX_EPOCH + Duration::from_millis(stack.created_ms)
+}
+
 #[test]
 fn staged_change_survives_leader_kill() {
-    let mut cluster = Cluster::start(3, &FLAGS);
+    // On a busy machine, the kill can come too late.
+    assert!(
+        (0..3).any(|_| kill_leader_while_staging()),
+        "the change was committed before the kill in every attempt"
+    );
+}
+
+/// Kills the leader once it has staged parts of a large change, and asserts that the stack
+/// converges. Returns whether the kill preceded the entry that commits the change.
+fn kill_leader_while_staging() -> bool {
+    let mut cluster = start_with_slow_leader();
     let value = |n: usize| json!({"type": "OS::Heat::Value", "properties": {"value": n}});
     let resources: Map<_, _> = (0..LARGE_STACK_SIZE)
         .map(|n| (format!("r{n}"), value(n)))
@@ -200,7 +245,8 @@ fn staged_change_survives_leader_kill() {
     // first.
     eventually("all engines are registered", TEST_TIMEOUT, || {
         let engines = anneal.json(&["engine", "list"])?;
-        let is_complete = engines.as_array().is_some_and(|it| it.len() == 3);
+        let all = engines.as_array().into_iter().flatten();
+        let is_complete = all.filter(|engine| engine["lease"] == "live").count() == 3;
         is_complete.then_some(()).ok_or_else(|| engines.to_string())
     });
     let leader = cluster.leader();
@@ -219,6 +265,7 @@ fn staged_change_survives_leader_kill() {
         },
     );
     cluster.members[leader].kill();
+    let killed = SystemTime::now();
     let status = create.wait().expect("the process exits");
     assert!(status.success(), "{status}");
     eventually("the stack converges", TEST_TIMEOUT, || {
@@ -227,6 +274,7 @@ fn staged_change_survives_leader_kill() {
             stack["status"] == "converged" && stack["counts"]["settled"] == LARGE_STACK_SIZE;
         converged.then_some(()).ok_or_else(|| stack.to_string())
     });
+    creation_time(&cluster, "large") > killed
 }
 
 /// Template that converges only after its wait condition handle is signalled and the hook on the

@@ -20,10 +20,8 @@ fn fixture_path(name: &str) -> PathBuf {
 fn openstack_client_works_as_with_heat() {
     let packages =
         fs::read_to_string(fixture_path("requirements.txt")).expect("a list of packages");
-    let python = match python("heat-client", &packages) {
-        Ok(python) => python,
-        Err(error) => return println!("skipped: cannot install the Heat clients: {error}"),
-    };
+    let python = python("heat-client", &packages)
+        .unwrap_or_else(|error| panic!("cannot install the Heat clients: {error}"));
     let cluster = Cluster::start(1, &[]);
     let url = format!("http://{}/v1/default", cluster.members[0].address());
     let output = Command::new(python)

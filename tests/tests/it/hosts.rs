@@ -3,7 +3,7 @@
 use std::{fs, path::Path, process::Command};
 
 use anneal_tests::{
-    Anneal, Build, Launch, MemberProcess, TEST_TIMEOUT, binary, eventually, write_executable,
+    Anneal, Build, Launch, MemberProcess, TEST_TIMEOUT, binary, eventually, skip, write_executable,
 };
 use serde_json::Value;
 use tempfile::TempDir;
@@ -65,8 +65,7 @@ fn machine_id() -> Option<String> {
 #[test]
 fn machine_id_is_hidden_but_legacy_host_id_is_kept() {
     let Some(id) = machine_id() else {
-        eprintln!("skipped: this machine has no machine id");
-        return;
+        skip("needs a machine id in /etc/machine-id");
     };
     let machine = Machine::new();
     let fresh = MemberProcess::start(machine.launch("fresh", &[], &[]));
@@ -102,34 +101,31 @@ fn machine_id_is_hidden_but_legacy_host_id_is_kept() {
 }
 
 /// Returns a build that simulates a clone of this machine, with the same machine id but a different
-/// boot id.
-fn cloned_machine_build(machine: &Machine) -> Result<Build, String> {
+/// boot id. Skips the test if it may not mount.
+fn cloned_machine_build(machine: &Machine) -> Build {
     let (boot, wrapper) = (machine.path("boot_id"), machine.path("anneal-on-a-clone"));
-    fs::write(&boot, "00000000-0000-4000-8000-000000000000\n").map_err(|it| it.to_string())?;
+    fs::write(&boot, "00000000-0000-4000-8000-000000000000\n").expect("a boot id");
     let boot_id = "/proc/sys/kernel/random/boot_id";
     let mount = format!("mount --make-rprivate / && mount --bind {boot} {boot_id}");
+    let probe = Command::new("unshare")
+        .args(["--mount", "sh", "-c", &mount])
+        .output();
+    if !probe.is_ok_and(|probe| probe.status.success()) {
+        skip("needs `unshare` and the right to mount, to replace the boot id");
+    }
     let run = format!("{mount} && exec {} \"$@\"", binary().display());
     let script = format!("#!/bin/sh\nexec unshare --mount sh -c '{run}' sh \"$@\"\n");
     write_executable(&wrapper, script);
-    let probe = Command::new(&wrapper).arg("--version").output();
-    let probe = probe.map_err(|it| it.to_string())?;
-    if probe.status.success() {
-        Ok(Build {
-            binary: wrapper.into(),
-            flags: Vec::new(),
-        })
-    } else {
-        Err(String::from_utf8_lossy(&probe.stderr).into_owned())
+    Build {
+        binary: wrapper.into(),
+        flags: Vec::new(),
     }
 }
 
 #[test]
 fn cloned_machine_cannot_join_without_distinct_host_id() {
     let machine = Machine::new();
-    let clone = match cloned_machine_build(&machine) {
-        Ok(clone) => clone,
-        Err(error) => return eprintln!("skipped: mounting requires root: {error}"),
-    };
+    let clone = cloned_machine_build(&machine);
     let first = MemberProcess::start(machine.launch("first", &[], &[]));
     let anneal = machine.anneal(&first);
     let known = hosts(&anneal, 1);

@@ -256,8 +256,8 @@ fn pause_between_batches_survives_member_restart() {
         is_waiting.then_some(()).ok_or(format!("{pause}"))
     });
     let read = |name: &str| fs::read_to_string(site.join(name)).expect("a file");
-    assert_eq!((read("0"), read("1")), ("new".into(), "old".into()));
     cluster.members[0].kill();
+    assert_eq!((read("0"), read("1")), ("new".into(), "old".into()));
     cluster.members[0].restart();
     eventually("the second batch follows", TEST_TIMEOUT, || {
         let stack = anneal.json(&["stack", "show", "rolled"])?;

@@ -49,8 +49,13 @@ fn decryption_fails_with_wrong_key_or_context() {
     let (_directory, path) = temp_key_path();
     let seals = Seals::open(&path, &[master('a')]).expect("failed to create the key file");
     let sealed = seals.seal(b"row", PLAINTEXT);
-    assert!(seals.unseal(b"other row", sealed.clone()).is_err());
-    assert!(Seals::default().unseal(b"row", sealed.clone()).is_err());
+    let error = seals.unseal(b"other row", sealed.clone()).unwrap_err();
+    assert!(
+        error.to_string().contains("integrity check failed"),
+        "{error}"
+    );
+    let error = Seals::default().unseal(b"row", sealed.clone()).unwrap_err();
+    assert!(error.to_string().contains("is missing"), "{error}");
     let no_key = Seals::open(&path, &[]).err();
     assert!(matches!(no_key, Some(KeyError::NoKey(_))), "{no_key:?}");
     let wrong = Seals::open(&path, &[master('b')]).err();
@@ -82,7 +87,10 @@ fn rotation_uses_new_data_key_and_keeps_old_data_readable() {
     let new = seals.seal(b"row", PLAINTEXT);
 
     assert!(
-        Seals::open(&path, &[master('a')]).is_err(),
+        matches!(
+            Seals::open(&path, &[master('a')]),
+            Err(KeyError::WrongKey(_))
+        ),
         "the old master key should be rejected"
     );
     // During a rotation, the operator lists both the new and the old master key.

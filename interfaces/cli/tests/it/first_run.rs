@@ -142,8 +142,9 @@ fn up_warns_about_unused_local_member() {
     };
     let probe = in_network_namespace("ip link set lo up").output();
     if !probe.is_ok_and(|result| result.status.success()) {
-        eprintln!("skipped: cannot create a network namespace");
-        return;
+        anneal_test_support::skip(
+            "needs `unshare`, `ip` and the right to create a network namespace",
+        );
     }
     let directory = tempfile::tempdir().expect("a directory");
     let dir = directory.path();

@@ -106,7 +106,11 @@ async fn adoption_waits_until_heat_has_released_the_stack() {
     let elsewhere = fixture.migration_to("other").await.unwrap();
     let error = elsewhere.plan_import(NAME).await.err().unwrap();
     assert!(error.to_string().contains("an earlier move"), "{error}");
-    assert!(fixture.migration_to("default").await.is_err(), "not locked");
+    let error = fixture.migration_to("default").await.err().unwrap();
+    assert!(
+        error.to_string().contains("another stack migration"),
+        "{error}"
+    );
     drop(elsewhere);
 
     fixture.heat.state().fails_abandon = false;

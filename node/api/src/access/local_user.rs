@@ -186,51 +186,67 @@ fn format_mapped_proc_address(address: SocketAddr) -> String {
 
 #[cfg(test)]
 mod tests {
+    use anneal_test_support::skip;
     use rustix::process::geteuid;
 
     use super::*;
 
     #[test]
     fn peer_user_is_reported_only_while_connected() {
-        let own = geteuid().as_raw();
-        for address in ["127.0.0.1:0", "[::1]:0", "[::]:0"] {
-            let Ok(listener) = TcpListener::bind(address) else {
-                continue; // IPv6 is not available.
-            };
-            let port = listener
-                .local_addr()
-                .expect("listener has a local address")
-                .port();
-            let host = if address.starts_with("[::1]") {
-                "::1"
-            } else {
-                "127.0.0.1"
-            };
-            let caller =
-                TcpStream::connect((host, port)).expect("failed to connect to the listener");
-            let (accepted, remote) = listener.accept().expect("failed to accept the connection");
-            let local = accepted.local_addr().expect("socket has a local address");
-            assert_eq!(
-                query_sock_diag(remote, local).expect("sock_diag query failed"),
-                Some(own),
-                "{address}"
-            );
-            assert_eq!(
-                search_proc_tables(remote, local).expect("tables"),
-                Some(own),
-                "{address}"
-            );
-            drop(caller);
-            assert_eq!(
-                query_sock_diag(remote, local).expect("sock_diag query failed"),
-                None,
-                "{address}"
-            );
-            assert_eq!(
-                search_proc_tables(remote, local).expect("tables"),
-                None,
-                "{address}"
-            );
+        assert_reported_only_while_connected("127.0.0.1:0");
+    }
+
+    #[test]
+    fn ipv6_peer_user_is_reported_only_while_connected() {
+        if let Err(error) = TcpListener::bind("[::1]:0") {
+            skip(format!("needs an IPv6 loopback address: {error}"));
         }
+        assert_reported_only_while_connected("[::1]:0");
+    }
+
+    #[test]
+    fn dual_stack_peer_user_is_reported_only_while_connected() {
+        if let Err(error) = TcpListener::bind("[::]:0") {
+            skip(format!("needs IPv6: {error}"));
+        }
+        assert_reported_only_while_connected("[::]:0");
+    }
+
+    fn assert_reported_only_while_connected(address: &str) {
+        let own = geteuid().as_raw();
+        let listener = TcpListener::bind(address).expect("failed to bind the listener");
+        let port = listener
+            .local_addr()
+            .expect("listener has a local address")
+            .port();
+        let host = if address.starts_with("[::1]") {
+            "::1"
+        } else {
+            "127.0.0.1"
+        };
+        let caller = TcpStream::connect((host, port)).expect("failed to connect to the listener");
+        let (accepted, remote) = listener.accept().expect("failed to accept the connection");
+        let local = accepted.local_addr().expect("socket has a local address");
+        assert_eq!(
+            query_sock_diag(remote, local).expect("sock_diag query failed"),
+            Some(own),
+            "{address}"
+        );
+        assert_eq!(
+            search_proc_tables(remote, local).expect("tables"),
+            Some(own),
+            "{address}"
+        );
+        drop(caller);
+        assert_eq!(
+            query_sock_diag(remote, local).expect("sock_diag query failed"),
+            None,
+            "{address}"
+        );
+        assert_eq!(
+            search_proc_tables(remote, local).expect("tables"),
+            None,
+            "{address}"
+        );
     }
 }

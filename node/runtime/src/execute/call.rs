@@ -382,12 +382,18 @@ mod tests {
         );
         // When the engine gives up its lease, the running call must be aborted immediately.
         renew.send_replace(in_ms(60_000));
+        // The first context is already cancelled.
+        let ctx = context(renew.subscribe(), BootTime::NEVER);
         let surrendered = async {
             tokio::task::yield_now().await;
             renew.send_replace(BootTime { boot_ms: 0 });
         };
         let (response, ()) = tokio::join!(create("waits", &ctx), surrendered);
-        assert!(response.is_err());
+        let failure = response.expect_err("the call never completes");
+        assert_eq!(
+            (failure.class, failure.verdict),
+            (FailureClass::Aborted, FailureEffect::Unknown)
+        );
         renew.send_replace(in_ms(60_000));
         assert!(!ctx.may_act(), "a later renewal must not revive the call");
     }

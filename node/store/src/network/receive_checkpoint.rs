@@ -240,7 +240,7 @@ mod tests {
         checkpoints.finish(received.staging).unwrap();
 
         let early = receive(checkpoints.clone(), stream(&parts[..parts.len() - 1])).await;
-        assert!(early.is_err());
+        assert_eq!(early.err().unwrap().code(), tonic::Code::InvalidArgument);
         let mut cut: Vec<_> = parts[..2].iter().cloned().map(Ok).collect();
         cut.push(Err(Status::unavailable("the line was cut")));
         let cut = receive(checkpoints.clone(), futures_util::stream::iter(cut)).await;

@@ -108,8 +108,10 @@ mod tests {
 
         revocations.set(["peer".to_owned()].into());
         far.write_all(b"vote").await.unwrap();
-        assert!(connection.read_u8().await.is_err());
-        assert!(connection.write_all(b"after").await.is_err());
+        let error = connection.read_u8().await.unwrap_err();
+        assert!(error.to_string().contains("revoked"), "{error}");
+        let error = connection.write_all(b"after").await.unwrap_err();
+        assert!(error.to_string().contains("revoked"), "{error}");
         drop(connection);
         let mut received = String::new();
         far.read_to_string(&mut received).await.unwrap();

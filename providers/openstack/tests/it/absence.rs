@@ -56,9 +56,7 @@ fn misleading_responses() -> Vec<(u16, Value)> {
 #[tokio::test]
 async fn only_the_services_own_error_proves_absence() {
     let cloud = Cloud::start().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     let admin = engine.as_user("admin", "admin");
     for (service, resource) in resource_per_service(&admin).await {
         for (status, body) in misleading_responses() {
@@ -80,9 +78,7 @@ async fn only_the_services_own_error_proves_absence() {
 #[tokio::test]
 async fn another_services_envelope_does_not_prove_absence() {
     let cloud = Cloud::start().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     let net = engine.create("net", NET, json!({})).await;
     let nova = json!({ "itemNotFound": { "code": 404, "message": "Network not found" } });
     fake.fault(Fault::on("network", "*", "/networks/").responds(404, nova));
@@ -92,9 +88,7 @@ async fn another_services_envelope_does_not_prove_absence() {
 #[tokio::test]
 async fn unavailable_version_document_causes_no_unversioned_request() {
     let cloud = Cloud::start().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     let net = engine.create("net", NET, json!({})).await;
     fake.fault(Fault::on("network", "GET", "^/$").refused(503));
     let restarted = engine.with(|_| {});
@@ -112,9 +106,7 @@ async fn unavailable_version_document_causes_no_unversioned_request() {
 #[tokio::test]
 async fn versioned_catalog_url_works_without_discovery() {
     let cloud = Cloud::start().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     fake.fault(Fault::on("volume", "GET", "^/(v3(/[0-9a-f]*)?/?)?$").refused(403));
     let volume = engine.create("data", VOLUME, json!({ "size": 1 })).await;
     assert_eq!(engine.exists(&volume).await, Ok(true));
@@ -123,9 +115,7 @@ async fn versioned_catalog_url_works_without_discovery() {
 #[tokio::test]
 async fn incomplete_listing_does_not_prove_that_a_lost_create_failed() {
     let cloud = Cloud::start().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     let admin = engine.as_user("admin", "admin");
     let net = admin.create("net", NET, json!({})).await;
     let project = "OS::Keystone::Project";

@@ -13,9 +13,7 @@ const TYPE: &str = "OS::Cinder::VolumeType";
 #[tokio::test]
 async fn project_access_lists_accept_project_names() {
     let cloud = Cloud::start_as_admin().await;
-    let Some(fake) = &cloud.fake else {
-        return;
-    };
+    let fake = cloud.require_fake();
     let find_named = |kind: &str, name: &str| -> Value {
         let all = fake.inventory();
         let mut all = all[kind].as_array().into_iter().flatten();
@@ -49,9 +47,7 @@ async fn project_access_lists_accept_project_names() {
 #[tokio::test]
 async fn lost_volume_type_is_found_despite_repeated_pages() {
     let cloud = Cloud::start_as_admin().await;
-    if cloud.fake.is_none() {
-        return;
-    }
+    cloud.require_fake();
     let fast = json!({ "name": "fast" });
     let lost = Fault::on("volume", "POST", "/types$")
         .fail_after(504)
@@ -69,9 +65,7 @@ async fn lost_volume_type_is_found_despite_repeated_pages() {
 #[tokio::test]
 async fn key_pair_is_managed_under_its_declared_user() {
     let cloud = Cloud::start_as_admin().await;
-    let Some(fake) = &cloud.fake else {
-        return;
-    };
+    let fake = cloud.require_fake();
     let public_key =
         "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ1dBkv1mSPbfb8T9Wvk0P7yEJt1wYbQWn3vQF4xS2Qk me@here";
     let theirs = json!({ "name": "key", "public_key": public_key, "user": "demo" });
@@ -94,9 +88,7 @@ async fn key_pair_is_managed_under_its_declared_user() {
 #[tokio::test]
 async fn removing_a_limit_from_a_quota_resets_only_that_limit() {
     let cloud = Cloud::start_as_admin().await;
-    if cloud.fake.is_none() {
-        return;
-    }
+    cloud.require_fake();
     for (type_name, [kept, removed, undeclared]) in [
         ("OS::Nova::Quota", ["cores", "ram", "instances"]),
         ("OS::Cinder::Quota", ["volumes", "gigabytes", "snapshots"]),

@@ -28,9 +28,7 @@ fn login_config(front: &Front, auth_type: &str, settings: &Value) -> Value {
 #[tokio::test]
 async fn login_request_matches_the_openstack_command() {
     let cloud = Cloud::start().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     let net = engine.create("net", NET, json!({})).await;
     let front = Front::start(fake).await;
     let password = |user: Value| json!({ "methods": ["password"], "password": { "user": user } });
@@ -104,9 +102,7 @@ fn oidc_config(front: &Front, auth_type: &str, settings: &Value) -> Value {
 #[tokio::test]
 async fn openid_connect_flows_log_in_and_renew() {
     let cloud = Cloud::start().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     let net = engine.create("net", NET, json!({})).await;
     let front = Front::start(fake).await;
     let url = |path| format!("{}/sso/{path}", front.url);
@@ -150,9 +146,7 @@ async fn openid_connect_flows_log_in_and_renew() {
 #[tokio::test]
 async fn password_that_the_identity_provider_rejects_is_sent_once() {
     let cloud = Cloud::start().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     let net = engine.create("net", NET, json!({})).await;
     let front = Front::start(fake).await;
     let settings = json!({
@@ -170,9 +164,7 @@ async fn password_that_the_identity_provider_rejects_is_sent_once() {
 #[tokio::test]
 async fn redirected_login_and_create_keep_their_method_and_body() {
     let cloud = Cloud::start().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     let front = Front::start(fake).await;
     let redirected = engine.with(|config| {
         config["auth"]["auth_url"] = format!("{}/moved/identity", front.url).into();
@@ -185,9 +177,7 @@ async fn redirected_login_and_create_keep_their_method_and_body() {
 #[tokio::test]
 async fn token_is_renewed_before_a_service_rejects_it() {
     let cloud = Cloud::start().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     let net = engine.create("net", NET, json!({})).await;
     let front = Front::start(fake).await;
     let url = format!("{}/expiring/identity", front.url);
@@ -243,9 +233,7 @@ async fn require_certificate(upstream: String, client: &rcgen::Certificate) -> (
 #[tokio::test]
 async fn client_certificate_is_presented_to_keystone_and_the_services() {
     let cloud = Cloud::start().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     let net = engine.create("net", NET, json!({})).await;
     let client = generate_simple_self_signed(["engine".to_owned()]).expect("a certificate");
     let upstream = fake.auth_url().split('/').nth(2).map(str::to_owned);

@@ -127,6 +127,7 @@ async fn a_reused_network_name_detaches_no_interface() {
 #[tokio::test]
 async fn a_restore_outlasts_a_transient_error_and_a_lost_response() {
     let cloud = Cloud::start().await;
+    cloud.require_fake();
     let port = Resource::create(&cloud, "port", PORT, json!({ "network": "private" })).await;
     let vm = Resource::create(&cloud, "vm", SERVER, server(json!([{ "port": port.id() }]))).await;
     let attach = || Fault::on("compute", "POST", "/os-interface$").times(1);
@@ -147,9 +148,7 @@ async fn a_restore_outlasts_a_transient_error_and_a_lost_response() {
 #[tokio::test]
 async fn an_undeclared_interface_without_an_address_stays_attached() {
     let cloud = Cloud::start().await;
-    if cloud.fake.is_none() {
-        return;
-    }
+    cloud.require_fake();
     let declared = json!({ "network": "private" });
     let mut port = Resource::create(&cloud, "port", PORT, declared).await;
     let networks = json!([{ "network": "private" }, { "port": port.id() }]);
@@ -196,9 +195,7 @@ async fn an_implicit_port_that_another_server_uses_is_not_deleted() {
 
 #[tokio::test]
 async fn a_role_assignment_is_replaced_only_for_another_user_or_group() {
-    let Some(cloud) = Cloud::try_start_as_admin().await else {
-        return;
-    };
+    let cloud = Cloud::start_as_admin().await;
     for (kind, property) in [("User", "user"), ("Group", "group")] {
         let (holder, assignment) = match kind {
             "User" => ("OS::Keystone::User", "OS::Keystone::UserRoleAssignment"),
@@ -259,9 +256,7 @@ async fn naming_the_router_of_routes_by_name_keeps_the_routes() {
 #[tokio::test]
 async fn a_server_is_not_deleted_while_nova_would_take_a_managed_volume() {
     let cloud = Cloud::start().await;
-    let Some(fake) = &cloud.fake else {
-        return;
-    };
+    let fake = cloud.require_fake();
     let root = root_volume(&cloud, "").await;
     let vm = Resource::create(&cloud, "vm", SERVER, booted_from(&root.id(), true)).await;
     // Nova rejects the change of the flag (406), or ignores the change (202).

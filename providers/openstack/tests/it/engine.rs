@@ -52,15 +52,15 @@ pub(crate) struct Engine<'a> {
 }
 
 impl<'a> Engine<'a> {
-    /// Creates an engine for the fake cloud's user `demo`. Returns `None` on a real cloud.
-    pub(crate) fn on(cloud: &'a Cloud) -> Option<(Self, &'a FakeOpenStack)> {
-        let fake = cloud.fake.as_ref()?;
+    /// Creates an engine for the fake cloud's user `demo`. Skips the test on a real cloud.
+    pub(crate) fn on(cloud: &'a Cloud) -> (Self, &'a FakeOpenStack) {
+        let fake = cloud.require_fake();
         let engine = Self {
             cloud,
             provider: OpenStackProvider::default(),
             config: config_of(fake.env()),
         };
-        Some((engine, fake))
+        (engine, fake)
     }
 
     /// Creates a second engine with an edited copy of the configuration and no cached sessions.

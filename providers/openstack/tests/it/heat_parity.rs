@@ -24,9 +24,7 @@ async fn unchanged_read_only_value_spec_is_not_sent() {
 
 #[tokio::test]
 async fn binding_profile_is_merged_and_null_removes_a_key() {
-    let Some(cloud) = Cloud::try_start_as_admin().await else {
-        return;
-    };
+    let cloud = Cloud::start_as_admin().await;
     let net = Resource::create(&cloud, "net", NET, json!({})).await;
     let specs = json!({ "binding:profile": { "pci_slot": "0a", "old": 1 } });
     let declared = json!({ "network": net.id(), "value_specs": specs });
@@ -69,9 +67,7 @@ async fn automatic_gateway_applies_only_to_a_new_subnet() {
 
 #[tokio::test]
 async fn network_reports_its_segments_to_an_administrator() {
-    let Some(cloud) = Cloud::try_start_as_admin().await else {
-        return;
-    };
+    let cloud = Cloud::start_as_admin().await;
     let net = Resource::create(&cloud, "net", NET, json!({})).await;
     let segments = net.attribute("segments").await;
     assert_eq!(segments.as_array().map(Vec::len), Some(1), "{segments}");
@@ -92,9 +88,7 @@ async fn renaming_a_volume_leaves_its_description_alone() {
 
 #[tokio::test]
 async fn removed_encryption_setting_is_reset() {
-    let Some(cloud) = Cloud::try_start_as_admin().await else {
-        return;
-    };
+    let cloud = Cloud::start_as_admin().await;
     let declared = json!({ "name": format!("encrypted-{}", std::process::id()) });
     let kind = Resource::create(&cloud, "type", "OS::Cinder::VolumeType", declared).await;
     let plain = json!({ "volume_type": kind.id(), "provider": "luks" });
@@ -125,6 +119,7 @@ async fn server_reports_its_tags() {
 #[tokio::test]
 async fn detached_address_is_not_recorded_while_nova_still_lists_it() {
     let cloud = Cloud::start().await;
+    cloud.require_fake();
     let networks = json!([{ "network": "private" }]);
     let declared = json!({ "image": "tiny", "flavor": "m1.nano", "networks": networks });
     let mut server = Resource::create(&cloud, "server", SERVER, declared).await;

@@ -10,9 +10,7 @@ use crate::support::{Cloud, done};
 #[tokio::test]
 async fn colleague_neither_regenerates_nor_deletes_a_key_pair() {
     let cloud = Cloud::start().await;
-    let Some((owner, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (owner, fake) = Engine::on(&cloud);
     fake.add_project_member("bob");
     let bob = owner.as_user("bob", "demo");
     let properties = json!({ "name": "key", "save_private_key": true });
@@ -53,9 +51,7 @@ async fn colleague_neither_regenerates_nor_deletes_a_key_pair() {
 #[tokio::test]
 async fn administrator_reads_and_deletes_the_owners_key_pair() {
     let cloud = Cloud::start().await;
-    let Some((owner, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (owner, fake) = Engine::on(&cloud);
     let admin = owner.as_user("admin", "demo");
     let pair = owner
         .create("pair", KEY_PAIR, json!({ "name": "key" }))

@@ -93,9 +93,7 @@ fn polled_types() -> [(&'static str, &'static str, Value); 2] {
 #[tokio::test]
 async fn waiting_and_refreshing_cost_in_proportion_to_the_stack() {
     let cloud = Cloud::start().await;
-    let Some((others, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (others, fake) = Engine::on(&cloud);
     let front = Front::start(fake).await;
     let engine = observed(&others, &front);
     for (collection, type_name, properties) in polled_types() {
@@ -132,9 +130,7 @@ async fn waiting_and_refreshing_cost_in_proportion_to_the_stack() {
 #[tokio::test]
 async fn server_is_read_only_when_its_build_or_deletion_has_ended() {
     let cloud = slow_cloud().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     let [(_, type_name, properties), _] = polled_types();
     let servers = create_many(&engine, "vm", (type_name, &properties), 4).await;
     assert_eq!(server_reads(fake), [200; 4]);
@@ -145,9 +141,7 @@ async fn server_is_read_only_when_its_build_or_deletion_has_ended() {
 #[tokio::test]
 async fn servers_are_polled_individually_if_nova_rejects_the_filters() {
     let cloud = slow_cloud().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     fake.fault(Fault::on("compute", "GET", "/servers$").refused(406));
     let [(_, type_name, properties), _] = polled_types();
     let server = [engine.create("vm", type_name, properties).await];
@@ -160,9 +154,7 @@ async fn servers_are_polled_individually_if_nova_rejects_the_filters() {
 #[tokio::test]
 async fn empty_listing_does_not_end_the_wait_for_a_server() {
     let cloud = slow_cloud().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     // Return an empty server list although the server exists, as Nova does when the server's cell
     // is unreachable.
     fake.fault(Fault::on("compute", "GET", "/servers$").responds(200, json!({ "servers": [] })));
@@ -176,9 +168,7 @@ async fn empty_listing_does_not_end_the_wait_for_a_server() {
 #[tokio::test]
 async fn server_imported_by_another_cluster_survives_a_failed_metadata_request() {
     let cloud = Cloud::start().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     let [(_, type_name, properties), _] = polled_types();
     let original = [engine.create("original", type_name, properties).await];
     let imported = [engine.import("imported", &original[0]).await];
@@ -194,9 +184,7 @@ async fn server_imported_by_another_cluster_survives_a_failed_metadata_request()
 #[tokio::test]
 async fn creating_a_port_takes_a_single_call() {
     let cloud = Cloud::start().await;
-    let Some((others, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (others, fake) = Engine::on(&cloud);
     let front = Front::start(fake).await;
     let port = ("OS::Neutron::Port", &json!({ "network": "private" }));
     create_many(&observed(&others, &front), "port", port, 4).await;
@@ -206,9 +194,7 @@ async fn creating_a_port_takes_a_single_call() {
 #[tokio::test]
 async fn probe_after_a_lost_create_does_not_list_the_project() {
     let cloud = Cloud::start().await;
-    let Some((others, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (others, fake) = Engine::on(&cloud);
     let front = Front::start(fake).await;
     let engine = observed(&others, &front);
     let address = json!({ "floating_network": "public" });
@@ -240,9 +226,7 @@ async fn probe_after_a_lost_create_does_not_list_the_project() {
 #[tokio::test]
 async fn concurrent_creates_resolve_each_name_once() {
     let cloud = Cloud::start().await;
-    let Some((others, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (others, fake) = Engine::on(&cloud);
     let front = Front::start(fake).await;
     let [(_, type_name, properties), _] = polled_types();
     let engine = observed(&others, &front);

@@ -48,9 +48,7 @@ async fn assert_moves(engine: &Engine<'_>, resource: &Resource) {
 #[tokio::test]
 async fn respelled_configuration_changes_nothing() {
     let cloud = Cloud::start().await;
-    let Some((named, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (named, fake) = Engine::on(&cloud);
     let projects = fake.inventory()["projects"].take();
     let mut projects = projects
         .as_array()
@@ -92,9 +90,7 @@ async fn respelled_configuration_changes_nothing() {
 #[tokio::test]
 async fn plan_and_update_agree_on_a_declared_move() {
     let cloud = Cloud::start().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     fake.add_region("RegionTwo");
     let volume = engine.create("data", VOLUME, json!({ "size": 1 })).await;
     for stored in [volume.clone(), volume.clone().in_first_release_format()] {
@@ -110,9 +106,7 @@ async fn plan_and_update_agree_on_a_declared_move() {
 #[tokio::test]
 async fn wrong_project_is_refused_even_if_other_settings_changed() {
     let cloud = Cloud::start().await;
-    let Some((engine, _)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, _) = Engine::on(&cloud);
     let volume = engine.create("data", VOLUME, json!({ "size": 1 })).await;
     // Simulate credentials that lead to the wrong project, while the user has edited only the
     // region setting. To do so, log in to another project, and make the stored configuration
@@ -133,9 +127,7 @@ async fn wrong_project_is_refused_even_if_other_settings_changed() {
 #[tokio::test]
 async fn new_default_region_does_not_make_objects_vanish() {
     let cloud = Cloud::start().await;
-    let Some((named, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (named, fake) = Engine::on(&cloud);
     let unnamed = named.with(|config| set_region(config, Value::Null));
     let volume = unnamed.create("data", VOLUME, json!({ "size": 1 })).await;
     let old = volume.clone().in_first_release_format();
@@ -156,9 +148,7 @@ async fn new_default_region_does_not_make_objects_vanish() {
 #[tokio::test]
 async fn endpoint_of_another_deployment_is_refused() {
     let cloud = Cloud::start().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     fake.add_region("RegionTwo");
     let net = engine.create("net", NET, json!({})).await;
     let url = fake
@@ -171,9 +161,7 @@ async fn endpoint_of_another_deployment_is_refused() {
 #[tokio::test]
 async fn adding_or_removing_an_endpoint_override_changes_nothing() {
     let cloud = Cloud::start().await;
-    let Some((direct, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (direct, fake) = Engine::on(&cloud);
     let front = Front::start(fake).await;
     let overridden = direct.with(|config| {
         let url = format!("{}/volume/v3/%(project_id)s", front.url);
@@ -194,9 +182,7 @@ async fn adding_or_removing_an_endpoint_override_changes_nothing() {
 #[tokio::test]
 async fn renamed_region_and_new_url_are_the_same_place() {
     let cloud = Cloud::start().await;
-    let Some((engine, _)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, _) = Engine::on(&cloud);
     let net = engine.create("net", NET, json!({})).await;
     let stored = net.edited(|private| {
         private["location"]["region"] = "FormerName".into();
@@ -213,9 +199,7 @@ async fn renamed_region_and_new_url_are_the_same_place() {
 #[tokio::test]
 async fn keystone_objects_belong_to_no_project_or_region() {
     let cloud = Cloud::start().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     fake.add_region("RegionTwo");
     let admin = engine.as_user("admin", "admin");
     let project = "OS::Keystone::Project";
@@ -229,9 +213,7 @@ async fn keystone_objects_belong_to_no_project_or_region() {
 #[tokio::test]
 async fn object_that_only_administrators_see_is_not_absent_for_a_member() {
     let cloud = Cloud::start().await;
-    let Some((member, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (member, fake) = Engine::on(&cloud);
     let admin = member.as_user("admin", "demo");
     let other_project = fake.inventory()["projects"][0]["id"].take();
     let properties = json!({ "tenant_id": other_project });
@@ -244,9 +226,7 @@ async fn object_that_only_administrators_see_is_not_absent_for_a_member() {
 #[tokio::test]
 async fn handover_to_another_location_leaves_the_predecessor_untouched() {
     let cloud = Cloud::start().await;
-    let Some((engine, _)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, _) = Engine::on(&cloud);
     let port = json!({ "network": "private" });
     let port = engine.create("port", "OS::Neutron::Port", port).await;
     let networks = json!([{ "port": port.made.physical_id }]);
@@ -265,9 +245,7 @@ async fn handover_to_another_location_leaves_the_predecessor_untouched() {
 #[tokio::test]
 async fn key_pairs_of_other_users_and_regions_have_other_id_scopes() {
     let cloud = Cloud::start().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     fake.add_project_member("bob");
     fake.add_region("north");
     let north = engine.with(|config| set_region(config, "north"));

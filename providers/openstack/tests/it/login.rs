@@ -17,9 +17,7 @@ fn rejected_logins(fake: &FakeOpenStack) -> usize {
 #[tokio::test]
 async fn rotated_password_causes_one_rejected_login() {
     let cloud = Cloud::start().await;
-    let Some((mut engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (mut engine, fake) = Engine::on(&cloud);
     let net = engine.create("net", NET, json!({})).await;
     fake.set_password("demo", "rotated");
     fake.expire_tokens();
@@ -43,9 +41,7 @@ async fn rotated_password_causes_one_rejected_login() {
 #[tokio::test]
 async fn wrong_password_is_not_tried_for_every_project() {
     let cloud = Cloud::start().await;
-    let Some((mut engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (mut engine, fake) = Engine::on(&cloud);
     let net = engine.create("net", NET, json!({})).await;
     engine.config["auth"]["password"] = "wrong".into();
     for number in 0..10 {
@@ -58,9 +54,7 @@ async fn wrong_password_is_not_tried_for_every_project() {
 #[tokio::test]
 async fn rejected_projects_and_outages_do_not_block_valid_credentials() {
     let cloud = Cloud::start().await;
-    let Some((creator, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (creator, fake) = Engine::on(&cloud);
     let net = creator.create("net", NET, json!({})).await;
     let mut engine = creator.with(|_| {});
     for project in ["admin", "unknown", "another"] {

@@ -53,9 +53,7 @@ fn cases() -> Vec<(&'static str, Value, Fault)> {
 #[tokio::test]
 async fn lost_create_is_found_and_not_duplicated() {
     let cloud = Cloud::start().await;
-    if cloud.fake.is_none() {
-        return;
-    }
+    cloud.require_fake();
     for (number, (type_name, properties, fault)) in cases().into_iter().enumerate() {
         let name = format!("lost-{number}");
         // Create another object with the same properties, which the probe must not adopt.
@@ -125,9 +123,7 @@ async fn forgotten_object_is_found_by_its_ownership_tag() {
 async fn lost_create_is_found_after_declared_name_changes() {
     const VOLUME: &str = "OS::Cinder::Volume";
     let cloud = Cloud::start().await;
-    if cloud.fake.is_none() {
-        return;
-    }
+    cloud.require_fake();
     let lost = Fault::on("volume", "POST", "/volumes$")
         .fail_after(504)
         .times(1);
@@ -144,9 +140,7 @@ async fn lost_create_is_found_after_declared_name_changes() {
 async fn server_keeps_implicit_port_after_lost_create() {
     const SERVER: &str = "OS::Nova::Server";
     let cloud = Cloud::start().await;
-    let Some(fake) = &cloud.fake else {
-        return;
-    };
+    let fake = cloud.require_fake();
     let properties = json!({ "image": "tiny", "flavor": "m1.nano", "networks": [{ "subnet": "private-subnet" }] });
     let ports = || fake.inventory()["ports"].as_array().map(Vec::len);
     cloud.fault(
@@ -184,9 +178,7 @@ async fn server_keeps_implicit_port_after_lost_create() {
 #[tokio::test]
 async fn rejected_create_reports_that_nothing_was_done() {
     let cloud = Cloud::start().await;
-    if cloud.fake.is_none() {
-        return;
-    }
+    cloud.require_fake();
     cloud.fault(
         Fault::on("volume", "POST", "/volumes$")
             .refused(429)
@@ -207,9 +199,7 @@ async fn rejected_create_reports_that_nothing_was_done() {
 #[tokio::test]
 async fn session_renews_expired_token() {
     let cloud = Cloud::start().await;
-    let Some(fake) = &cloud.fake else {
-        return;
-    };
+    let fake = cloud.require_fake();
     let properties = json!({ "name": "before" });
     let before = cloud
         .create("before", "OS::Neutron::Net", &properties)
@@ -228,9 +218,7 @@ async fn session_renews_expired_token() {
 #[tokio::test]
 async fn repeated_create_is_listed_as_a_duplicate() {
     let cloud = Cloud::start().await;
-    if cloud.fake.is_none() {
-        return;
-    }
+    cloud.require_fake();
     let cases = cases()
         .into_iter()
         .map(|(type_name, properties, _)| (type_name, properties));
@@ -284,9 +272,7 @@ async fn request_timeout_follows_api_timeout() {
 #[tokio::test]
 async fn lost_server_group_stays_unknown_if_the_search_fails() {
     let cloud = Cloud::start().await;
-    let Some(fake) = &cloud.fake else {
-        return;
-    };
+    let fake = cloud.require_fake();
     let groups = |method| Fault::on("compute", method, "/os-server-groups$");
     fake.fault(
         groups("POST")

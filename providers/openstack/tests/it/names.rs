@@ -9,9 +9,7 @@ use serde_json::json;
 #[tokio::test]
 async fn constraints_accept_both_names_and_ids() {
     let cloud = Cloud::start().await;
-    let Some(fake) = &cloud.fake else {
-        return;
-    };
+    let fake = cloud.require_fake();
     let existing = fake.inventory();
     for (constraint, kind) in [
         ("glance.image", "images"),
@@ -36,9 +34,7 @@ async fn constraints_accept_both_names_and_ids() {
 #[tokio::test]
 async fn keystone_names_can_be_qualified_with_a_domain() {
     let cloud = Cloud::start_as_admin().await;
-    if cloud.fake.is_none() {
-        return;
-    }
+    cloud.require_fake();
     for (reference, exists) in [
         ("demo{Default}", true),
         ("demo{default}", true),
@@ -54,9 +50,7 @@ async fn keystone_names_can_be_qualified_with_a_domain() {
 async fn administrator_cannot_name_the_security_group_of_another_project() {
     const GROUP: &str = "OS::Neutron::SecurityGroup";
     let cloud = Cloud::start_as_admin().await;
-    let Some((admin, _)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (admin, _) = Engine::on(&cloud);
     let (web, tenant) = (json!({ "name": "web" }), admin.as_user("demo", "demo"));
     tenant.create("theirs", GROUP, web.clone()).await;
     let port = json!({ "network": "private", "security_groups": ["web"] });

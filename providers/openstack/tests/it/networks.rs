@@ -234,10 +234,8 @@ async fn description_and_ownership_tag_survive_updates() {
 #[tokio::test]
 async fn dns_name_change_keeps_floating_ip() {
     let cloud = Cloud::start().await;
-    if cloud.fake.is_none() {
-        // Skip this test on a real cloud, which may lack Neutron's DNS extension.
-        return;
-    }
+    // Skip this test on a real cloud, which may lack Neutron's DNS extension.
+    cloud.require_fake();
     let properties_with = |name: &str| json!({ "floating_network": "public", "dns_name": name, "dns_domain": "example.org." });
     let address = cloud
         .create("address", ADDRESS, &properties_with("old"))

@@ -11,9 +11,7 @@ use crate::support::Cloud;
 #[tokio::test]
 async fn server_deletes_only_its_own_ports_if_filters_are_ignored() {
     let cloud = Cloud::start().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     for name in ["database", "cache", "queue"] {
         let properties = json!({ "network": "private" });
         engine.create(name, "OS::Neutron::Port", properties).await;
@@ -37,9 +35,7 @@ async fn server_deletes_only_its_own_ports_if_filters_are_ignored() {
 #[tokio::test]
 async fn lost_create_adopts_no_other_object_if_filters_are_ignored() {
     let cloud = Cloud::start().await;
-    let Some((engine, fake)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, fake) = Engine::on(&cloud);
     let (router, interface) = ("OS::Neutron::Router", "OS::Neutron::RouterInterface");
     let used = engine.create("used", router, json!({})).await;
     let unused = engine.create("unused", router, json!({})).await;
@@ -56,9 +52,7 @@ async fn lost_create_adopts_no_other_object_if_filters_are_ignored() {
 #[tokio::test]
 async fn object_imported_by_another_cluster_is_not_deleted() {
     let cloud = Cloud::start().await;
-    let Some((engine, _)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, _) = Engine::on(&cloud);
     for (type_name, properties) in [(NET, json!({})), (VOLUME, json!({ "size": 1 }))] {
         let original = engine.create("original", type_name, properties).await;
         let imported = engine.import("imported", &original).await;
@@ -75,9 +69,7 @@ async fn object_imported_by_another_cluster_is_not_deleted() {
 #[tokio::test]
 async fn object_imported_by_another_cluster_is_not_updated() {
     let cloud = Cloud::start().await;
-    let Some((engine, _)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, _) = Engine::on(&cloud);
     for (type_name, properties) in [
         (NET, json!({})),
         (VOLUME, json!({ "size": 1 })),
@@ -96,9 +88,7 @@ async fn object_imported_by_another_cluster_is_not_updated() {
 #[tokio::test]
 async fn object_that_reuses_an_id_is_not_deleted() {
     let cloud = Cloud::start().await;
-    let Some((engine, _)) = Engine::on(&cloud) else {
-        return;
-    };
+    let (engine, _) = Engine::on(&cloud);
     let admin = engine.as_user("admin", "admin");
     let router = admin
         .create("router", "OS::Neutron::Router", json!({}))

@@ -45,9 +45,7 @@ async fn removing_backup_id_keeps_the_volume_and_a_rollback_keeps_its_data() {
 #[tokio::test]
 async fn another_backup_id_is_restored_in_place() {
     let cloud = Cloud::start().await;
-    if cloud.fake.is_none() {
-        return;
-    }
+    cloud.require_fake();
     let declared = json!({ "size": 1, "backup_id": BACKUP });
     let mut volume = Resource::create(&cloud, "volume", VOLUME, declared).await;
     volume.declared = json!({ "size": 1 });
@@ -221,9 +219,7 @@ async fn a_boot_volume_survives_the_replacement_of_its_server_in_either_order() 
 
 #[tokio::test]
 async fn a_change_that_heat_rejects_replaces_nothing() {
-    let Some(cloud) = Cloud::try_start_as_admin().await else {
-        return;
-    };
+    let cloud = Cloud::start_as_admin().await;
     let mut fixtures = Fixtures::new(&cloud);
     let domain = fixtures
         .add("domain", "OS::Keystone::Domain", json!({}))

@@ -38,9 +38,7 @@ async fn check_restores(resource: &mut Resource<'_>, cloud: &Cloud, copy: &str) 
 #[tokio::test]
 async fn volume_keeps_restored_data_whichever_source_the_template_declares() {
     let cloud = Cloud::start().await;
-    if cloud.fake.is_none() {
-        return;
-    }
+    cloud.require_fake();
     let volume = "OS::Cinder::Volume";
     let seed = cloud.create("seed", volume, &json!({ "size": 1 })).await;
     let of_seed = json!({ "volume_id": seed.physical_id });
@@ -72,9 +70,7 @@ async fn volume_keeps_restored_data_whichever_source_the_template_declares() {
 #[tokio::test]
 async fn server_keeps_restored_data_even_if_a_new_image_would_replace_it() {
     let cloud = Cloud::start().await;
-    if cloud.fake.is_none() {
-        return;
-    }
+    cloud.require_fake();
     let mut declared = json!({
         "image": "tiny", "flavor": "m1.nano", "networks": [{ "network": "private" }],
         "image_update_policy": "REPLACE",

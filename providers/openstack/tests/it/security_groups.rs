@@ -58,9 +58,7 @@ fn egress_ports(group: &ObjectState) -> Vec<Value> {
 #[tokio::test]
 async fn half_applied_update_is_reported_and_can_be_undone() {
     let cloud = Cloud::start().await;
-    let Some(fake) = &cloud.fake else {
-        return;
-    };
+    let fake = cloud.require_fake();
     let old = json!({ "rules": [{ "protocol": "icmp" }] });
     let mut group = Resource::create(&cloud, "group", GROUP, old.clone()).await;
     let rules = |group: &ObjectState| {
@@ -84,9 +82,7 @@ async fn half_applied_update_is_reported_and_can_be_undone() {
 #[tokio::test]
 async fn declared_egress_replaces_custom_default_rules() {
     let cloud = Cloud::start().await;
-    let Some(fake) = &cloud.fake else {
-        return;
-    };
+    let fake = cloud.require_fake();
     let operator = Operator::connect(fake).await;
     let query = format!("{DEFAULTS}?direction=egress&ethertype=IPv4");
     let before = operator.send(Method::GET, &query, &Value::Null).await;

@@ -74,11 +74,9 @@ async fn agent_digest_survives_metadata_update() {
 #[tokio::test]
 async fn allocate_network_attaches_and_detaches_interface() {
     let cloud = Cloud::start().await;
-    if cloud.fake.is_none() {
-        // Skip this test on a real cloud. Its project may have several networks, and Nova then
-        // rejects `allocate_network: auto`.
-        return;
-    }
+    // Skip this test on a real cloud. Its project may have several networks, and Nova then
+    // rejects `allocate_network: auto`.
+    cloud.require_fake();
     let with_allocation = |word: &str| server(&json!([{ "allocate_network": word }]));
     let mut object = cloud
         .create("server", SERVER, &with_allocation("none"))
@@ -105,9 +103,7 @@ async fn allocate_network_attaches_and_detaches_interface() {
 #[tokio::test]
 async fn soft_deleted_server_is_absent_and_force_deleted() {
     let cloud = Cloud::start().await;
-    let Some(fake) = &cloud.fake else {
-        return;
-    };
+    let fake = cloud.require_fake();
     fake.keep_deleted_servers();
     let mut fixtures = Fixtures::new(&cloud);
     let (net, _) = fixtures.network("10.83.0.0/24").await;
@@ -138,9 +134,7 @@ async fn soft_deleted_server_is_absent_and_force_deleted() {
 #[tokio::test]
 async fn rebuild_waits_for_the_other_requests_of_an_update() {
     let cloud = Cloud::start().await;
-    let Some(fake) = &cloud.fake else {
-        return;
-    };
+    let fake = cloud.require_fake();
     let mut declared = server(&json!([{ "network": "private" }]));
     declared["user_data_update_policy"] = "REBUILD".into();
     let mut resource = Resource::create(&cloud, "server", SERVER, declared).await;
@@ -178,9 +172,7 @@ async fn rebuild_waits_for_the_other_requests_of_an_update() {
 #[tokio::test]
 async fn rollback_undoes_an_update_with_an_unknown_outcome() {
     let cloud = Cloud::start().await;
-    let Some(fake) = &cloud.fake else {
-        return;
-    };
+    let fake = cloud.require_fake();
     let old = server(&json!([{ "network": "private" }]));
     let mut resource = Resource::create(&cloud, "server", SERVER, old.clone()).await;
     resource.declared["metadata"] = json!({ "release": "2" });

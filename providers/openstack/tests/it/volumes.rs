@@ -13,9 +13,7 @@ const SERVER: &str = "OS::Nova::Server";
 #[tokio::test]
 async fn volume_type_by_name_or_id_is_equivalent() {
     let cloud = Cloud::start().await;
-    let Some(fake) = &cloud.fake else {
-        return;
-    };
+    let fake = cloud.require_fake();
     let types = fake.inventory()["volume_types"].clone();
     let of_type = |reference: &Value| json!({ "size": 1, "volume_type": reference });
     let (first, other) = (&types[0], &types[1]);
@@ -60,9 +58,7 @@ async fn attach_with_retry(
 #[tokio::test]
 async fn multiattach_volume_attaches_to_several_servers() {
     let cloud = Cloud::start_as_admin().await;
-    if cloud.fake.is_none() {
-        return;
-    }
+    cloud.require_fake();
     let shared = json!({ "name": "shared", "metadata": { "multiattach": "<is> True" } });
     let shared = cloud.create("shared", TYPE, &shared).await;
     let volume = json!({ "size": 1, "volume_type": shared.physical_id });

@@ -227,33 +227,34 @@ mod tests {
     }
 
     #[test]
-    fn listener_is_found_for_ipv4_ipv6_and_wildcard_addresses() {
+    fn listener_is_found_for_ipv4_and_wildcard_addresses() {
+        assert_listener_is_found("127.0.0.1:0", "127.0.0.1");
+        assert_listener_is_found("0.0.0.0:0", "127.0.0.1");
+    }
+
+    #[test]
+    fn listener_is_found_for_ipv6_addresses() {
+        for (bound, target) in [("[::]:0", "127.0.0.1"), ("[::1]:0", "::1")] {
+            if let Err(error) = TcpListener::bind(bound) {
+                anneal_test_support::skip(format!("needs IPv6, to bind {bound}: {error}"));
+            }
+            assert_listener_is_found(bound, target);
+        }
+    }
+
+    fn assert_listener_is_found(bound: &str, target: &str) {
         let records = tempfile::tempdir().unwrap();
         let record = ProcessRecord::at(records.path().to_owned());
-        for (bound, target) in [
-            ("127.0.0.1:0", "127.0.0.1"),
-            ("0.0.0.0:0", "127.0.0.1"),
-            ("[::]:0", "127.0.0.1"),
-            ("[::1]:0", "::1"),
-        ] {
-            let Ok(socket) = TcpListener::bind(bound) else {
-                assert!(
-                    bound.starts_with('['),
-                    "cannot bind {bound}; only IPv6 addresses may be unavailable"
-                );
-                continue;
-            };
-            let port = socket.local_addr().unwrap().port();
-            let at = SocketAddr::new(target.parse().unwrap(), port);
-            let PortOwner::Own(ear) =
-                find_port_owner(at, &current_process(), "listener-1", &record)
-            else {
-                panic!("{bound} should belong to this process");
-            };
-            assert!(ear.is_open());
-            drop(socket);
-            assert!(!ear.is_open());
-        }
+        let socket = TcpListener::bind(bound).unwrap();
+        let port = socket.local_addr().unwrap().port();
+        let at = SocketAddr::new(target.parse().unwrap(), port);
+        let PortOwner::Own(ear) = find_port_owner(at, &current_process(), "listener-1", &record)
+        else {
+            panic!("{bound} should belong to this process");
+        };
+        assert!(ear.is_open());
+        drop(socket);
+        assert!(!ear.is_open());
     }
 
     #[test]

@@ -439,5 +439,16 @@ async fn revoked_token_hides_no_object() {
     let FailureEffect::LeftBehind(left) = updated.unwrap_err().verdict else {
         panic!("the update should report the object");
     };
-    delete(&provider, &call, COMMAND, &left).await.unwrap_err();
+    // With the revoked token, `delete` fails and `read` finds nothing.
+    let failure = delete(&provider, &call, COMMAND, &left).await.unwrap_err();
+    let FailureEffect::LeftBehind(kept) = &failure.verdict else {
+        panic!("the delete should report the object: {failure:?}");
+    };
+    assert_eq!(kept.physical_id, created.physical_id);
+    for expected in [
+        "`delete` ended with exit code 1",
+        "ran with the previous `environment`",
+    ] {
+        assert!(failure.message.contains(expected), "{failure}");
+    }
 }

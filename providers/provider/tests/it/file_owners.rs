@@ -11,6 +11,7 @@ use anneal_provider::{
     DirectoryProvider, FailureClass, FileProvider, ImportRequest, PlanRequest, PlannedAction,
     Provider,
 };
+use anneal_test_support::skip;
 use rustix::fs::{XattrFlags, setxattr};
 use serde_json::{Value, json};
 
@@ -22,13 +23,10 @@ const APP: u32 = 12_345;
 /// A second uid and gid that have no user or group name.
 const OTHER_USER: u32 = 23_456;
 
-/// Returns whether the test runs as root, which `chown` requires. Prints a notice if not.
-fn is_root() -> bool {
-    let is_root = rustix::process::geteuid().is_root();
-    if !is_root {
-        eprintln!("skipped: changing file owners requires root");
+fn require_root() {
+    if !rustix::process::geteuid().is_root() {
+        skip("needs root, to change the owners of files");
     }
-    is_root
 }
 
 fn uid_and_gid(path: &str) -> (u32, u32) {
@@ -38,9 +36,7 @@ fn uid_and_gid(path: &str) -> (u32, u32) {
 
 #[tokio::test]
 async fn content_update_preserves_changed_owner() {
-    if !is_root() {
-        return;
-    }
+    require_root();
     let (host, files) = (Host::new(), FileProvider::default());
     let path = host.path("key");
     let wanted = |content: &str| values(json!({"path": path, "content": content, "mode": "0600"}));
@@ -69,9 +65,7 @@ async fn content_update_preserves_changed_owner() {
 
 #[tokio::test]
 async fn imported_file_keeps_its_owner() {
-    if !is_root() {
-        return;
-    }
+    require_root();
     let (host, files) = (Host::new(), FileProvider::default());
     let path = host.path("key");
     fs::write(&path, "old").unwrap();
@@ -91,9 +85,7 @@ async fn imported_file_keeps_its_owner() {
 
 #[tokio::test]
 async fn declared_owner_and_group_are_set_and_repaired() {
-    if !is_root() {
-        return;
-    }
+    require_root();
     let host = Host::new();
     let providers: [(&dyn Provider, _); 2] = [
         (&FileProvider::default(), FILE),

@@ -15,7 +15,7 @@ use crate::support::{
 use anneal_provider::{
     BootTime, CommandProvider, Companion, FailureClass, FailureEffect, Provider, ReadRequest,
 };
-use anneal_test_support::{TEST_TIMEOUT, eventually_async};
+use anneal_test_support::{TEST_TIMEOUT, eventually_async, skip};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
@@ -464,8 +464,7 @@ async fn exec_failure_is_permanent_and_has_no_effect() {
 async fn unkillable_command_is_reported_and_keeps_instance_locked() {
     use std::os::unix::fs::PermissionsExt;
     if !rustix::process::geteuid().is_root() {
-        eprintln!("skipped: switching users requires root");
-        return;
+        skip("needs root, to switch users");
     }
     let host = Host::new();
     let open =

@@ -586,7 +586,8 @@ async fn single_false_not_found_does_not_make_an_object_missing() {
             aim: None,
         };
         site.lock().unwrap().false_not_found = 1;
-        assert!(provider.read(&call.ctx, request).await.is_err());
+        let failure = provider.read(&call.ctx, request).await.unwrap_err();
+        assert!(failure.message.contains("may still exist"), "{failure}");
         site.lock().unwrap().objects.clear();
         let observed = provider.read(&call.ctx, request).await;
         assert!(

@@ -10,6 +10,7 @@ use std::{env, fs, thread};
 
 use crate::support::{Host, create, expect_done, values};
 use anneal_provider::{HttpProvider, Values};
+use anneal_test_support::skip;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
@@ -43,8 +44,9 @@ async fn connection_error_omits_the_path() {
 }
 
 #[tokio::test]
+#[ignore = "entry point of a child process"]
 async fn client_process() {
-    let Ok(page) = env::var(PAGE_VAR) else { return };
+    let page = env::var(PAGE_VAR).expect("the parent test sets the variable");
     let page = values(serde_json::from_str(&page).unwrap());
     println!("answered: {}", read(&page).await);
 }
@@ -52,7 +54,12 @@ async fn client_process() {
 /// Like [`read`], but in a child process whose only proxy and CA variables are `variables`.
 fn read_with(variables: &[(&str, &str)], page: &Value) -> String {
     let mut process = Command::new(env::current_exe().unwrap());
-    process.args(["--exact", "http_transport::client_process", "--nocapture"]);
+    process.args([
+        "--exact",
+        "--ignored",
+        "http_transport::client_process",
+        "--nocapture",
+    ]);
     for name in ["HTTP_PROXY", "ALL_PROXY", "NO_PROXY"] {
         process.env_remove(name).env_remove(name.to_lowercase());
     }
@@ -100,7 +107,7 @@ fn serve<S: std::io::Read + Write>(
     port
 }
 
-/// Returns a loopback host name from `/etc/hosts` other than `localhost`.
+/// Returns a name of 127.0.0.1 from `/etc/hosts` other than `localhost`.
 fn loopback_alias() -> Option<String> {
     let table = fs::read_to_string("/etc/hosts").ok()?;
     let mut hosts = BTreeMap::new();
@@ -114,7 +121,7 @@ fn loopback_alias() -> Option<String> {
     }
     let mut ours = hosts
         .iter()
-        .filter(|(name, address)| address.starts_with("127.") && !name.contains("localhost"));
+        .filter(|(name, address)| **address == "127.0.0.1" && !name.contains("localhost"));
     ours.next().map(|(name, _)| (*name).to_owned())
 }
 
@@ -130,12 +137,16 @@ fn loopback_bypasses_proxy_and_other_hosts_follow_environment() {
     // The name does not need to resolve locally, because the proxy resolves it.
     let elsewhere = page("http://elsewhere.invalid/");
     assert_eq!(read_with(&through_proxy, &elsewhere), "\"proxy\"");
+}
+
+#[test]
+fn host_in_no_proxy_bypasses_proxy() {
     let Some(name) = loopback_alias() else {
-        eprintln!(
-            "skipping the NO_PROXY check: /etc/hosts has no loopback name other than localhost"
-        );
-        return;
+        skip("needs a name for 127.0.0.1 other than localhost in /etc/hosts");
     };
+    let server = serve("server", |stream| stream);
+    let proxy = format!("http://127.0.0.1:{}", serve("proxy", |stream| stream));
+    let through_proxy = [("HTTP_PROXY", proxy.as_str())];
     let named = page(&format!("http://{name}:{server}/"));
     assert_eq!(read_with(&through_proxy, &named), "\"proxy\"");
     let with_no_proxy = [("HTTP_PROXY", proxy.as_str()), ("NO_PROXY", name.as_str())];

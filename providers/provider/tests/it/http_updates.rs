@@ -49,10 +49,12 @@ async fn object_with_another_owners_tag_is_neither_claimed_nor_changed() {
         .objects
         .insert("/things/1".into(), foreign.clone());
 
-    update(&provider, &call, HTTP, &object, &wanted)
-        .await
-        .unwrap_err();
-    delete(&provider, &call, HTTP, &object).await.unwrap_err();
+    let updated = update(&provider, &call, HTTP, &object, &wanted).await;
+    let deleted = delete(&provider, &call, HTTP, &object).await;
+    for failure in [updated.unwrap_err(), deleted.unwrap_err()] {
+        assert_eq!(failure.verdict, FailureEffect::NothingDone);
+        assert!(failure.message.contains("names another owner"), "{failure}");
+    }
     assert_eq!(site.lock().unwrap().objects["/things/1"], foreign);
     let failure = failed_probe(&provider, &call, HTTP, lost_create(&wanted)).await;
     assert_eq!(failure.verdict, FailureEffect::CannotTell);

@@ -27,12 +27,11 @@ fn pid(object: &ObjectState) -> String {
 }
 
 /// Entry point of the test server, which runs as a child process. Waits for the `MAY_LISTEN` file,
-/// then binds the port or exits. Returns immediately in a normal test run.
+/// then binds the port or exits.
 #[test]
+#[ignore = "entry point of a child process"]
 fn server_process() {
-    let Ok(port) = std::env::var("SERVE_AT") else {
-        return;
-    };
+    let port = std::env::var("SERVE_AT").expect("the parent test sets the variable");
     let may_listen = PathBuf::from(
         std::env::var_os("MAY_LISTEN").expect("MAY_LISTEN should be set together with SERVE_AT"),
     );
@@ -62,7 +61,7 @@ impl Servers {
     fn properties(&self, name: &str, health: Value) -> Values {
         let program = std::env::current_exe().unwrap();
         values(json!({
-            "command": [program.to_str().unwrap(), "--exact", "process_health::server_process", "--nocapture"],
+            "command": [program.to_str().unwrap(), "--exact", "--ignored", "process_health::server_process", "--nocapture"],
             "environment": {"SERVE_AT": self.port.to_string(), "MAY_LISTEN": self.host.path(name)},
             "health": health,
             "stop_timeout_seconds": 0.1,

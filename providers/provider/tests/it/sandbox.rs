@@ -10,6 +10,7 @@ use anneal_provider::{
     Applied, Companion, Failure, ObjectState, Observed, Provider, ReadRequest, Registry, Sandbox,
     SandboxSettings,
 };
+use anneal_test_support::skip;
 use serde_json::{Value, json};
 
 use crate::support::{Call, Host, create, delete, expect_done, log_tail, prior, update, values};
@@ -21,8 +22,11 @@ const PROCESS: &str = "Anneal::Process";
 const UID: &str = "61101";
 
 /// Creates a test `Host` with a world-readable directory. Only root can access the file
-/// `private/inner/key` in that directory. Returns `None` unless the test runs as root.
-fn shared_host() -> Option<Host> {
+/// `private/inner/key` in that directory. Skips the test unless it runs as root.
+fn shared_host() -> Host {
+    if !rustix::process::geteuid().is_root() {
+        skip("needs root, to switch users");
+    }
     let mut host = Host::with_unique_cluster();
     host.dir = tempfile::tempdir_in("/tmp").unwrap();
     fs::create_dir_all(host.path("private/inner")).unwrap();
@@ -30,7 +34,7 @@ fn shared_host() -> Option<Host> {
     for (path, mode) in [("", 0o755), ("private", 0o700), ("private/inner", 0o777)] {
         fs::set_permissions(host.path(path), Permissions::from_mode(mode)).unwrap();
     }
-    rustix::process::geteuid().is_root().then_some(host)
+    host
 }
 
 fn sandbox(host: &Host, namespace: &str, user: Option<&str>) -> Sandbox {
@@ -91,7 +95,7 @@ fn assert_fails<T: std::fmt::Debug>(result: Result<T, Failure>, reason: &str) {
 
 #[tokio::test]
 async fn commands_processes_and_health_checks_have_no_privileges() {
-    let Some(host) = shared_host() else { return };
+    let host = shared_host();
     let team = sandbox(&host, "red", Some("61101:61102"));
     let report = "echo > /dev/stderr && echo $(id -u) $(id -G) $(umask) $TMPDIR $TOKEN \
         $CARGO_PKG_NAME $(grep -E 'CapPrm|NoNewPrivs' /proc/self/status) >";
@@ -139,7 +143,7 @@ async fn invalid_user_runs_nothing() {
 
 #[tokio::test]
 async fn files_are_accessed_with_the_permissions_of_the_user() {
-    let Some(host) = shared_host() else { return };
+    let host = shared_host();
     let team = sandbox(&host, "red", Some(UID));
     let (home, call) = (home(&team), host.call("1", 1));
     let own = json!({ "path": "site", "force": true, "owner": UID });
@@ -195,7 +199,7 @@ async fn files_are_accessed_with_the_permissions_of_the_user() {
 
 #[tokio::test]
 async fn object_that_the_user_cannot_see_is_not_absent() {
-    let Some(host) = shared_host() else { return };
+    let host = shared_host();
     let (team, member) = (sandbox(&host, "red", Some(UID)), Sandbox::default());
     let [file, flag, ready] =
         ["file", "flag", "ready"].map(|it| host.path(&format!("private/{it}")));
@@ -234,7 +238,7 @@ async fn object_that_the_user_cannot_see_is_not_absent() {
 
 #[tokio::test]
 async fn command_keeps_its_directory_when_the_user_is_removed() {
-    let Some(host) = shared_host() else { return };
+    let host = shared_host();
     let (team, call) = (sandbox(&host, "red", Some(UID)), host.call("1", 1));
     let command = json!({ "create": "touch store", "delete": "rm -f store" });
     let object = expect_done(create_in(&team, &call, COMMAND, command).await);

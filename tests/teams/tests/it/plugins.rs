@@ -10,7 +10,7 @@ use std::path::Path;
 
 use anneal_test_support::{TEST_TIMEOUT, eventually, write_executable};
 
-use self::fixture::{Fixture, is_root, package};
+use self::fixture::{Fixture, package, require_root};
 
 const THING: &str = r#"
 provider "rehearsal" { endpoint = "@ENDPOINT@" }
@@ -71,9 +71,7 @@ fn readers(path: &str, ssh: &TcpListener) -> [String; 5] {
 
 #[test]
 fn team_cannot_read_the_file_or_the_credential_of_another_team() {
-    if !is_root() {
-        return;
-    }
+    require_root();
     let cluster = Fixture::start(3);
     let read = |directory: &str, name| fs::read_to_string(Path::new(directory).join(name)).unwrap();
     cluster.project.write("hot.yaml", TEMPLATE);
@@ -135,9 +133,7 @@ fn team_cannot_read_the_file_or_the_credential_of_another_team() {
 
 #[test]
 fn changing_the_user_keeps_objects_and_generated_files() {
-    if !is_root() {
-        return;
-    }
+    require_root();
     let cluster = Fixture::start(1);
     let outside = cluster.project.path("../outside/file");
     cluster.project.write("../outside/file", "");

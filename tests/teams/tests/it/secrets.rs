@@ -98,7 +98,8 @@ fn secret_sets_a_parameter_of_its_namespace_and_is_never_stored_in_plain_text() 
     search
         .args(["-rqE", "first-value|second-value"])
         .arg(cluster.members[0].data_dir());
-    assert!(!search.status().unwrap().success());
+    // `grep` exits with 1 if nothing matches, and with 2 if it could not search.
+    assert_eq!(search.status().unwrap().code(), Some(1));
 
     let delete = || {
         anneal

@@ -142,12 +142,12 @@ fn generated_certificates_complete_mutual_tls_handshake() {
     }
     let wrong_name = handshake::run(&dir.join("tls"), "db.example", "alice", "other.example");
     assert!(
-        wrong_name.is_err(),
+        wrong_name.unwrap_err().contains("not valid for name"),
         "a certificate must be valid only for its own names"
     );
     let reversed = handshake::run(&dir.join("tls"), "alice", "db.example", "alice");
     assert!(
-        reversed.is_err(),
+        reversed.unwrap_err().contains("invalid peer certificate"),
         "a client certificate must not be accepted as a server certificate"
     );
 }

@@ -94,6 +94,7 @@ mod tests {
         check(3, &[id(3, 5)]).unwrap();
         let error = check(5, &[id(1, 3), id(3, 4), id(3, 5)]).unwrap_err();
         assert!(error.to_string().contains("from entry 4"), "{error}");
-        check(4, &[id(1, 5)]).unwrap_err();
+        let error = check(4, &[id(1, 5)]).unwrap_err();
+        assert!(error.to_string().contains("from entry 5"), "{error}");
     }
 }

@@ -231,9 +231,15 @@ mod tests {
             LogStore::open_sealed(directory.path(), 1 << 10, &seals(keys.path(), "a")).unwrap();
         log.append_durably(vec![entry(0)]).await.unwrap();
         drop(log);
-        assert!(LogStore::open(directory.path(), 1 << 10).is_err());
+        let error = LogStore::open(directory.path(), 1 << 10)
+            .map(drop)
+            .unwrap_err();
+        assert!(error.to_string().contains("failed to decrypt"), "{error}");
         let others = tempfile::tempdir().unwrap();
         let other = seals(others.path(), "b");
-        assert!(LogStore::open_sealed(directory.path(), 1 << 10, &other).is_err());
+        let error = LogStore::open_sealed(directory.path(), 1 << 10, &other)
+            .map(drop)
+            .unwrap_err();
+        assert!(error.to_string().contains("failed to decrypt"), "{error}");
     }
 }

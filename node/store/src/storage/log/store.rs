@@ -265,11 +265,13 @@ mod tests {
         // Simulate applying entry 7 while the saved commit index is still 5. An applied entry is
         // committed, so truncating it must fail.
         log.mark_committed(id(1, 7));
-        log.truncate_after(Some(id(1, 6))).await.unwrap_err();
+        let error = log.truncate_after(Some(id(1, 6))).await.unwrap_err();
+        assert!(error.to_string().contains("up to 7"), "{error}");
         assert_eq!(log.last(), Some(id(1, 8)));
         drop(log);
         let mut log = LogStore::open(directory.path(), 1 << 10).unwrap();
-        log.truncate_after(None).await.unwrap_err();
+        let error = log.truncate_after(None).await.unwrap_err();
+        assert!(error.to_string().contains("are committed here"), "{error}");
         log.truncate_after(Some(id(1, 5))).await.unwrap();
         assert_eq!(log.last(), Some(id(1, 5)));
     }

@@ -44,9 +44,7 @@ fn has_generated_id(type_name: &str) -> bool {
 
 #[tokio::test]
 async fn every_type_is_found_after_a_lost_cluster_and_imports_with_an_empty_plan() {
-    let Some(cloud) = Cloud::try_start_as_admin().await else {
-        return;
-    };
+    let cloud = Cloud::start_as_admin().await;
     let originals = Catalog::create(&cloud).await.resources;
     if cloud.fake.is_some() {
         let covered: BTreeSet<&str> = originals.iter().map(|it| it.type_name).collect();
@@ -103,9 +101,7 @@ async fn adoption_ignores_the_floating_ip_of_another_resource() {
 #[tokio::test]
 async fn an_object_in_error_is_refused_and_left_untouched() {
     let cloud = Cloud::start().await;
-    let Some(fake) = &cloud.fake else {
-        return;
-    };
+    let fake = cloud.require_fake();
     let declared =
         json!({ "image": "tiny", "flavor": "m1.nano", "networks": [{ "network": "private" }] });
     let healthy = Resource::create(&cloud, "healthy", SERVER, declared.clone()).await;

@@ -25,9 +25,7 @@ async fn send(fake: &FakeOpenStack, method: Method, path: &str, body: Value) {
 #[tokio::test]
 async fn group_with_a_full_description_is_imported_unchanged() {
     let cloud = Cloud::start().await;
-    let Some(fake) = &cloud.fake else {
-        return;
-    };
+    let fake = cloud.require_fake();
     let declared = json!({ "description": "x".repeat(255) });
     let original = Resource::create(&cloud, "group", GROUP, declared).await;
     let mut moved = original.in_new_stack();
@@ -46,9 +44,7 @@ async fn group_with_a_full_description_is_imported_unchanged() {
 #[tokio::test]
 async fn locked_server_is_imported_unless_another_instance_has_tagged_it() {
     let cloud = Cloud::start().await;
-    let Some(fake) = &cloud.fake else {
-        return;
-    };
+    let fake = cloud.require_fake();
     let declared =
         json!({ "image": "tiny", "flavor": "m1.nano", "networks": [{ "network": "private" }] });
     let original = Resource::create(&cloud, "server", SERVER, declared).await;

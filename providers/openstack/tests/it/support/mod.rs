@@ -16,6 +16,7 @@ use anneal_provider::{
     ActionKind, Aim, Applied, ApplyRequest, BootTime, CallContext, ConstraintCheck, Failure, Found,
     ObjectState, Observed, Prior, Provider, ReadRequest, Values,
 };
+use anneal_test_support::skip;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -50,21 +51,17 @@ impl Cloud {
         Self::start_with(FakeOpenStack::env).await
     }
 
-    /// Like [`Self::start`], but uses admin credentials on the fake cloud.
-    pub(crate) async fn start_as_admin() -> Self {
-        Self::start_with(FakeOpenStack::admin_env).await
-    }
-
-    /// Starts with admin credentials. Returns `None` for a real cloud without
+    /// Starts with admin credentials. Skips the test on a real cloud without
     /// `ANNEAL_TEST_ADMIN_CLOUD`.
-    pub(crate) async fn try_start_as_admin() -> Option<Self> {
-        if env_var(REAL_CLOUD).is_none() {
-            return Some(Self::start_as_admin().await);
+    pub(crate) async fn start_as_admin() -> Self {
+        let mut cloud = Self::start_with(FakeOpenStack::admin_env).await;
+        if cloud.fake.is_none() {
+            let Some(name) = env_var(REAL_CLOUD_OF_ADMIN) else {
+                skip(format!("needs admin credentials in {REAL_CLOUD_OF_ADMIN}"));
+            };
+            cloud.config = Arc::new(json!({ "cloud": name }));
         }
-        let name = env_var(REAL_CLOUD_OF_ADMIN)?;
-        let mut cloud = Self::start().await;
-        cloud.config = Arc::new(json!({ "cloud": name }));
-        Some(cloud)
+        cloud
     }
 
     async fn start_with(credentials: fn(&FakeOpenStack) -> Vec<(&'static str, String)>) -> Self {
@@ -86,6 +83,14 @@ impl Cloud {
             lease,
             run: format!("test-{}-{run}", std::process::id()),
         }
+    }
+
+    /// Returns the fake cloud. Skips the test on a real cloud.
+    pub(crate) fn require_fake(&self) -> &FakeOpenStack {
+        let Some(fake) = &self.fake else {
+            skip("needs the fake cloud");
+        };
+        fake
     }
 
     /// Injects a fault. Returns `false` on a real cloud, which does not support fault injection.

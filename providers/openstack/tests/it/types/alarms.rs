@@ -68,9 +68,7 @@ fn gnocchi_alarms() -> Vec<Lifecycle> {
 
 #[tokio::test]
 async fn gnocchi_alarms_keep_the_contract() {
-    let Some(cloud) = cloud_with(EVENT).await else {
-        return;
-    };
+    let cloud = cloud_with(EVENT).await;
     for alarm in gnocchi_alarms() {
         alarm.check_contract(&cloud, "alarming").await;
     }
@@ -79,9 +77,7 @@ async fn gnocchi_alarms_keep_the_contract() {
 
 #[tokio::test]
 async fn other_alarms_keep_the_contract() {
-    let Some(cloud) = cloud_with(EVENT).await else {
-        return;
-    };
+    let cloud = cloud_with(EVENT).await;
     let query = json!([{ "field": "traits.state", "op": "eq", "value": "error" }]);
     let alarms = [
         alarm(
@@ -112,9 +108,8 @@ async fn other_alarms_keep_the_contract() {
 /// Current releases of Aodh have no threshold alarms, so this test needs the fake cloud.
 #[tokio::test]
 async fn threshold_alarm_converts_metadata_and_queues() {
-    let Some(cloud) = cloud_with(EVENT).await.filter(|it| it.fake.is_some()) else {
-        return;
-    };
+    let cloud = cloud_with(EVENT).await;
+    cloud.require_fake();
     for (type_name, meter, prefix) in [
         ("OS::Ceilometer::Alarm", "cpu_util", "user_metadata"),
         ("OS::Aodh::Alarm", "requests", "metering"),
@@ -135,9 +130,7 @@ async fn threshold_alarm_converts_metadata_and_queues() {
 
 #[tokio::test]
 async fn suspension_disables_an_alarm_and_resuming_restores_the_declared_state() {
-    let Some(cloud) = cloud_with(EVENT).await else {
-        return;
-    };
+    let cloud = cloud_with(EVENT).await;
     for enabled in [true, false] {
         let mut alarm = Resource::create(&cloud, "a", EVENT, json!({ "enabled": enabled })).await;
         for suspended in [true, false] {
@@ -155,9 +148,7 @@ async fn suspension_disables_an_alarm_and_resuming_restores_the_declared_state()
 
 #[tokio::test]
 async fn trust_prefix_is_removed_only_from_signal_urls() {
-    let Some(cloud) = cloud_with(EVENT).await else {
-        return;
-    };
+    let cloud = cloud_with(EVENT).await;
     let (signal, other) = (
         "http://127.0.0.1:9/v1/signal/t",
         "trust+http://127.0.0.1:9/a",
@@ -171,9 +162,7 @@ async fn trust_prefix_is_removed_only_from_signal_urls() {
 
 #[tokio::test]
 async fn probe_finds_an_alarm_after_its_resource_was_renamed() {
-    let Some(cloud) = cloud_with(EVENT).await else {
-        return;
-    };
+    let cloud = cloud_with(EVENT).await;
     let alarm = Resource::create(&cloud, "old", EVENT, json!({ "enabled": false })).await;
     let mut renamed = cloud.call("old");
     renamed.resource = "new".into();

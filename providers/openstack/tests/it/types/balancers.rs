@@ -1,6 +1,7 @@
 //! Lifecycle tests of the Octavia resource types.
 
 use anneal_provider::ConstraintCheck;
+use anneal_test_support::skip;
 use serde_json::json;
 
 use super::{UNKNOWN_ID, lifecycle, unique_name};
@@ -8,15 +9,13 @@ use crate::support::{Cloud, Fixtures};
 
 #[tokio::test]
 async fn load_balancer_resources_lifecycle() {
-    let Some(cloud) = Cloud::try_start_as_admin().await else {
-        return;
-    };
+    let cloud = Cloud::start_as_admin().await;
     if let ConstraintCheck::NotKnown(_) = cloud.check("octavia.loadbalancer", &json!("any")).await {
         assert!(
             cloud.fake.is_none(),
             "the fake cloud should support Octavia"
         );
-        return;
+        skip("needs a cloud with Octavia");
     }
     let mut fixtures = Fixtures::new(&cloud);
     let (_, subnet) = fixtures.network("10.88.0.0/24").await;

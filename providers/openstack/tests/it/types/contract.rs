@@ -3,6 +3,7 @@
 
 use anneal_openstack_fake::Fault;
 use anneal_provider::{FailureEffect, ObjectState, Observed, PlannedAction, Provider};
+use anneal_test_support::skip;
 use serde_json::{Value, json};
 
 use super::{Lifecycle, with};
@@ -20,8 +21,8 @@ pub(crate) const OPTIONAL_SERVICES: [&str; 7] = [
     "OS::Swift::",
 ];
 
-/// Returns the cloud, or `None` if it is a real cloud that lacks the service of `type_name`.
-pub(super) async fn cloud_with(type_name: &str) -> Option<Cloud> {
+/// Returns the cloud. Skips the test on a real cloud that lacks the service of `type_name`.
+pub(super) async fn cloud_with(type_name: &str) -> Cloud {
     let cloud = Cloud::start().await;
     let request = anneal_provider::LookUpRequest {
         type_name,
@@ -29,7 +30,10 @@ pub(super) async fn cloud_with(type_name: &str) -> Option<Cloud> {
     };
     let found = cloud.provider.look_up(&cloud.call("none"), request).await;
     let is_missing = found.is_err_and(|it| it.message.contains("catalog has no"));
-    (cloud.fake.is_some() || !is_missing).then_some(cloud)
+    if is_missing && cloud.fake.is_none() {
+        skip(format!("needs a cloud that offers {type_name}"));
+    }
+    cloud
 }
 
 /// Returns the messages of the validation errors, joined into one string.

@@ -18,9 +18,7 @@ fn zone(cloud: &Cloud) -> Value {
 
 #[tokio::test]
 async fn zone_keeps_the_contract() {
-    let Some(cloud) = cloud_with(ZONE).await else {
-        return;
-    };
+    let cloud = cloud_with(ZONE).await;
     // Use a description of Designate's maximum length, so that the provider must truncate the text
     // to fit the ownership tag.
     let initial = json!({ "ttl": 300, "description": "é".repeat(160) });
@@ -40,9 +38,7 @@ async fn zone_keeps_the_contract() {
 
 #[tokio::test]
 async fn record_set_keeps_the_contract() {
-    let Some(cloud) = cloud_with(ZONE).await else {
-        return;
-    };
+    let cloud = cloud_with(ZONE).await;
     let zone = Resource::create(&cloud, "zone", ZONE, zone(&cloud)).await;
     let name = zone.declared["name"].as_str().expect("the zone has a name");
     let set =
@@ -61,9 +57,7 @@ async fn record_set_keeps_the_contract() {
 
 #[tokio::test]
 async fn zone_with_the_same_name_is_not_taken_over() {
-    let Some(cloud) = cloud_with(ZONE).await else {
-        return;
-    };
+    let cloud = cloud_with(ZONE).await;
     let declared = zone(&cloud);
     let check = async || cloud.check("designate.zone", &declared["name"]).await;
     assert!(matches!(check().await, ConstraintCheck::Refused(_)));
@@ -79,9 +73,8 @@ async fn zone_with_the_same_name_is_not_taken_over() {
 
 #[tokio::test]
 async fn zone_in_error_accepts_an_update() {
-    let Some(cloud) = cloud_with(ZONE).await else {
-        return;
-    };
+    let cloud = cloud_with(ZONE).await;
+    cloud.require_fake();
     let mut zone = Resource::create(&cloud, "zone", ZONE, zone(&cloud)).await;
     let failed = with(&zone.attribute("show").await, &json!({ "status": "ERROR" }));
     cloud.fault(

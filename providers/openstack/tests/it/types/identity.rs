@@ -7,9 +7,7 @@ use crate::support::{Cloud, format_differences, found};
 
 #[tokio::test]
 async fn identity_and_role_assignment_lifecycle() {
-    let Some(cloud) = Cloud::try_start_as_admin().await else {
-        return;
-    };
+    let cloud = Cloud::start_as_admin().await;
     let named = |word: &str| unique_name(&cloud, word);
     let domain = lifecycle(
         "OS::Keystone::Domain",
@@ -90,9 +88,7 @@ async fn identity_and_role_assignment_lifecycle() {
 
 #[tokio::test]
 async fn region_service_and_endpoint_lifecycle() {
-    let Some(cloud) = Cloud::try_start_as_admin().await else {
-        return;
-    };
+    let cloud = Cloud::start_as_admin().await;
     let region = lifecycle(
         "OS::Keystone::Region",
         json!({ "id": unique_name(&cloud, "region") }),

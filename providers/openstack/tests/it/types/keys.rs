@@ -12,9 +12,7 @@ const GENERIC: &str = "OS::Barbican::GenericContainer";
 
 #[tokio::test]
 async fn secret_keeps_the_contract_beside_an_identical_secret() {
-    let Some(cloud) = cloud_with(SECRET).await else {
-        return;
-    };
+    let cloud = cloud_with(SECRET).await;
     let unnamed = json!({ "payload": "hunter2", "algorithm": "aes", "bit_length": 256 });
     let named = with(&unnamed, &json!({ "name": unique_name(&cloud, "key") }));
     let twin = Resource::create(&cloud, "twin", SECRET, named.clone()).await;
@@ -42,9 +40,7 @@ async fn secret_keeps_the_contract_beside_an_identical_secret() {
 
 #[tokio::test]
 async fn payload_appears_only_in_a_secret_attribute() {
-    let Some(cloud) = cloud_with(SECRET).await else {
-        return;
-    };
+    let cloud = cloud_with(SECRET).await;
     let secret = Resource::create(&cloud, "key", SECRET, json!({ "payload": "hunter2" })).await;
     let mut attributes = secret.made.attributes.clone();
     assert_eq!(
@@ -87,9 +83,7 @@ async fn payload_appears_only_in_a_secret_attribute() {
 
 #[tokio::test]
 async fn containers_keep_the_contract() {
-    let Some(cloud) = cloud_with(SECRET).await else {
-        return;
-    };
+    let cloud = cloud_with(SECRET).await;
     let mut fixtures = Fixtures::new(&cloud);
     let a = fixtures.add("a", SECRET, json!({ "payload": "a" })).await;
     let b = fixtures.add("b", SECRET, json!({ "payload": "b" })).await;
@@ -144,9 +138,8 @@ async fn containers_keep_the_contract() {
 
 #[tokio::test]
 async fn lost_create_without_room_for_a_tag_is_left_to_the_operator() {
-    let Some(cloud) = cloud_with(SECRET).await else {
-        return;
-    };
+    let cloud = cloud_with(SECRET).await;
+    cloud.require_fake();
     for (type_name, properties) in [
         (GENERIC, json!({ "name": "named" })),
         (
@@ -154,9 +147,7 @@ async fn lost_create_without_room_for_a_tag_is_left_to_the_operator() {
             json!({ "name": "named", "mode": "cbc", "payload": "a" }),
         ),
     ] {
-        if !lose_create(&cloud, "key-manager", type_name, &properties).await {
-            return;
-        }
+        assert!(lose_create(&cloud, "key-manager", type_name, &properties).await);
         let request = LookUpRequest {
             type_name,
             properties: Some(&values(&properties)),
@@ -171,9 +162,7 @@ async fn lost_create_without_room_for_a_tag_is_left_to_the_operator() {
 
 #[tokio::test]
 async fn lost_secret_is_found_if_barbican_would_misread_its_name() {
-    let Some(cloud) = cloud_with(SECRET).await else {
-        return;
-    };
+    let cloud = cloud_with(SECRET).await;
     let named = json!({ "payload": "x", "name": unique_name(&cloud, "cert+key") });
     let case = lifecycle(SECRET, named, json!({}), json!({}), json!({}));
     case.check_lost_create(&cloud, "key-manager").await;

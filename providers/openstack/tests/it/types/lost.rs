@@ -134,9 +134,7 @@ fn lost(cloud: &Cloud) -> Vec<(&'static str, Value, &'static str, &'static str)>
 #[tokio::test]
 async fn lost_create_is_found_and_not_duplicated() {
     let cloud = Cloud::start_as_admin().await;
-    let Some(fake) = &cloud.fake else {
-        return;
-    };
+    let fake = cloud.require_fake();
     // Neutron creates a default security group on a project's first request, so trigger that before
     // taking an inventory.
     cloud.check("neutron.network", &json!("public")).await;

@@ -7,9 +7,7 @@ use crate::support::{Cloud, Fixtures, found};
 
 #[tokio::test]
 async fn address_scope_subnet_pool_rbac_and_quota_lifecycle() {
-    let Some(cloud) = Cloud::try_start_as_admin().await else {
-        return;
-    };
+    let cloud = Cloud::start_as_admin().await;
     let mut fixtures = Fixtures::new(&cloud);
     let (net, _) = fixtures.network("10.81.0.0/24").await;
     let scope = lifecycle(
@@ -56,9 +54,7 @@ async fn address_scope_subnet_pool_rbac_and_quota_lifecycle() {
 
 #[tokio::test]
 async fn qos_policy_and_rules_lifecycle() {
-    let Some(cloud) = Cloud::try_start_as_admin().await else {
-        return;
-    };
+    let cloud = Cloud::start_as_admin().await;
     let policy = lifecycle(
         "OS::Neutron::QoSPolicy",
         json!({ "description": "slow" }),
@@ -106,9 +102,7 @@ async fn qos_policy_and_rules_lifecycle() {
 
 #[tokio::test]
 async fn trunk_and_port_forwarding_lifecycle() {
-    let Some(cloud) = Cloud::try_start_as_admin().await else {
-        return;
-    };
+    let cloud = Cloud::start_as_admin().await;
     let mut fixtures = Fixtures::new(&cloud);
     let (net, subnet) = fixtures.network("10.83.0.0/24").await;
     let on_net = || json!({ "network": net });
@@ -223,9 +217,7 @@ async fn extra_routes_lifecycle() {
 
 #[tokio::test]
 async fn segment_lifecycle() {
-    let Some(cloud) = Cloud::try_start_as_admin().await else {
-        return;
-    };
+    let cloud = Cloud::start_as_admin().await;
     let mut fixtures = Fixtures::new(&cloud);
     let wide = json!({ "network_type": "vlan", "physical_network": "physnet1", "segmentation_id": "3001" });
     let wide = fixtures.add("wide", "OS::Neutron::ProviderNet", wide).await;

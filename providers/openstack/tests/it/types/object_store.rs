@@ -53,9 +53,7 @@ async fn handle<'a>(cloud: &'a Cloud, signals: &[&'static str]) -> (Resource<'a>
 
 #[tokio::test]
 async fn container_and_handle_keep_the_contract() {
-    let Some(cloud) = cloud_with(CONTAINER).await else {
-        return;
-    };
+    let cloud = cloud_with(CONTAINER).await;
     let named = lifecycle(
         CONTAINER,
         json!({
@@ -81,9 +79,7 @@ async fn container_and_handle_keep_the_contract() {
 
 #[tokio::test]
 async fn container_with_the_same_name_is_neither_changed_nor_deleted() {
-    let Some(cloud) = cloud_with(CONTAINER).await else {
-        return;
-    };
+    let cloud = cloud_with(CONTAINER).await;
     let private = json!({ "name": unique_name(&cloud, "logs") });
     let public =
         json!({ "name": private["name"], "X-Container-Read": ".r:*", "PurgeOnDelete": true });
@@ -106,9 +102,8 @@ async fn container_with_the_same_name_is_neither_changed_nor_deleted() {
 
 #[tokio::test]
 async fn container_that_appears_during_a_create_is_never_claimed() {
-    let Some(cloud) = cloud_with(CONTAINER).await.filter(|it| it.fake.is_some()) else {
-        return;
-    };
+    let cloud = cloud_with(CONTAINER).await;
+    cloud.require_fake();
     let owner = Resource::create(&cloud, "owner", CONTAINER, json!({ "name": "logs" })).await;
     let declared = json!({ "name": "logs", "PurgeOnDelete": true });
     for is_response_lost in [false, true] {
@@ -148,9 +143,7 @@ async fn container_that_appears_during_a_create_is_never_claimed() {
 #[tokio::test]
 async fn handle_imports_only_a_container_that_archives_into_itself() {
     let cloud = Cloud::start().await;
-    let Some(fake) = &cloud.fake else {
-        return;
-    };
+    let fake = cloud.require_fake();
     let (handle, _) = handle(&cloud, &[]).await;
     // Create an ordinary container that resembles the container of a signal handle: both have a
     // temporary URL key and versioning. Importing this container as a handle must fail.
@@ -167,9 +160,7 @@ async fn handle_imports_only_a_container_that_archives_into_itself() {
 
 #[tokio::test]
 async fn objects_are_deleted_only_with_purge_on_delete() {
-    let Some(cloud) = cloud_with(CONTAINER).await else {
-        return;
-    };
+    let cloud = cloud_with(CONTAINER).await;
     // The test needs a non-empty container, but has no Keystone token for uploads. A signal handle
     // provides a container with a signed upload URL. So upload two signals to a handle, then import
     // its container.
@@ -201,9 +192,7 @@ async fn objects_are_deleted_only_with_purge_on_delete() {
 
 #[tokio::test]
 async fn signal_waits_for_distinct_ids() {
-    let Some(cloud) = cloud_with(CONTAINER).await else {
-        return;
-    };
+    let cloud = cloud_with(CONTAINER).await;
     let signals = ["", r#"{"id": "a", "data": 1}"#, r#"{"id": "a", "data": 2}"#];
     let (handle, url) = handle(&cloud, &signals).await;
     let short = json!({ "handle": url, "count": 3, "timeout": 1 });
@@ -230,9 +219,7 @@ async fn signal_waits_for_distinct_ids() {
 
 #[tokio::test]
 async fn signal_fails_on_a_failure_or_an_invalid_upload() {
-    let Some(cloud) = cloud_with(CONTAINER).await else {
-        return;
-    };
+    let cloud = cloud_with(CONTAINER).await;
     let fails_with = async |url: Value, expected: &str| {
         let properties = json!({ "handle": url, "timeout": 600 });
         let failed = cloud.try_create("wait", SIGNAL, &properties).await;
@@ -257,9 +244,8 @@ async fn signal_fails_on_a_failure_or_an_invalid_upload() {
 /// URL, so the test needs the fake cloud.
 #[tokio::test]
 async fn handle_from_heat_keeps_its_url_and_deletes_only_its_own_signals() {
-    let Some(cloud) = cloud_with(CONTAINER).await.filter(|it| it.fake.is_some()) else {
-        return;
-    };
+    let cloud = cloud_with(CONTAINER).await;
+    cloud.require_fake();
     let (neighbor, url) = handle(&cloud, &["{}"]).await;
     let own = format!("/{}?", neighbor.id());
     let url = json!(url.as_str().map(|it| it.replace(&own, "/from-heat?")));

@@ -1,6 +1,7 @@
 //! Lifecycle tests of Nova floating IPs, host aggregates, quotas, Cinder admin types and Glance
 //! images.
 
+use anneal_test_support::skip;
 use serde_json::json;
 
 use super::{UNKNOWN_ID, lifecycle, unique_name};
@@ -47,9 +48,7 @@ async fn nova_floating_ip_lifecycle() {
 
 #[tokio::test]
 async fn nova_and_cinder_admin_types_lifecycle() {
-    let Some(cloud) = Cloud::try_start_as_admin().await else {
-        return;
-    };
+    let cloud = Cloud::start_as_admin().await;
     lifecycle(
         "OS::Nova::HostAggregate",
         json!({ "name": unique_name(&cloud, "fast"), "metadata": { "ssd": "yes", "old": "1" }, "hosts": ["mini"] }),
@@ -137,7 +136,7 @@ async fn web_image_lifecycle() {
     let location = match (&cloud.fake, std::env::var(REAL_IMAGE)) {
         (Some(_), _) => "http://127.0.0.1/image".to_owned(),
         (None, Ok(location)) => location,
-        (None, Err(_)) => return,
+        (None, Err(_)) => skip(format!("needs the URL of an image in {REAL_IMAGE}")),
     };
     lifecycle(
         "OS::Glance::WebImage",

@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use anneal_test_configurations::Project;
 use anneal_test_support::{
-    Anneal, Launch, MemberProcess, TEST_TIMEOUT, eventually, provider, write_executable,
+    Anneal, Launch, MemberProcess, TEST_TIMEOUT, eventually, provider, skip, write_executable,
 };
 
 /// Long timeouts, so that a busy machine causes no elections or expired leases.
@@ -21,14 +21,10 @@ pub(super) struct Fixture {
     pub(super) project: Project,
 }
 
-/// Returns whether the test runs as root, which members need in order to switch users. Tests that
-/// rely on switching users are skipped otherwise.
-pub(super) fn is_root() -> bool {
-    let is_root = rustix::process::geteuid().is_root();
-    if !is_root {
-        eprintln!("skipped: switching users requires root");
+pub(super) fn require_root() {
+    if !rustix::process::geteuid().is_root() {
+        skip("needs root, to switch users");
     }
-    is_root
 }
 
 /// Returns the path of the test provider within a mirror.

@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 
 use anneal_test_configurations::Project;
-use anneal_test_support::{Launch, MemberProcess, eventually};
+use anneal_test_support::{Launch, MemberProcess, eventually, skip};
 use anneal_tests::SmallDisk;
 
 use super::{TIMEOUT, assert_contains, assert_forbidden, query, run, template, words};
@@ -160,11 +160,17 @@ fn values_that_are_unknown_until_the_apply_stay_within_the_limits() {
 #[test]
 fn nearly_full_disk_refuses_changes_but_allows_deletion() {
     if !rustix::process::geteuid().is_root() {
-        return eprintln!("skipped: mounting a small disk requires root");
+        skip("needs root, to mount a small disk");
     }
     let mut project = Project::new(&counted(2, "1"));
     fs::create_dir(project.path("../member")).unwrap();
-    let _disk = SmallDisk::mount(&project.path("../member"), 1 << 30).unwrap();
+    let _disk = match SmallDisk::mount(&project.path("../member"), 1 << 30) {
+        // In most containers, even root may not mount.
+        Err(error) if error.starts_with("mount ") && error.contains("permission denied") => {
+            skip("needs the right to mount a small disk")
+        }
+        mounted => mounted.unwrap(),
+    };
     project = project.served();
     project.apply();
     let filler = File::create(project.path("../member/filler")).unwrap();

@@ -3,6 +3,7 @@
 
 use anneal_client::v1::{self, reviews_client::ReviewsClient};
 use anneal_client::{Client, RequestId, StackName, Submission, SubmitOptions};
+use anneal_test_support::{TEST_TIMEOUT, eventually};
 use tonic::metadata::MetadataValue;
 
 use super::Team;
@@ -28,8 +29,15 @@ fn approved_plan_survives_failover_and_is_applied_exactly_once() {
     team.ci.fails(&approve, "operator role");
     assert!(team.ben.ok(&approve).contains("reviewed"));
     team.ci.fails(&apply, "role operator");
-    team.cluster.members[0].kill();
-    team.cluster.members[0].restart();
+    let leader = team.cluster.leader();
+    team.cluster.members[leader].kill();
+    eventually("another member leads", TEST_TIMEOUT, || {
+        let has_moved = team.cluster.leader() != leader;
+        has_moved
+            .then_some(())
+            .ok_or_else(|| format!("member {leader} leads"))
+    });
+    team.cluster.members[leader].restart();
     team.cluster.wait_for_voters(3);
     team.ann.ok(&apply);
     assert_eq!(team.page(), "reviewed");

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use anneal_tests::{TEST_TIMEOUT, eventually};
+use anneal_tests::{TEST_TIMEOUT, eventually, skip};
 use serde_json::{Value, json};
 
 use super::{SharedCluster, assert_contains, resource};
@@ -40,7 +40,8 @@ fn teams_cannot_read_each_others_files_and_credentials() {
     });
     let created = shared.up("red", "app", planted.clone());
     if !is_root {
-        return assert_contains(&created.unwrap_err(), "cannot switch users");
+        assert_contains(&created.unwrap_err(), "cannot switch users");
+        skip("needs root, to switch users");
     }
     created.unwrap();
     let of_red = |name: &str| fs::read_to_string(red.join(name)).unwrap();
