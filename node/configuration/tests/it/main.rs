@@ -8,3 +8,4 @@ mod project;
 mod reuse;
 mod review;
 mod secrets;
+mod state_files;

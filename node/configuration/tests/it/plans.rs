@@ -231,3 +231,29 @@ fn policy_refuses_a_provisioner_even_without_instances() {
     project.policy = Policy::new("default", rules);
     assert!(matches!(project.preview(), Err(SubmitError::Policy(_))));
 }
+
+#[test]
+fn plan_with_an_unsupported_connection_cannot_be_applied() {
+    let remote = |connection: &str| {
+        format!(
+            "resource \"terraform_data\" \"a\" {{\n connection {{\n{connection}\n}}\n\
+             provisioner \"remote-exec\" {{ inline = [] }}\n}}"
+        )
+    };
+    for (source, expected) in [
+        (remote("host = \"localhost\"\ntype = \"winrm\""), "winrm"),
+        (
+            remote("host = \"localhost\"\nproxy_port = 1"),
+            "`proxy_port`",
+        ),
+        (remote("user = \"root\""), "`host`"),
+    ] {
+        let summary = Project::new(&source).preview().unwrap().summary;
+        let mut warnings = summary.warnings.iter();
+        assert!(
+            warnings.any(|warning| warning.rendered.contains(expected)),
+            "{summary:?}"
+        );
+        assert_eq!(summary.plan_id, "");
+    }
+}

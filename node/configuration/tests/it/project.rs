@@ -31,6 +31,8 @@ pub(crate) struct Project {
     pub(crate) configuration: v1::Configuration,
     pub(crate) replace: Vec<String>,
     pub(crate) files: Files,
+    /// A Terraform state file to import.
+    pub(crate) terraform_state: Option<String>,
     pub(crate) stack: Option<StoredStack>,
     pub(crate) deleted_stack: Option<u64>,
 }
@@ -53,6 +55,7 @@ impl Project {
             configuration: v1::Configuration::default(),
             replace: Vec::new(),
             files: [("main.tf".to_owned(), source.as_bytes().into())].into(),
+            terraform_state: None,
             stack: None,
             deleted_stack: None,
         }
@@ -79,6 +82,17 @@ impl Project {
 
     pub(crate) fn stack(&mut self) -> &mut StoredStack {
         self.stack.as_mut().unwrap()
+    }
+
+    /// Sets the input and the output of the first stored object to a value of the Terraform type
+    /// `ty`. [`Self::converge`] stores only strings.
+    pub(crate) fn store_input(&mut self, value: &Json, ty: &Json) {
+        let instance = &mut self.stack().instances[0];
+        let input = json!({"value": value, "type": ty});
+        let id = instance.id.to_string();
+        let state = json!({"id": id, "input": input, "output": input, "triggers_replace": null});
+        let state = state.to_string();
+        instance.private = StoredObject { state }.encode_to_vec().into();
     }
 
     /// Returns a path in the directory that holds the stack's copies of the upload.
@@ -130,7 +144,7 @@ impl Project {
         let request = ConfigurationRequest {
             header: &header,
             files: &self.files,
-            terraform_state: None,
+            terraform_state: self.terraform_state.as_deref().map(str::as_bytes),
             purpose: reviewed.map_or(Purpose::Preview, |plan| Purpose::Apply {
                 record: &plan.record,
             }),

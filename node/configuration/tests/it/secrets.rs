@@ -2,6 +2,7 @@
 
 use anneal_planner::configuration::ConfigurationPlan;
 use anneal_provider_core::{Sandbox, SandboxSettings};
+use serde_json::{Value as Json, json};
 
 use crate::project::{Project, actions, assert_invalid, text};
 
@@ -158,4 +159,55 @@ fn computed_copy_of_a_secret_is_accepted_but_not_shown() {
     let unrelated = r#"resource "terraform_data" "c" { input = "hunter2000" }"#;
     project.write("b.tf", unrelated);
     assert!(text(&project.preview().unwrap()).contains("hunter2000"));
+}
+
+#[test]
+fn output_of_a_sensitive_input_is_masked() {
+    let source = r#"
+        resource "terraform_data" "a" { input = { password = sensitive("hunter2") } }
+        output "keys" { value = keys(terraform_data.a.output) }"#;
+    let mut project = Project::applied(source);
+    let ty = json!(["object", {"password": "string"}]);
+    project.store_input(&json!({"password": SECRET}), &ty);
+    assert_eq!(actions(&project.preview().unwrap()), [""; 0]);
+
+    project.write("main.tf", &source.replace(SECRET, "rotated"));
+    for (destroy, action) in [(true, "delete a"), (false, "update a")] {
+        project.configuration.destroy = destroy;
+        let plan = project.preview().unwrap();
+        assert_eq!(actions(&plan), [action]);
+        assert_no_secret(&shown(&plan));
+    }
+    project.configuration.terraform_json = true;
+    let plan: Json = serde_json::from_slice(&project.preview().unwrap().document).unwrap();
+    let change = &plan["resource_changes"][0]["change"];
+    assert_eq!(change["before_sensitive"]["output"], true);
+}
+
+#[test]
+fn secret_beside_collections_stays_masked_after_its_block_is_removed() {
+    let source = r#"
+        resource "terraform_data" "a" {
+          input = { set = toset(["x"]), map = tomap({ n = 1 }), key = sensitive("hunter2") }
+        }
+        output "set" { value = terraform_data.a.output.set }
+        output "none" { value = null }
+        output "key" {
+          value     = terraform_data.a.input.key
+          sensitive = true
+        }
+        "#;
+    let mut project = Project::applied(source);
+    project.store_input(
+        &json!({"set": ["x"], "map": {"n": 1}, "key": SECRET}),
+        &json!(["object", {"set": ["set", "string"], "map": ["map", "number"], "key": "string"}]),
+    );
+    assert_eq!(actions(&project.preview().unwrap()), [""; 0]);
+
+    project.write("main.tf", &source.replace("n = 1", "n = 2"));
+    assert_eq!(actions(&project.preview().unwrap()), ["update a"]);
+    project.write("main.tf", "");
+    let plan = project.preview().unwrap();
+    assert!(text(&plan).contains("1 to destroy"), "{}", text(&plan));
+    assert_no_secret(&shown(&plan));
 }

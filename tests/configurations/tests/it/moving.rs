@@ -319,25 +319,6 @@ fn import_keeps_and_upgrades_the_resource_identity() {
 }
 
 #[test]
-fn import_rejects_deposed_objects_and_encrypted_states() {
-    let (project, mut deposed) = moved_out();
-    resource(&mut deposed, "base")["instances"][0]["deposed"] = "0000abcd".into();
-    let encrypted = json!({"encrypted_data": "AAAA", "encryption_version": "v0"});
-    for (state, expected) in [
-        (
-            deposed,
-            "rehearsal_thing.base from the state: the deposed object 0000abcd",
-        ),
-        (encrypted, "encrypted by OpenTofu"),
-    ] {
-        project.write(STATE, &state.to_string());
-        let error = project.fails(&IMPORT);
-        assert!(error.contains(expected), "{error}");
-    }
-    assert_eq!(project.cloud.take_changes(), [""; 0]);
-}
-
-#[test]
 fn import_block_finds_an_object_by_its_identity() {
     let import = "import {\n to = rehearsal_thing.a\n identity = { stack = \"s\" }\n}\n";
     let project =

@@ -344,24 +344,18 @@ locals { json = sensitive("{\"key\": \"trustno1\"}") }"#,
 
 #[test]
 fn unsupported_features_are_rejected_before_any_change() {
-    let remote = |connection: &str| {
-        format!(
-            "resource \"terraform_data\" \"a\" {{\n connection {{\n{connection}\n}}\n\
-             provisioner \"remote-exec\" {{ inline = [] }}\n}}"
-        )
-    };
-    for (source, expected) in [
-        (remote("host = \"localhost\"\ntype = \"winrm\""), "winrm"),
-        (
-            remote("host = \"localhost\"\nproxy_port = 1"),
-            "`proxy_port`",
-        ),
-        (remote("user = \"root\""), "`host`"),
-    ] {
-        let error = Project::new(&source).fails(&["apply", "--yes"]);
-        assert!(error.contains(expected), "{error}");
-        assert!(error.contains("nothing was changed"), "{error}");
-    }
+    let project = Project::new(
+        r#"resource "terraform_data" "a" {
+             connection {
+               host = "localhost"
+               type = "winrm"
+             }
+             provisioner "remote-exec" { inline = [] }
+           }"#,
+    );
+    let error = project.fails(&["apply", "--yes"]);
+    assert!(error.contains("winrm"), "{error}");
+    assert!(error.contains("nothing was changed"), "{error}");
 }
 
 #[test]

@@ -37,15 +37,6 @@ fn local_state_overrides_the_defaults_and_is_read_by_every_plan() {
 }
 
 #[test]
-fn missing_state_file_is_named() {
-    let error = Project::new(READER).fails(&["plan"]);
-    assert!(
-        error.contains("cannot read the state file network/terraform.tfstate"),
-        "{error}"
-    );
-}
-
-#[test]
 fn state_file_of_a_directory_with_local_state_is_flagged_as_stale() {
     let project = Project::new(READER);
     write_state(&project, "a");

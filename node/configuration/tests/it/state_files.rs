@@ -1,0 +1,105 @@
+//! The Terraform states that a plan refuses to import or to read.
+
+use serde_json::{Value as Json, json};
+
+use crate::project::{Project, assert_invalid};
+
+const ONE: &str = r#"resource "terraform_data" "a" { input = "new" }"#;
+
+/// Returns a state with a `terraform_data` resource for each name and input.
+fn state_file(objects: &[(&str, &str)]) -> Json {
+    let resources = objects.iter().map(|(name, input)| {
+        let input = json!({"value": input, "type": "string"});
+        let id = format!("id-of-{name}");
+        let attributes = json!({"id": id, "input": input, "output": input});
+        json!({
+            "mode": "managed",
+            "type": "terraform_data",
+            "name": name,
+            "provider": "provider[\"terraform.io/builtin/terraform\"]",
+            "instances": [{"schema_version": 0, "attributes": attributes}],
+        })
+    });
+    let resources: Vec<_> = resources.collect();
+    let outputs = json!({"zones": {"value": ["x", "y"], "type": ["set", "string"]}});
+    json!({"version": 4, "serial": 1, "lineage": "l", "outputs": outputs, "resources": resources})
+}
+
+fn importing(source: &str, state: &Json) -> Project {
+    let mut project = Project::new(source);
+    project.terraform_state = Some(state.to_string());
+    project
+}
+
+#[test]
+fn import_refuses_undeclared_and_tainted_objects() {
+    let state = state_file(&[("a", "new"), ("b", "old")]);
+    assert_invalid(
+        importing(ONE, &state).preview(),
+        "cannot import terraform_data.b",
+    );
+
+    let mut state = state_file(&[("a", "old")]);
+    state["resources"][0]["instances"][0]["status"] = "tainted".into();
+    assert_invalid(importing(ONE, &state).preview(), "the object is tainted");
+}
+
+#[test]
+fn import_rejects_deposed_objects_and_encrypted_states() {
+    let mut deposed = state_file(&[("a", "new")]);
+    deposed["resources"][0]["instances"][0]["deposed"] = "0000abcd".into();
+    let encrypted = json!({"encrypted_data": "AAAA", "encryption_version": "v0"});
+    for (state, expected) in [
+        (
+            deposed,
+            "terraform_data.a from the state: the deposed object 0000abcd",
+        ),
+        (encrypted, "encrypted by OpenTofu"),
+    ] {
+        assert_invalid(importing(ONE, &state).preview(), expected);
+    }
+}
+
+#[test]
+fn import_refuses_unaccepted_and_forced_replacements() {
+    let mut project = importing(
+        r#"resource "terraform_data" "a" { triggers_replace = timestamp() }
+        resource "terraform_data" "b" { triggers_replace = terraform_data.a.id }
+        resource "terraform_data" "c" { input = terraform_data.b.id }
+        output "ids" { value = [terraform_data.c.id, terraform_data.c.output] }"#,
+        &state_file(&[("a", ""), ("b", ""), ("c", "")]),
+    );
+    let reviewed = project.preview().unwrap();
+    assert_invalid(project.apply(&reviewed), "pass --accept-changes");
+    project.configuration.accept_changes = true;
+    project.apply(&reviewed).unwrap();
+    project.replace = vec!["terraform_data.c".to_owned()];
+    assert_invalid(project.preview(), "cannot import terraform_data.c");
+}
+
+#[test]
+fn remote_state_rejects_other_backends() {
+    let project = Project::new(r#"data "terraform_remote_state" "a" { backend = "s3" }"#);
+    assert_invalid(project.display(), "the \"s3\" backend");
+}
+
+#[test]
+fn missing_state_file_is_named() {
+    let source = r#"
+        data "terraform_remote_state" "network" {
+          backend  = "local"
+          config   = { path = "network/terraform.tfstate" }
+          defaults = { zone = "default", size = 1 }
+        }
+        resource "terraform_data" "server" { input = data.terraform_remote_state.network.outputs }
+        output "server" { value = terraform_data.server.output }"#;
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("main.tf"), source).unwrap();
+    let mut project = Project::new("");
+    project.allows_local_directory = true;
+    project.configuration.local_directory = directory.path().display().to_string();
+    assert_invalid(
+        project.display(),
+        "cannot read the state file network/terraform.tfstate",
+    );
+}
