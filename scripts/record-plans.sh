@@ -10,7 +10,7 @@
 
 install_provider() { # the package is a script, so its hash does not depend on the provider's build
   local platform package
-  ln -s "$provider" "$root/provider"
+  ln -sf "$provider" "$root/provider"
   for platform in linux_amd64 linux_arm64; do
     package=$root/mirror/registry.opentofu.org/hashicorp/rehearsal/1.0.0/$platform
     mkdir -p "$package"
@@ -257,29 +257,39 @@ unfinished() { # saved plans, and plans that are paused in the middle of a repla
   for stack in killed tf-killed; do apply_version $stack 1; done
 }
 
-record_plans() {
-  rm -rf "$root/host" "$world"
-  mkdir -p "$root"/{planned/stops,planned/root,gates,sources} "$world"
+begin_directory() { # NAME: starts a new cluster, without objects or sources
+  rm -rf "$root/host" "$root/sources" "$world"
+  mkdir -p "$root/$1"/{stops,root} "$root"/{gates,sources} "$world"
   install_provider
   # Secrets require encryption. The key protects only this recording, and is archived with it.
   (umask 077; printf '%064d\n' 0 >"$root/key")
-  local -x ANNEAL_ENCRYPTION_KEY_FILE=$root/key
+  export ANNEAL_ENCRYPTION_KEY_FILE=$root/key
   cd "$root/sources"
-  data=$root/planned/data stops=$root/planned/stops
+  data=$root/$1/data stops=$root/$1/stops
   serve
+}
+crash_and_unblock() {
+  crash
+  # The plugin's supervisor outlives the member, and stores the response to the interrupted call.
+  await eval "! pgrep -f 'mktemp $world'"
+  rm "$root"/gates/*
+  await eval "! head -qc1 '$root'/host/terraform/calls/* | grep -q k"
+}
+end_directory() { # NAME [PATH]: copies the files that the stacks need, and PATH, to NAME/root
+  cd "$root"
+  # Leave out logs, the sockets of running plugins, and caches that describe the provider's build.
+  tar c --exclude={sources/log,host/output,host/terraform/keepers,'host/provider-*'} \
+    host world sources mirror tofurc key "${@:2}" | tar x -C "$1/root"
+}
+
+record_plans() {
+  begin_directory planned
   for history in configurations holds inbox teams; do echo "$history" >&2; $history; stop; serve; done
   stop
   build_future_clock; LD_PRELOAD=$root/future.so serve
   echo open_reviews >&2; open_reviews; stop; serve
   echo unfinished >&2; unfinished; stop; serve
   for stack in killed tf-killed; do stall $stack; done
-  say "$root/planned"; crash
-  # The plugin's supervisor outlives the member, and stores the response to the interrupted call.
-  await eval "! pgrep -f 'mktemp $world'"
-  rm "$root"/gates/*
-  await eval "! head -qc1 '$root'/host/terraform/calls/* | grep -q k"
-  cd "$root"
-  # Leave out logs, the sockets of running plugins, and caches that describe the provider's build.
-  tar c --exclude={sources/log,host/output,host/terraform/keepers,'host/provider-*'} \
-    host world sources mirror tofurc key | tar x -C planned/root
+  say "$root/planned"; crash_and_unblock
+  end_directory planned
 }

@@ -1,16 +1,23 @@
 #!/usr/bin/env bash
 # Runs a released binary through typical scenarios, then archives its data directories and its stack
 # output in tests/released/NAME/directories.tar.xz (see tests/released/README.md). Uses only
-# /tmp/anneal-released and two local ports. The archive contains no host-specific data.
+# /tmp/anneal-released and three local ports. The archive contains no host-specific data.
 #
 # Usage: record-release.sh NAME ANNEAL PROVIDER
 # PROVIDER is terraform-provider-rehearsal, the test provider. Requires jq and a C compiler.
+# PYTHON may name an interpreter that already has the dependencies of the Python package.
 set -euo pipefail
 [ $# = 3 ] && [ -n "$1" ] || { echo 'usage: record-release.sh NAME ANNEAL PROVIDER' >&2; exit 2; }
 release=$1 anneal=$(realpath "$2") provider=$(realpath -e "$3")
+repository=$(realpath "$(dirname "$0")/..")
+python=${PYTHON:-$("$repository/scripts/venv.sh" test)}
 # shellcheck source=scripts/record-plans.sh
-. "$(dirname "$0")/record-plans.sh"
-kept=$(realpath "$(dirname "$0")/../tests/released")/$release
+. "$repository/scripts/record-plans.sh"
+# shellcheck source=scripts/record-permits.sh
+. "$repository/scripts/record-permits.sh"
+# shellcheck source=scripts/record-states.sh
+. "$repository/scripts/record-states.sh"
+kept=$repository/tests/released/$release
 root=/tmp/anneal-released world=/tmp/anneal-released/world
 listen=127.0.0.1:17400 second=127.0.0.1:17401
 mkdir "$root" # fails if another run owns the directory
@@ -21,9 +28,9 @@ mkdir -p "$world" "$root/stopped/stops" "$kept"
 cd "$root"
 export ANNEAL_ENDPOINTS=$listen ANNEAL_HOST_DIR=$root/host ANNEAL_LOG=error ANNEAL_BY=recorder
 
-serve() { # retains the Raft log from its first entry
+serve() { # FLAGS: retains the Raft log from its first entry
   "$anneal" serve --data-dir "$data" --listen $listen --host-id released-host --engine-heartbeat 300ms --engine-lease 1500ms \
-    --log-checkpoint-entries 1000000 --log-keep-entries 1000000 >>log 2>&1 9<&- &
+    --log-checkpoint-entries 1000000 --log-keep-entries 1000000 "$@" >>log 2>&1 9<&- &
   member=$!
   until quietly stack list; do kill -0 $member; sleep 0.1; done
 }
@@ -70,7 +77,7 @@ END
   ok --namespace other up values -f values.yaml -p secret=else
   for n in $(seq 2 130); do ok stack patch values -p n=$n; done
   ok stack rollback values --to 100 --wait=60s
-  ok stack rollback values --wait=60s
+  ok stack rollback values --to 130 --wait=60s
   put values -p secret=opened -p n=5
   put values -p secret=opened -p n=5
   may_fail stack create values -f values.yaml -p secret=again
@@ -116,6 +123,7 @@ END
   put flaky
   sed -i "s|touch $world/late'|exit 7'|; s|world/late|world/later|g" flaky.yaml
   for policy in rollback halt continue; do may_fail up flaky -f flaky.yaml --on-failure $policy --wait=60s; done
+  rm flaky.yaml # a deletion refuses a local `delete` command that was never applied
   ok stack delete flaky --wait=60s
   rm "$world/ready"
   template failed <<'END'
@@ -288,16 +296,20 @@ say() { # DIRECTORY: records the CLI's output for every stack
   done | jq -s add >"$1/said.json"
 }
 
-serve
 for history in values files failures large interrupted members signals groups operations administration lasting; do
-  echo "$history" >&2; $history; stop; serve
+  echo "$history" >&2; serve; $history; stop
 done
+serve --capacity 0 # a retry of the stack `failed` would outdate the description
 say stopped; stop
 mkdir killed; cp -r stopped/data killed; data=killed/data
-echo busy >&2; serve; busy; say killed; crash
+echo busy >&2; serve
+ok stack pause failed; await shows failed '.counts.in_flight == 0' # likewise
+busy; say killed; crash
 until [ -z "$(pgrep -f "mktemp $world")" ]; do sleep 0.2; done # commands exit with their member
 cp -r host world killed
 record_plans
+record_permits
+record_states
 rm -f ./*/data/LOCK ./*/data/*/LOG* ./*/data/*/*/LOG*
-tar c --sort=name --owner=0 --group=0 --mtime=@0 stopped killed planned | xz -9e >"$kept/directories.tar.xz"
+tar c --sort=name --owner=0 --group=0 --mtime=@0 stopped killed planned permits states | xz -9e >"$kept/directories.tar.xz"
 ls -l "$kept/directories.tar.xz" >&2

@@ -6,3 +6,5 @@ pub(crate) mod v0_1_0;
 pub(crate) mod v0_1_1;
 #[path = "9944062c/client.rs"]
 pub(crate) mod v0_2_0;
+#[path = "0912fdda/client.rs"]
+pub(crate) mod v0_3_0;

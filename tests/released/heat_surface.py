@@ -93,6 +93,7 @@ def reads() -> None:
         call("GET", f"{PROJECT}/{route}")
     for route in "template environment files export outputs resources resources/value resources/value/metadata events".split():
         call("GET", f"{STACK}/{route}")
+    call("GET", STACK + "/resources/value?with_attr=value")
     ids["token"] = call("GET", STACK + "/outputs/token")["output"]["output_value"]
     ids["event"] = call("GET", STACK + "/resources/value/events")["events"][-1]["id"]
     call("GET", STACK + "/resources/value/events/{event}")

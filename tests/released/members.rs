@@ -2,7 +2,11 @@
 
 #[path = "4b966fbe/embedding.rs"]
 pub(crate) mod embedding_0_1_1;
+#[path = "0912fdda/embedding.rs"]
+pub(crate) mod embedding_0_3_0;
 #[path = "4b966fbe/provider.rs"]
 pub(crate) mod provider_0_1_1;
 #[path = "9944062c/provider.rs"]
 pub(crate) mod provider_0_2_0;
+#[path = "0912fdda/provider.rs"]
+pub(crate) mod provider_0_3_0;

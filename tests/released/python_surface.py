@@ -53,7 +53,7 @@ def class_facts(name: str, cls: type) -> Iterator[str]:
         if member.startswith("_") and not PUBLIC_DUNDERS.fullmatch(member):
             continue
         # Users receive instances of the other classes from the library.
-        if member == "__init__" and not issubclass(cls, (anneal.AnnealError, anneal.Fail, anneal.Retry, anneal.Flow)):
+        if member == "__init__" and not issubclass(cls, (anneal.AnnealError, anneal.Fail, anneal.Retry, anneal.RetryPolicy, anneal.Flow)):
             continue
         yield f"{name}.{member} exists"
         if inspect.isfunction(value):

@@ -4,10 +4,12 @@
 #[path = "../../../tests/released/members.rs"]
 mod members;
 
-use members::{embedding_0_1_1, provider_0_1_1, provider_0_2_0};
+use members::{embedding_0_1_1, embedding_0_3_0, provider_0_1_1, provider_0_2_0, provider_0_3_0};
 
-// This provider only has to compile.
+// These items only have to compile.
 const _: &dyn anneal_provider::Provider = &provider_0_2_0::Custom;
+const _: &dyn anneal_provider::Provider = &provider_0_3_0::Custom;
+const _: fn(&mut anneal_node::Config) = embedding_0_3_0::configure;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn custom_providers_written_for_0_1_1_still_converge() {

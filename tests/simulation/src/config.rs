@@ -297,8 +297,10 @@ impl Config {
         }
         self.faults.false_replace = *rng.pick(&[0, 30, 100]).expect("the list is not empty");
         self.faults.false_not_found = rng.below(2) * 15;
+        // The upgrade must cross a level that changes the rules of consent.
+        let first_level = self.last_level.min(Feature::Permits.since()) - 1;
         (self.level, self.upgrade_at_step) = match seed % 5 {
-            1 => (self.last_level - 1, Some((seed / 5 % self.steps) as usize)),
+            1 => (first_level, Some((seed / 5 % self.steps) as usize)),
             _ => (self.last_level, None),
         };
         self

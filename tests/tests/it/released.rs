@@ -3,21 +3,118 @@
 //! Every stack must be reported as it was at the time, and interrupted work must finish without
 //! losing or duplicating objects. `tests/released/README.md` explains how to record a new release.
 
+mod permits;
 mod planned;
+mod states;
 
 use std::{
+    collections::BTreeSet,
     fs::{self, File},
-    os::unix::fs::MetadataExt,
+    os::unix::fs::{MetadataExt, symlink},
     path::{Path, PathBuf},
     process::Command,
 };
 
+use anneal_statemachine::level::NEWEST;
 use anneal_tests::{
-    Anneal, Launch, MemberProcess, TEST_TIMEOUT, Variables, eventually, free_address,
+    Anneal, CommandOutput, Daemon, Launch, MemberProcess, TEST_TIMEOUT, Variables, eventually,
+    free_address, provider,
 };
 use rustix::fs::{FlockOperation, flock};
 use serde_json::{Map, Value};
 use tempfile::TempDir;
+
+/// Declares a module for each release, and a test for each line. A line names a directory in the
+/// release's archive, and the functions that run on a fresh copy of that directory.
+macro_rules! recordings {
+    ($($release:ident $commit:literal {
+        $($test:ident: $directory:literal => [$($step:path),+],)+
+    })+) => {
+        $(mod $release {
+            use super::*;
+
+            $(#[test]
+            fn $test() {
+                let objects = ObjectDirectory::lock();
+                objects.clear();
+                let mut recording = Recording::unpack($commit, $directory);
+                $($step(&mut recording, &objects);)+
+            })+
+        })+
+
+        /// The commit and the directory of every test.
+        const TESTED: &[(&str, &str)] = &[$($(($commit, $directory),)+)+];
+    };
+}
+
+recordings! {
+    v0_1_0 "ece02ab" {
+        stopped_directory_still_works: "stopped" => [use_stopped_directory],
+        killed_work_finishes: "killed" => [finish_killed_work],
+        varied_directory_still_works: "varied" => [use_stopped_directory],
+        busy_work_finishes: "busy" => [finish_killed_work],
+    }
+    v0_1_1 "4b966fbe" {
+        stopped_directory_still_works: "stopped" => [use_stopped_directory],
+        killed_work_finishes: "killed" => [finish_killed_work],
+    }
+    v0_2_0 "9944062c" {
+        stopped_directory_still_works: "stopped" => [use_stopped_directory],
+        killed_work_finishes: "killed" => [finish_killed_work],
+        plans_finish_at_the_recorded_level: "planned" => [planned::finish],
+        plans_finish_after_an_upgrade: "planned" => [upgrade, planned::finish],
+    }
+    v0_3_0 "0912fdda" {
+        stopped_directory_still_works: "stopped" => [use_stopped_directory],
+        killed_work_finishes: "killed" => [finish_killed_work],
+        plans_finish_at_the_recorded_level: "planned" => [planned::finish],
+        plans_finish_after_an_upgrade: "planned" => [upgrade, planned::finish],
+        permits_apply_at_the_recorded_level: "permits" => [permits::finish],
+        permits_apply_after_an_upgrade: "permits" => [upgrade, permits::finish],
+        states_continue_at_the_recorded_level: "states" => [states::finish],
+        states_continue_after_an_upgrade: "states" => [upgrade, states::finish],
+    }
+}
+
+#[test]
+fn every_recorded_directory_has_a_test() {
+    let mut recorded = BTreeSet::new();
+    for entry in fs::read_dir(releases()).expect("the recorded releases") {
+        let entry = entry.expect("an entry");
+        if !entry.path().is_dir() {
+            continue;
+        }
+        let commit = entry.file_name().into_string().expect("a UTF-8 name");
+        let listed = Command::new("tar")
+            .arg("tJf")
+            .arg(archive(&commit))
+            .output();
+        let listed = listed.expect("tar runs");
+        assert!(listed.status.success(), "{commit}: {listed:?}");
+        for path in String::from_utf8_lossy(&listed.stdout).lines() {
+            let (directory, _) = path.split_once('/').expect(path);
+            recorded.insert(format!("{commit}/{directory}"));
+        }
+    }
+    let tested: BTreeSet<String> = TESTED
+        .iter()
+        .map(|(commit, directory)| format!("{commit}/{directory}"))
+        .collect();
+    assert_eq!(tested, recorded);
+
+    let versions = fs::read_to_string(releases().join("versions.txt")).expect("the versions");
+    let released: BTreeSet<&str> = versions.split_whitespace().skip(1).step_by(2).collect();
+    let tested: BTreeSet<&str> = TESTED.iter().map(|(commit, _)| *commit).collect();
+    assert_eq!(tested, released);
+}
+
+fn releases() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("released")
+}
+
+fn archive(commit: &str) -> PathBuf {
+    releases().join(commit).join("directories.tar.xz")
+}
 
 /// Fixed directory in which the recorded stacks keep their objects. A file lock gives a single test
 /// exclusive access, even across processes.
@@ -60,12 +157,33 @@ impl ObjectDirectory {
         Path::new(OBJECTS_ROOT).join("world")
     }
 
-    /// Returns the names of the files that were created by the command resources of the `BUSY`
+    /// Returns the names of the files that were created by the command resources of the `busy`
     /// stack.
     fn created_files(&self) -> Vec<String> {
         let mut names = self.names();
         names.retain(|name| name.starts_with('c'));
         names
+    }
+
+    /// Describes each JSON object of `stack` as `NAME=VALUE`. A duplicate is listed twice.
+    fn values(&self, stack: &str) -> Vec<String> {
+        let prefix = format!("{stack}-");
+        let mut values = Vec::new();
+        for file in self.names() {
+            if let Some(name) = object_name(&file).strip_prefix(prefix.as_str()) {
+                let object = read_json(&self.path().join(&file));
+                values.push(format!("{name}={}", object["value"]));
+            }
+        }
+        values
+    }
+
+    /// Returns the names of the objects in `before` that no longer exist.
+    fn deleted_since(&self, before: &[String]) -> Vec<String> {
+        let deleted = before
+            .iter()
+            .filter(|file| !self.path().join(file).exists());
+        deleted.map(|file| object_name(file).to_owned()).collect()
     }
 
     fn names(&self) -> Vec<String> {
@@ -83,6 +201,51 @@ impl Drop for ObjectDirectory {
     }
 }
 
+/// Strips the suffix that distinguishes the objects of one name.
+fn object_name(file: &str) -> &str {
+    file.split_once('.').map_or(file, |(name, _)| name)
+}
+
+fn read_json(path: &Path) -> Value {
+    let text = fs::read(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+    serde_json::from_slice(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+/// Returns the path of a file in the directory from which the recorded stacks were applied.
+fn source(name: &str) -> PathBuf {
+    Path::new(OBJECTS_ROOT).join("sources").join(name)
+}
+
+/// Runs a command whose arguments contain no spaces, and asserts that the command succeeds.
+fn ok(anneal: &Anneal, command: &str) -> CommandOutput {
+    anneal.ok(&command.split(' ').collect::<Vec<&str>>())
+}
+
+/// Like [`ok`], but asserts that the command fails with `reason` in its error.
+fn refused(anneal: &Anneal, command: &str, reason: &str) {
+    let output = anneal.run(&command.split(' ').collect::<Vec<&str>>());
+    let error = output
+        .err
+        .split_whitespace()
+        .collect::<Vec<&str>>()
+        .join(" ");
+    assert!(
+        output.code == 1 && error.contains(reason),
+        "{command}: {output:?}"
+    );
+}
+
+/// Waits until `stack show` has the value `expected` at the JSON pointer `field`.
+fn wait_for(anneal: &Anneal, stack: &str, field: &str, expected: impl Into<Value>) {
+    let expected: Value = expected.into();
+    let condition = format!("{field} of {stack} is {expected}");
+    eventually(&condition, TEST_TIMEOUT, || {
+        let shown = anneal.json(&["stack", "show", stack])?;
+        let is_expected = shown.pointer(field) == Some(&expected);
+        is_expected.then_some(()).ok_or(shown.to_string())
+    });
+}
+
 /// A data directory that an earlier release wrote. The tests start a member of the current build on
 /// this directory.
 struct Recording {
@@ -97,82 +260,80 @@ struct Recording {
     recorded_output: Map<String, Value>,
     /// The member's environment.
     variables: Variables,
+    /// The feature level at which the directory was recorded.
+    level: u32,
+    /// The server of the recorded Terraform backends, if there are any.
+    _backend: Option<Daemon>,
+    _unpacked: TempDir,
 }
 
-/// The state in which an earlier release left a data directory.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    /// The member was stopped cleanly.
-    Stopped,
-    /// The member was killed while it was creating the `BUSY` stack.
-    Killed,
-    /// The member was killed with unfinished plans and reviews.
-    Planned,
-}
-
-impl Kind {
-    fn of(recorded: &Map<String, Value>) -> Self {
-        if recorded.contains_key(BUSY) {
-            Self::Killed
-        } else if recorded.contains_key("default/tf-killed") {
-            Self::Planned
-        } else {
-            Self::Stopped
-        }
-    }
-}
-
-/// Runs `test` on each data directory of this `kind` that was saved from an earlier release. Each
-/// run starts with an empty object directory.
-fn for_each_recording(kind: Kind, test: impl Fn(&mut Recording, &ObjectDirectory)) {
-    let objects = ObjectDirectory::lock();
-    let mut count = 0;
-    for release in directories(&Path::new(env!("CARGO_MANIFEST_DIR")).join("released")) {
-        let unpacked = TempDir::with_prefix("anneal-test-").expect("a temporary directory");
-        let tar = Command::new("tar")
-            .arg("xJf")
-            .arg(release.join("directories.tar.xz"))
-            .arg("-C")
-            .arg(unpacked.path())
-            .status();
-        assert!(tar.expect("tar runs").success(), "{}", release.display());
-        for home in directories(unpacked.path()) {
-            let text = fs::read(home.join("said.json")).expect("the recorded output is readable");
-            let recorded: Map<String, Value> = serde_json::from_slice(&text).expect("JSON");
-            if Kind::of(&recorded) != kind {
-                continue;
-            }
-            println!("{}: {}", release.display(), home.display());
-            objects.clear();
-            count += 1;
-            let host_dir = home.join("host").display().to_string();
-            let mut directory = Recording {
-                variables: vec![("ANNEAL_HOST_DIR".to_owned(), host_dir)],
-                member: None,
-                listen: free_address(),
-                home,
-                recorded_output: recorded,
-            };
-            test(&mut directory, &objects);
-        }
-    }
-    assert!(count > 0, "no matching recording found");
-}
-
-fn directories(root: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(root).expect("a directory");
-    let paths = entries.map(|entry| entry.expect("an entry").path());
-    let mut subdirectories: Vec<PathBuf> = paths.filter(|path| path.is_dir()).collect();
-    subdirectories.sort();
-    subdirectories
-}
-
+/// Keeps modification times, which are part of a configuration's upload.
 fn copy_directory(from: &Path, to: &Path) {
-    let copied = Command::new("cp").arg("-rT").args([from, to]).status();
+    let copied = Command::new("cp")
+        .args(["-rT", "--preserve=mode,timestamps"])
+        .args([from, to])
+        .status();
     assert!(copied.expect("cp runs").success());
 }
 
 impl Recording {
+    /// Extracts `directory` from the archive of a release. The caller must hold the lock of the
+    /// [`ObjectDirectory`].
+    fn unpack(commit: &str, directory: &str) -> Self {
+        let unpacked = TempDir::with_prefix("anneal-test-").expect("a temporary directory");
+        let tar = Command::new("tar")
+            .arg("xpJf")
+            .arg(archive(commit))
+            .arg("-C")
+            .arg(unpacked.path())
+            .arg(directory)
+            .status();
+        assert!(tar.expect("tar runs").success(), "{commit}/{directory}");
+        let home = unpacked.path().join(directory);
+        let output = read_json(&home.join("said.json"));
+        let format = fs::read_to_string(home.join("data/VERSION")).expect("a format version");
+        let host_dir = home.join("host").display().to_string();
+        let mut recording = Self {
+            member: None,
+            listen: free_address(),
+            home,
+            recorded_output: output.as_object().expect("a map of stacks").clone(),
+            variables: vec![("ANNEAL_HOST_DIR".to_owned(), host_dir)],
+            level: format.trim().parse::<u32>().expect("a number") - 1,
+            _backend: None,
+            _unpacked: unpacked,
+        };
+        if recording.home.join("root").exists() {
+            recording.restore_root();
+        }
+        recording
+    }
+
+    /// Puts the objects, the host directory, the provider mirror, the sources and the backends back
+    /// at their recorded locations.
+    fn restore_root(&mut self) {
+        let root = Path::new(OBJECTS_ROOT);
+        copy_directory(&self.home.join("root"), root);
+        symlink(provider(), root.join("provider")).expect("a link to the test provider");
+        self.variables = [
+            ("ANNEAL_ENCRYPTION_KEY_FILE", "key"),
+            ("ANNEAL_HOST_DIR", "host"),
+            ("TF_CLI_CONFIG_FILE", "tofurc"),
+        ]
+        .map(|(name, path)| (name.to_owned(), format!("{OBJECTS_ROOT}/{path}")))
+        .into();
+        if root.join("backend").exists() {
+            self._backend = Some(states::start_backend());
+        }
+    }
+
+    /// Starts a member that keeps its feature level, and returns a CLI in the restored sources.
+    fn start_in_sources(&mut self) -> Anneal {
+        self.start(&["--raise-level-after", "never"]);
+        let sources = Path::new(OBJECTS_ROOT).join("sources");
+        Anneal::against(&self.listen, &sources).with_variables(self.variables.clone())
+    }
+
     fn start(&mut self, flags: &[&str]) -> Anneal {
         let launch = Launch {
             listen: self.listen.clone(),
@@ -213,6 +374,10 @@ fn collect_differences(path: &str, old: &Value, new: &Value, mismatches: &mut Ve
             for (name, old) in old {
                 let new = new.get(name).unwrap_or(&Value::Null);
                 if name == "reason" && old.is_string() && new.is_string() {
+                    continue;
+                }
+                // A background drift check may have finished since the output was recorded.
+                if name == "verified_ms" && new.is_u64() {
                     continue;
                 }
                 collect_differences(&format!("{path}.{name}"), old, new, mismatches);
@@ -272,106 +437,113 @@ fn assert_stacks_unchanged(recording: &Recording, anneal: &Anneal) {
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
-#[test]
-fn cleanly_stopped_directory_is_unchanged_and_still_works() {
-    for_each_recording(Kind::Stopped, |recording, objects| {
-        assert_output_unchanged(recording);
-        let anneal = recording.start(&[]);
-
-        // Resubmitting the stored template must be a no-op, which shows that the template still
-        // compiles to the same definitions.
-        for stack in ["tree", "files"] {
-            let template = anneal.ok(&["stack", "show", stack, "--template"]).out;
-            fs::write(recording.home.join("same.yaml"), template).expect("a template");
-            let updated = anneal.json(&["stack", "update", stack, "-f", "same.yaml"]);
-            let old = &recording.recorded_output[&format!("default/{stack}")]["stack"]["revision"];
-            assert_eq!(&updated.expect("an update")["revision"], old, "{stack}");
-        }
-
-        // The stack `pools` has resource groups that were resized under the earlier release, by a
-        // removal policy and a scaling signal. Resubmitting the template must not undo that
-        // resizing, so no new revision may be created.
-        if let Some(old) = recording.recorded_output.get("default/pools") {
-            let updated = anneal.json(&["stack", "update", "pools", "--keep"]);
-            let revision = &updated.expect("an update")["revision"];
-            assert_eq!(revision, &old["stack"]["revision"]);
-        }
-
-        // The objects of the `files` stack no longer exist, so drift repair must recreate them.
-        for n in 0..5 {
-            let file = objects.path().join(format!("d/f{n}"));
-            eventually("the missing file is recreated", TEST_TIMEOUT, || {
-                if !file.exists() {
-                    // The check can fail while the engine is still registering, so the result is
-                    // ignored.
-                    anneal.run(&["stack", "check", "files"]);
-                }
-                let text = fs::read_to_string(&file).map_err(|error| error.to_string())?;
-                (text == format!("text {n}\n")).then_some(()).ok_or(text)
-            });
-        }
-        anneal.ok(&["stack", "resume", "halted", "--wait=90s"]);
-        let halted = anneal.json(&["stack", "show", "halted"]).expect("a stack");
-        assert_eq!(halted["status"], "converged");
-        let unprotected = [
-            "stack",
-            "update",
-            "files",
-            "-f",
-            "same.yaml",
-            "--protect=false",
-        ];
-        anneal.ok(&unprotected);
-        anneal.ok(&["stack", "delete", "files", "--wait=90s"]);
-        assert_eq!(objects.names(), Vec::<String>::new());
-
-        // Existing stacks keep their numeric id, and the Heat API keeps repairing drift.
-        anneal.ok(&["cluster", "upgrade"]);
-        let patch = "outputs: {own_id: {value: {get_param: OS::stack_id}}}";
-        fs::write(recording.home.join("id.yaml"), patch).expect("a patch");
-        anneal.ok(&["stack", "patch", "tree", "-f", "id.yaml"]);
-        let own_id = anneal.ok(&["output", "own_id", "--stack", "tree"]).out;
-        let digits = own_id.trim().trim_matches('"');
-        assert!(digits.parse::<u64>().is_ok(), "{own_id}");
-        assert_eq!(
-            anneal.ok(&["cluster", "settings"]).out,
-            "heat-drift: heal\n"
-        );
-        recording.stop();
-    });
+/// Raises the feature level, and asserts that the stacks are still shown as they were recorded.
+fn upgrade(recording: &mut Recording, _: &ObjectDirectory) {
+    // Without capacity, no action can start before the level is raised.
+    let anneal = recording.start(&["--capacity", "0"]);
+    let upgraded = anneal.json(&["cluster", "upgrade"]).expect("an upgrade");
+    assert_eq!(upgraded["feature_level"], NEWEST);
+    assert_stacks_unchanged(recording, &anneal);
+    recording.stop();
 }
 
-/// The stack whose forty commands were running when the member was killed. Each command creates a
-/// uniquely named file, such as `c7.` followed by four random letters.
-const BUSY: &str = "default/busy";
+/// Checks the directory of a member that was stopped cleanly.
+fn use_stopped_directory(recording: &mut Recording, objects: &ObjectDirectory) {
+    assert_output_unchanged(recording);
+    let anneal = recording.start(&[]);
 
-#[test]
-fn killed_directory_finishes_work_without_loss_or_duplicates() {
-    for_each_recording(Kind::Killed, |recording, objects| {
-        assert_output_unchanged(recording);
-        if recording.home.join("world").exists() {
-            copy_directory(&recording.home.join("world"), &objects.path());
-        } else {
-            reconstruct_objects(recording, objects);
-        }
-        let anneal = recording.start(&[]);
-        eventually("the interrupted work finishes", TEST_TIMEOUT, || {
-            let stack = anneal.json(&["stack", "show", "busy"])?;
-            (stack["status"] == "converged")
-                .then_some(())
-                .ok_or(stack.to_string())
+    // Resubmitting the stored template must be a no-op, which shows that the template still
+    // compiles to the same definitions.
+    for stack in ["tree", "files"] {
+        let template = anneal.ok(&["stack", "show", stack, "--template"]).out;
+        fs::write(recording.home.join("same.yaml"), template).expect("a template");
+        let updated = anneal.json(&["stack", "update", stack, "-f", "same.yaml"]);
+        let old = &recording.recorded_output[&format!("default/{stack}")]["stack"]["revision"];
+        assert_eq!(&updated.expect("an update")["revision"], old, "{stack}");
+    }
+
+    // The stack `pools` has resource groups that were resized under the earlier release, by a
+    // removal policy and a scaling signal. Resubmitting the template must not undo that
+    // resizing, so no new revision may be created.
+    if let Some(old) = recording.recorded_output.get("default/pools") {
+        let updated = anneal.json(&["stack", "update", "pools", "--keep"]);
+        let revision = &updated.expect("an update")["revision"];
+        assert_eq!(revision, &old["stack"]["revision"]);
+    }
+
+    // The objects of the `files` stack no longer exist, so drift repair must recreate them.
+    for n in 0..5 {
+        let file = objects.path().join(format!("d/f{n}"));
+        eventually("the missing file is recreated", TEST_TIMEOUT, || {
+            if !file.exists() {
+                // The check can fail while the engine is still registering, so the result is
+                // ignored.
+                anneal.run(&["stack", "check", "files"]);
+            }
+            let text = fs::read_to_string(&file).map_err(|error| error.to_string())?;
+            (text == format!("text {n}\n")).then_some(()).ok_or(text)
         });
-        let created = objects.created_files();
-        let mut unique: Vec<&str> = created
-            .iter()
-            .filter_map(|name| name.split('.').next())
-            .collect();
-        unique.dedup();
-        assert_eq!((unique.len(), created.len()), (40, 40), "{created:?}");
-        anneal.ok(&["stack", "delete", "busy", "--wait=90s"]);
-        assert_eq!(objects.created_files(), Vec::<String>::new());
-        recording.stop();
+    }
+    anneal.ok(&["stack", "resume", "halted", "--wait=90s"]);
+    let halted = anneal.json(&["stack", "show", "halted"]).expect("a stack");
+    assert_eq!(halted["status"], "converged");
+    let unprotected = [
+        "stack",
+        "update",
+        "files",
+        "-f",
+        "same.yaml",
+        "--protect=false",
+    ];
+    anneal.ok(&unprotected);
+    anneal.ok(&["stack", "delete", "files", "--wait=90s"]);
+    assert_eq!(objects.names(), Vec::<String>::new());
+
+    // An upgrade changes neither a stack's id nor the drift policy of the Heat API.
+    anneal.ok(&["cluster", "upgrade"]);
+    let patch = "outputs: {own_id: {value: {get_param: OS::stack_id}}}";
+    fs::write(recording.home.join("id.yaml"), patch).expect("a patch");
+    anneal.ok(&["stack", "patch", "tree", "-f", "id.yaml"]);
+    let own_id = anneal.ok(&["output", "own_id", "--stack", "tree"]).out;
+    let own_id = own_id.trim().trim_matches('"');
+    let settings = anneal.ok(&["cluster", "settings"]).out;
+    if recording.level < 3 {
+        assert!(own_id.parse::<u64>().is_ok(), "{own_id}");
+        assert_eq!(settings, "heat-drift: heal\n");
+    } else {
+        let uuid_groups: Vec<usize> = own_id.split('-').map(str::len).collect();
+        assert_eq!(uuid_groups, [8, 4, 4, 4, 12], "{own_id}");
+        assert_eq!(settings, "heat-drift: report\n");
+    }
+    recording.stop();
+}
+
+/// Checks the directory of a member that was killed while running the forty commands of the stack
+/// `busy`. Each command creates a uniquely named file, such as `c7.` followed by four random letters.
+fn finish_killed_work(recording: &mut Recording, objects: &ObjectDirectory) {
+    assert_output_unchanged(recording);
+    if recording.home.join("world").exists() {
+        copy_directory(&recording.home.join("world"), &objects.path());
+    } else {
+        reconstruct_objects(recording, objects);
+    }
+    let anneal = recording.start(&[]);
+    eventually("the interrupted work finishes", TEST_TIMEOUT, || {
+        let stack = anneal.json(&["stack", "show", "busy"])?;
+        (stack["status"] == "converged")
+            .then_some(())
+            .ok_or(stack.to_string())
     });
+    let created = objects.created_files();
+    let mut unique: Vec<&str> = created
+        .iter()
+        .filter_map(|name| name.split('.').next())
+        .collect();
+    unique.dedup();
+    assert_eq!((unique.len(), created.len()), (40, 40), "{created:?}");
+    anneal.ok(&["stack", "delete", "busy", "--wait=90s"]);
+    assert_eq!(objects.created_files(), Vec::<String>::new());
+    recording.stop();
 }
 
 /// Recreates the objects that the saved state lists as present.

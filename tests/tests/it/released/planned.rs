@@ -1,15 +1,12 @@
 //! Tests that the current build finishes the plans, reviews and held actions that an earlier
 //! release left unfinished. `scripts/record-plans.sh` describes the stacks and their objects.
 
-use std::{collections::BTreeMap, fs, os::unix::fs::symlink, path::Path};
+use std::{collections::BTreeMap, fs, path::Path};
 
-use anneal_tests::{Anneal, CommandOutput, TEST_TIMEOUT, eventually, provider};
+use anneal_tests::{Anneal, CommandOutput, TEST_TIMEOUT, eventually};
 use serde_json::Value;
 
-use super::{
-    Kind, OBJECTS_ROOT, ObjectDirectory, Recording, assert_stacks_unchanged, copy_directory,
-    for_each_recording,
-};
+use super::{OBJECTS_ROOT, ObjectDirectory, Recording, object_name};
 
 const WAIT: &str = "--wait=120s";
 
@@ -26,48 +23,10 @@ const VERSION_2: [(&str, u64); 5] = [
     ("updated", 2),
 ];
 
-#[test]
-fn unfinished_plans_finish_at_the_recorded_feature_level() {
-    for_each_recording(Kind::Planned, |recording, objects| {
-        restore_files(recording);
-        finish_everything(recording, objects);
-    });
-}
-
-#[test]
-fn unfinished_plans_finish_after_the_feature_level_is_raised() {
-    for_each_recording(Kind::Planned, |recording, objects| {
-        restore_files(recording);
-        // Without capacity, no action can start before the level is raised.
-        let anneal = recording.start(&["--capacity", "0"]);
-        anneal.ok(&["cluster", "upgrade"]);
-        assert_stacks_unchanged(recording, &anneal);
-        recording.stop();
-        finish_everything(recording, objects);
-    });
-}
-
-/// Puts the objects, the host directory, the provider mirror and the sources back at their recorded
-/// paths.
-fn restore_files(recording: &mut Recording) {
-    let root = Path::new(OBJECTS_ROOT);
-    copy_directory(&recording.home.join("root"), root);
-    symlink(provider(), root.join("provider")).expect("a link to the test provider");
-    recording.variables = [
-        ("ANNEAL_ENCRYPTION_KEY_FILE", "key"),
-        ("ANNEAL_HOST_DIR", "host"),
-        ("TF_CLI_CONFIG_FILE", "tofurc"),
-    ]
-    .map(|(name, path)| (name.to_owned(), format!("{OBJECTS_ROOT}/{path}")))
-    .into();
-}
-
-fn finish_everything(recording: &mut Recording, objects: &ObjectDirectory) {
+pub(super) fn finish(recording: &mut Recording, objects: &ObjectDirectory) {
     let before = objects.names();
-    recording.start(&["--raise-level-after", "never"]);
+    let anneal = recording.start_in_sources();
     let sources = Path::new(OBJECTS_ROOT).join("sources");
-    let anneal = Anneal::against(&recording.listen, &sources);
-    let anneal = anneal.with_variables(recording.variables.clone());
 
     resolve_killed_command(&anneal, objects);
     for stack in ["killed", "tf-killed"] {
@@ -105,7 +64,9 @@ fn finish_everything(recording: &mut Recording, objects: &ObjectDirectory) {
     for stack in ["tf-converged", "tf-reader", "tf-killed", "tf-paused"] {
         anneal.ok(&["plan", stack, "--refresh", "--detailed-exitcode"]);
     }
-    assert_stack_gains_an_identity(&anneal, &sources);
+    if recording.level < 3 {
+        assert_stack_gains_an_identity(&anneal, &sources);
+    }
     assert_final_objects(objects, &before);
 
     anneal.ok(&["destroy", "tf-converged", "--yes", WAIT]);
@@ -138,7 +99,7 @@ fn assert_prevent_destroy_stops_a_mark(anneal: &Anneal, sources: &Path) {
     assert!(refused.err.contains("is protected"), "{refused:?}");
 }
 
-/// A recorded stack has no identity, and accepts one only from the backend that the stack last had.
+/// A stack of 0.2.0 has no identity, and accepts one only from the backend that the stack last had.
 fn assert_stack_gains_an_identity(anneal: &Anneal, sources: &Path) {
     let (apply, backend) = (
         ["apply", "tf-killed", "--yes", WAIT],
@@ -220,9 +181,4 @@ fn assert_final_objects(objects: &ObjectDirectory, before: &[String]) {
         .filter(|name| expected.contains_key(*name))
         .collect();
     assert_eq!(replaced, ["held-data"]);
-}
-
-/// Strips the suffix that distinguishes the objects of one name.
-fn object_name(file: &str) -> &str {
-    file.split_once('.').map_or(file, |(name, _)| name)
 }

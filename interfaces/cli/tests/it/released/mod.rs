@@ -11,6 +11,7 @@ mod help_parser;
 mod clients;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use crate::canned::CannedCluster;
@@ -78,6 +79,21 @@ fn released_commands_and_flags_are_still_accepted() {
         "no longer accepted:\n{}",
         broken.join("\n")
     );
+}
+
+#[test]
+fn released_compatible_command_lines_are_still_accepted() {
+    let files = releases().into_iter().map(|it| it.join("tofu.txt"));
+    let recorded: String = files.flat_map(std::fs::read_to_string).collect();
+    assert!(!recorded.is_empty(), "no release has a tofu.txt");
+    // With `-help`, the binary would not look at the other flags, so this calls the parser.
+    let environment = |_: &str| None::<OsString>;
+    for line in recorded.lines().filter(|line| !line.starts_with('#')) {
+        let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
+        if let Err(error) = anneal_tofu::parse(anneal_tofu::Program::Tofu, &words, &environment) {
+            panic!("no longer accepted: tofu {line}\n{error}");
+        }
+    }
 }
 
 #[test]
@@ -155,7 +171,11 @@ async fn released_client_programs_still_compile_and_run() {
     let result = clients::v0_1_0::run(&cluster.endpoint()).await;
     result.expect("the client program of 0.1.0 succeeds");
     // These programs only have to compile.
-    let _ = (clients::v0_1_1::program, clients::v0_2_0::program);
+    let _ = (
+        clients::v0_1_1::program,
+        clients::v0_2_0::program,
+        clients::v0_3_0::program,
+    );
 }
 
 #[test]
