@@ -6,12 +6,13 @@
 //! stack adopt` accepts the file too.
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File, TryLockError};
+use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use anneal_atomic_file::Durability;
+use anneal_file_lock::FileLock;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -92,7 +93,7 @@ pub(crate) struct Backup {
 /// that two commands cannot use it at the same time.
 pub(crate) struct Backups {
     path: PathBuf,
-    directory: File,
+    directory: FileLock,
 }
 
 impl Backups {
@@ -107,19 +108,19 @@ impl Backups {
             File::open(path)
         };
         let directory = open().map_err(|error| unusable(path, &error))?;
-        match directory.try_lock() {
-            Ok(()) => Ok(Self {
+        match FileLock::try_exclusive(directory) {
+            Ok(Some(directory)) => Ok(Self {
                 path: path.to_owned(),
                 directory,
             }),
-            Err(TryLockError::WouldBlock) => Err(Error::refused(
+            Ok(None) => Err(Error::refused(
                 format!(
                     "another stack migration is using the backup directory {}",
                     path.display()
                 ),
                 "wait until the other `anneal heat` command has finished",
             )),
-            Err(TryLockError::Error(error)) => Err(unusable(path, &error)),
+            Err(error) => Err(unusable(path, &error)),
         }
     }
 
@@ -182,7 +183,7 @@ impl Backups {
     /// stack, because the file may otherwise be the only record of its objects.
     pub(crate) fn remove(&self, name: &str) -> Result<(), Error> {
         let path = self.path(name)?;
-        let removed = fs::remove_file(&path).and_then(|()| self.directory.sync_all());
+        let removed = fs::remove_file(&path).and_then(|()| self.directory.file().sync_all());
         removed.map_err(|error| unusable(&path, &error))
     }
 }

@@ -5,13 +5,14 @@
 //! which plugins are idle. Before a plugin starts, the least recently used idle plugins are stopped
 //! until it fits. A plugin is never stopped while it is in use.
 
-use std::fs::{self, DirBuilder, File, TryLockError};
+use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant, SystemTime};
 
+use anneal_file_lock::FileLock;
 use anneal_provider_core::blocking::blocking;
 use anneal_provider_core::process_id::ProcessId;
 use rustix::process::Signal;
@@ -65,14 +66,12 @@ pub struct PoolEntry {
 
 /// Keeps a plugin from being evicted.
 #[derive(Debug)]
-pub struct PluginLease(File);
+pub struct PluginLease(FileLock);
 
 impl Drop for PluginLease {
     fn drop(&mut self) {
         // The time only orders evictions.
-        let _ = self.0.set_modified(SystemTime::now());
-        // A child that is being started has a copy of the descriptor, and would keep the lock.
-        let _ = self.0.unlock();
+        let _ = self.0.file().set_modified(SystemTime::now());
     }
 }
 
@@ -95,8 +94,7 @@ impl PoolEntry {
     pub fn lease(&self) -> Option<PluginLease> {
         let file = File::open(&self.path).ok()?;
         // The exclusive lock is held only for the moment of an eviction.
-        file.lock_shared().ok()?;
-        let lease = PluginLease(file);
+        let lease = PluginLease(FileLock::shared(file).ok()?);
         (self.file.metadata().ok()?.nlink() > 0).then_some(lease)
     }
 }
@@ -161,9 +159,7 @@ impl Pool {
             .recursive(true)
             .mode(0o700)
             .create(&self.directory)?;
-        let lock = File::open(&self.directory)?;
-        lock.lock()?;
-        let _unlock = PluginLease(lock);
+        let _lock = FileLock::exclusive(File::open(&self.directory)?)?;
         let path = self.directory.join(name);
         let is_running = read_registration(&path).is_some_and(|known| known.process.is_alive());
         if !is_running && !self.make_room(&path)? && !may_exceed {
@@ -207,21 +203,17 @@ fn read_registration(path: &Path) -> Option<Registration> {
 }
 
 /// Returns the file with an exclusive lock, or `None` if the plugin is in use or gone.
-fn lock_if_idle(path: &Path) -> io::Result<Option<File>> {
+fn lock_if_idle(path: &Path) -> io::Result<Option<FileLock>> {
     let file = match File::open(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         opened => opened?,
     };
-    match file.try_lock() {
-        Ok(()) => Ok(Some(file)),
-        Err(TryLockError::WouldBlock) => Ok(None),
-        Err(TryLockError::Error(error)) => Err(error),
-    }
+    FileLock::try_exclusive(file)
 }
 
 fn inspect(path: PathBuf) -> io::Result<Occupant> {
     let idle_since = match lock_if_idle(&path)? {
-        Some(file) => Some(file.unlock().and_then(|()| file.metadata()?.modified())?),
+        Some(lock) => Some(lock.file().metadata()?.modified()?),
         None => None,
     };
     let known = read_registration(&path).filter(|known| known.process.is_alive());
@@ -247,10 +239,9 @@ fn inspect(path: PathBuf) -> io::Result<Occupant> {
 /// Stops a plugin unless it has come into use. A supervisor first finishes the calls whose engine
 /// has died.
 fn evict(occupant: &Occupant) -> io::Result<bool> {
-    let Some(file) = lock_if_idle(&occupant.path)? else {
+    let Some(_lock) = lock_if_idle(&occupant.path)? else {
         return Ok(false);
     };
-    let _unlock = PluginLease(file);
     fs::remove_file(&occupant.path)?;
     if let Some(process) = &occupant.process {
         process.signal(Signal::TERM);

@@ -2,12 +2,12 @@
 //! that differ from `apply/`, the copy in which actions run.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anneal_definition::Files;
+use anneal_file_lock::FileLock;
 use anneal_proto::v1;
 use anneal_provider_core::Sandbox;
 
@@ -50,7 +50,7 @@ pub(super) struct Copies<'a> {
     touched: BTreeSet<PathBuf>,
     /// The entries of `plan/` before the plan started.
     prepared: Tree,
-    _lock: File,
+    _lock: FileLock,
 }
 
 impl<'a> Copies<'a> {

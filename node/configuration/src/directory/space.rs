@@ -1,6 +1,6 @@
 //! Keeps uploads within the namespace's quota and the free space of the disk.
 
-use std::fs::{self, File, TryLockError};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -8,7 +8,7 @@ use anneal_memory::DiskSpace;
 use anneal_policy::Policy;
 use anneal_submission::SubmitError;
 
-use super::storage::{LOCK, PLAN, PREVIEWS, Storage};
+use super::storage::{PLAN, PREVIEWS, Storage};
 use super::{WorkingDirectories, disk_error, tree};
 
 /// Growth that a nearly full disk still accepts, because the edit may be one that deletes resources.
@@ -69,16 +69,9 @@ pub(super) fn make_room(
 fn remove_idle_copies(stacks: &[PathBuf], except: &Storage) -> io::Result<()> {
     for storage in stacks.iter().filter(|path| **path != except.0) {
         let storage = Storage(storage.clone());
-        let Some(lock) = tree::if_exists(File::open(storage.path(LOCK)))? else {
-            continue;
-        };
-        match lock.try_lock() {
-            Ok(()) if storage.is_lock_file(&lock)? => {
-                tree::remove(&storage.path(PLAN))?;
-                tree::remove(&storage.path(PREVIEWS))?;
-            }
-            Ok(()) | Err(TryLockError::WouldBlock) => {}
-            Err(TryLockError::Error(error)) => return Err(error),
+        if let Some(_lock) = tree::if_exists(storage.try_lock_plan())?.flatten() {
+            tree::remove(&storage.path(PLAN))?;
+            tree::remove(&storage.path(PREVIEWS))?;
         }
     }
     Ok(())

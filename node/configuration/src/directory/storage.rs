@@ -7,6 +7,7 @@ use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as 
 use std::path::{Path, PathBuf};
 
 use anneal_atomic_file::{Durability, Options};
+use anneal_file_lock::FileLock;
 use anneal_provider_core::Sandbox;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -90,7 +91,7 @@ impl Storage {
     }
 
     /// Creates the directory, and waits until no other plan uses `plan/`.
-    pub(super) fn lock_plan(&self) -> io::Result<File> {
+    pub(super) fn lock_plan(&self) -> io::Result<FileLock> {
         // Restrict the directory to its owner, because the files inside may contain secrets.
         let mut builder = DirBuilder::new();
         builder.recursive(true).mode(0o700);
@@ -99,18 +100,26 @@ impl Storage {
             let Some(lock) = tree::if_exists(create_private(&self.path(LOCK)))? else {
                 continue;
             };
-            lock.lock()?;
+            let lock = FileLock::exclusive(lock)?;
             if self.is_lock_file(&lock)? {
                 return Ok(lock);
             }
         }
     }
 
+    /// Locks `plan/`, unless a plan or a cleanup is using it. Fails if the lock file is missing.
+    pub(super) fn try_lock_plan(&self) -> io::Result<Option<FileLock>> {
+        match FileLock::try_exclusive(File::open(self.path(LOCK))?)? {
+            Some(lock) if self.is_lock_file(&lock)? => Ok(Some(lock)),
+            _ => Ok(None),
+        }
+    }
+
     /// Returns whether `lock` is still the lock file on disk. A cleanup may have removed the file
     /// since `lock` was opened.
-    pub(super) fn is_lock_file(&self, lock: &File) -> io::Result<bool> {
+    fn is_lock_file(&self, lock: &FileLock) -> io::Result<bool> {
         let current = tree::if_exists(fs::metadata(self.path(LOCK)))?;
-        Ok(current.map(|it| it.ino()) == Some(lock.metadata()?.ino()))
+        Ok(current.map(|it| it.ino()) == Some(lock.file().metadata()?.ino()))
     }
 
     /// Locks the stack's files, except for `plan/`, which has its own lock. Release the lock

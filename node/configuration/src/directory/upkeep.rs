@@ -1,7 +1,7 @@
 //! Keeps the stacks' working directories on this host up to date, and removes those that are no
 //! longer needed.
 
-use std::fs::{self, File, TryLockError};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -223,12 +223,9 @@ impl Candidate {
             Some(stack) => was_destroyed(stack.id)?,
             None => false,
         };
-        let plan_lock = File::open(storage.path(LOCK))?;
-        match plan_lock.try_lock() {
-            Ok(()) if storage.is_lock_file(&plan_lock)? => {}
-            Ok(()) | Err(TryLockError::WouldBlock) => return Ok(true),
-            Err(TryLockError::Error(error)) => return Err(error),
-        }
+        let Some(_plan_lock) = storage.try_lock_plan()? else {
+            return Ok(true);
+        };
         let _lock = storage.lock_files()?;
         let marked = read_json::<StackKey>(&storage.path(DESTROYED))?;
         if let Some(destroyed) = destroyed.filter(|stack| marked.as_ref() == Some(*stack)) {

@@ -5,16 +5,16 @@
 //! directory layout but does not depend on the file contents.
 
 use std::{
-    fs::{self, DirBuilder, File, OpenOptions, Permissions},
-    io::{self, Read, Seek, Write},
+    fs::{self, DirBuilder, OpenOptions, Permissions},
+    io::{self, Write},
     os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
 };
 
 use anneal_atomic_file::{Durability, Options};
+use anneal_file_lock::FileLock;
 use anneal_statemachine::level::NEWEST;
-use rustix::fs::FlockOperation;
 
 /// Highest directory format that this release can read.
 const NEWEST_FORMAT: u32 = format_of(NEWEST);
@@ -129,7 +129,7 @@ const CLOSED: &str = "CLOSED";
 pub struct DataDirectory {
     path: PathBuf,
     format_marker: FormatMarker,
-    _lock: File,
+    _lock: FileLock,
 }
 
 impl DataDirectory {
@@ -193,25 +193,25 @@ impl DataDirectory {
     }
 }
 
-fn lock(directory: &Path) -> Result<File, DirectoryError> {
+fn lock(directory: &Path) -> Result<FileLock, DirectoryError> {
     let path = directory.display().to_string();
     let io = |source| DirectoryError::Io {
         path: path.clone(),
         source,
     };
-    let mut file = OpenOptions::new()
+    let lock_path = directory.join("LOCK");
+    let file = OpenOptions::new()
         .read(true)
         .write(true)
         .create(true)
         .truncate(false)
         .mode(FILE_MODE)
-        .open(directory.join("LOCK"))
+        .open(&lock_path)
         .map_err(io)?;
-    if rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {
-        let mut holder = String::new();
+    let Some(lock) = FileLock::try_exclusive(file).map_err(io)? else {
         // The PID only improves the error message, so ignore read errors.
-        let _ = file.read_to_string(&mut holder);
-        let holder = holder
+        let holder = fs::read_to_string(lock_path)
+            .unwrap_or_default()
             .trim()
             .parse::<u32>()
             .map(|pid| format!(" (pid {pid})"));
@@ -219,11 +219,10 @@ fn lock(directory: &Path) -> Result<File, DirectoryError> {
             path,
             holder: holder.unwrap_or_default(),
         });
-    }
-    file.set_len(0).map_err(io)?;
-    file.rewind().map_err(io)?;
-    writeln!(file, "{}", std::process::id()).map_err(io)?;
-    Ok(file)
+    };
+    lock.file().set_len(0).map_err(io)?;
+    writeln!(lock.file(), "{}", std::process::id()).map_err(io)?;
+    Ok(lock)
 }
 
 fn check_format(directory: &Path) -> Result<u32, DirectoryError> {
@@ -288,6 +287,8 @@ fn write_file(directory: &Path, name: &str, line: &str) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::process::{Command, Stdio};
+
     use super::*;
 
     #[test]
@@ -306,6 +307,21 @@ mod tests {
         );
         drop(held);
         DataDirectory::open(&path).unwrap();
+    }
+
+    #[test]
+    fn closed_directory_reopens_while_a_child_process_has_its_descriptor() {
+        let root = tempfile::tempdir().unwrap();
+        let held = DataDirectory::open(root.path()).unwrap();
+        let mut child = Command::new("cat")
+            .stdin(Stdio::piped())
+            .stdout(held._lock.file().try_clone().unwrap())
+            .spawn()
+            .unwrap();
+        drop(held);
+        let reopened = DataDirectory::open(root.path());
+        assert!(child.wait().unwrap().success());
+        reopened.unwrap();
     }
 
     #[test]

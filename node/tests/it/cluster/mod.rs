@@ -8,7 +8,6 @@ use anneal_node::{
     Config, Member,
     member::MemberError,
     replica::{LeadershipView, LogLimits, ProposeError, Replica, Role},
-    storage::directory::DirectoryError,
 };
 use anneal_provider::Registry;
 use anneal_statemachine::{
@@ -53,9 +52,8 @@ pub(crate) async fn start_with(config: Config, registry: Registry) -> Member {
         .expect("the member starts")
 }
 
-/// Starts a member, retrying until the previous member's directory lock and port are released.
-/// Their release can be delayed when a concurrent test forks, because the child holds copies of the
-/// descriptors until it execs.
+/// Starts a member, retrying until the previous member's port is released. The release can be
+/// delayed when another thread forks, because the child holds a copy of the socket until it execs.
 pub(crate) async fn try_start(config: Config, registry: Registry) -> Result<Member, MemberError> {
     // Set `RUST_LOG` to see the logs of a failing test.
     let _ = tracing_subscriber::fmt()
@@ -72,11 +70,7 @@ pub(crate) async fn try_start(config: Config, registry: Registry) -> Result<Memb
 }
 
 fn is_in_use(error: &MemberError) -> bool {
-    match error {
-        MemberError::Directory(DirectoryError::InUse { .. }) => true,
-        MemberError::Listen { source, .. } => source.kind() == ErrorKind::AddrInUse,
-        _ => false,
-    }
+    matches!(error, MemberError::Listen { source, .. } if source.kind() == ErrorKind::AddrInUse)
 }
 
 pub(crate) async fn until_leading(replica: &Replica) {

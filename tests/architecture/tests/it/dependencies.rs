@@ -20,6 +20,7 @@ const RULES: &[Rule] = &[
     ("anneal-request", &[]),
     ("anneal-x509", &[]),
     ("anneal-atomic-file", &[]),
+    ("anneal-file-lock", &[]),
     (
         "anneal-plan",
         &["anneal-mask", "anneal-message", "anneal-proto"],
@@ -141,6 +142,7 @@ const RULES: &[Rule] = &[
         "anneal-terraform",
         &[
             "anneal-atomic-file",
+            "anneal-file-lock",
             "anneal-hcl-value",
             "anneal-mask",
             "anneal-memory",
@@ -153,6 +155,7 @@ const RULES: &[Rule] = &[
             "anneal-atomic-file",
             "anneal-backend",
             "anneal-definition",
+            "anneal-file-lock",
             "anneal-hcl-compile",
             "anneal-hcl-config",
             "anneal-hcl-functions",
@@ -219,7 +222,12 @@ const RULES: &[Rule] = &[
     ),
     (
         "anneal-migration",
-        &["anneal-atomic-file", "anneal-client", "anneal-heat"],
+        &[
+            "anneal-atomic-file",
+            "anneal-client",
+            "anneal-file-lock",
+            "anneal-heat",
+        ],
     ),
     ("anneal-ui", &["anneal-proto"]),
     ("anneal-failpoint", &[]),
@@ -265,6 +273,7 @@ const RULES: &[Rule] = &[
         &[
             "anneal-atomic-file",
             "anneal-failpoint",
+            "anneal-file-lock",
             "anneal-proto",
             "anneal-seal",
             "anneal-statemachine",
@@ -467,6 +476,7 @@ const RULES: &[Rule] = &[
         &[
             "anneal",
             "anneal-client",
+            "anneal-file-lock",
             "anneal-node",
             "anneal-openstack-fake",
             "anneal-statemachine",
