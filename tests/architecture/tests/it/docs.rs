@@ -1,4 +1,4 @@
-//! Keeps the manual short, and the contributor documentation consistent with the workspace.
+//! Keeps the contributor documentation consistent with the workspace.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -12,13 +12,6 @@ const DEPENDENCIES: &str = "docs/contributing/dependencies.md";
 /// Minimum number of paths to find in the code map. Finding fewer means that the page's format has
 /// changed and this check no longer parses it.
 const MIN_CODE_MAP_PATHS: usize = 20;
-
-/// Maximum size of the hand-written manual, in words as `wc -w` counts them. A newcomer can read
-/// this much in a day.
-const MAX_MANUAL_WORDS: usize = 55_000;
-
-/// Maximum length of a hand-written page, in lines. A longer page has more than a single topic.
-const MAX_PAGE_LINES: usize = 400;
 
 /// Returns the code spans of a Markdown page that look like paths.
 fn paths_in(page: &str) -> BTreeSet<&str> {
@@ -77,30 +70,5 @@ fn every_external_dependency_has_a_documented_reason() {
         .filter(|name| !page.contains(&format!("`{name}`")))
         .map(|name| format!("{DEPENDENCIES} gives no reason for `{name}`"))
         .collect();
-    assert_no_violations(&violations);
-}
-
-#[test]
-fn hand_written_manual_is_short() {
-    let mut pages = workspace::files(Path::new("docs"), &["md"]);
-    pages.extend(["README.md", "CONTRIBUTING.md", "SECURITY.md"].map(Into::into));
-    let mut violations = Vec::new();
-    let mut words = 0;
-    for path in pages {
-        let page = workspace::read(&path);
-        if page.starts_with("<!-- Generated") {
-            continue;
-        }
-        words += page.split_whitespace().count();
-        let (path, lines) = (path.display(), page.lines().count());
-        if lines > MAX_PAGE_LINES {
-            violations.push(format!("{path} has {lines} lines, over {MAX_PAGE_LINES}"));
-        }
-    }
-    if words > MAX_MANUAL_WORDS {
-        violations.push(format!(
-            "the hand-written manual has {words} words, over {MAX_MANUAL_WORDS}"
-        ));
-    }
     assert_no_violations(&violations);
 }

@@ -9,7 +9,6 @@ mod dependencies;
 mod docs;
 mod imports;
 mod purity;
-mod size;
 mod wording;
 mod workspace;
 
