@@ -22,6 +22,24 @@ const USE_CACHE: &str = "/nonexistent/anneal-cache";
 const UNITS: usize = 8;
 const LIBRARY: &str = "librocksdb.a";
 const SNAPPY_SOURCES: [&str; 2] = ["snappy/snappy.cc", "snappy/snappy-sinksource.cc"];
+/// Prefixes of the sources in `utilities/` that Anneal never calls. The linker discards the C
+/// bindings that refer to them, and reports an undefined symbol if one comes into use.
+const UNUSED_UTILITIES: [&str; 14] = [
+    "agg_merge/",
+    "backup/",
+    "blob_db/",
+    "cache_dump_",
+    "cassandra/",
+    "env_mirror",
+    "fault_injection_",
+    "persistent_cache/",
+    "simulator_cache/",
+    "transactions/lock/",
+    "transactions/optimistic_",
+    "transactions/pessimistic_",
+    "transactions/transaction_",
+    "transactions/write_",
+];
 /// The definitions that `librocksdb-sys` uses on Linux.
 const DEFINITIONS: [&str; 11] = [
     "NDEBUG",
@@ -44,7 +62,7 @@ fn main() -> io::Result<()> {
         return Ok(());
     }
     let package = PathBuf::from(cargo_variable("DEP_ROCKSDB_CARGO_MANIFEST_DIR"));
-    let build = configure(&package);
+    let build = choose_build(&package)?;
     let (directory, _lock) = lock_directory(&cache_key(&build, &package)?)?;
     let library = directory.join(LIBRARY);
     if !library.exists() {
@@ -59,15 +77,26 @@ fn cargo_variable(name: &str) -> String {
     env::var(name).unwrap_or_else(|_| panic!("Cargo did not set {name}"))
 }
 
-/// Returns the compiler settings. Tests and releases share an optimized library, because opening a
-/// database dominates many tests. Only the demo's profile trades that speed for a shorter build.
-fn configure(package: &Path) -> cc::Build {
-    let is_demo = cargo_variable("PROFILE") == "release" && cargo_variable("OPT_LEVEL") == "0";
+/// Returns the compiler settings. Optimizing takes several times as long, so the demo and the tests
+/// share an unoptimized library, unless a release build has already cached the optimized one.
+fn choose_build(package: &Path) -> io::Result<cc::Build> {
+    let optimized = configure(package, 2);
+    let key = cache_key(&optimized, package)?;
+    let is_cached = cache().is_some_and(|cache| cache.join(key).join(LIBRARY).exists());
+    let is_release = cargo_variable("PROFILE") == "release" && cargo_variable("OPT_LEVEL") != "0";
+    Ok(if is_release || is_cached {
+        optimized
+    } else {
+        configure(package, 0)
+    })
+}
+
+fn configure(package: &Path, opt_level: u32) -> cc::Build {
     let mut build = cc::Build::new();
     build
         .cpp(true)
         .std("c++20")
-        .opt_level(if is_demo { 0 } else { 2 })
+        .opt_level(opt_level)
         .debug(false)
         .warnings(false)
         .cargo_metadata(false)
@@ -85,27 +114,38 @@ fn cache_key(build: &cc::Build, package: &Path) -> io::Result<String> {
     let compiler = build.get_compiler();
     let version = compiler.to_command().arg("--version").output()?;
     let mut hasher = DefaultHasher::new();
-    (release, SNAPPY_SOURCES).hash(&mut hasher);
+    (release, SNAPPY_SOURCES, UNUSED_UTILITIES).hash(&mut hasher);
     (cargo_variable("TARGET"), compiler.args(), version.stdout).hash(&mut hasher);
     Ok(format!("{:016x}", hasher.finish()))
+}
+
+fn cache() -> Option<PathBuf> {
+    env::var_os("XDG_CACHE_HOME")
+        .map(PathBuf::from)
+        .filter(|cache| cache.is_absolute())
+        .or_else(|| Some(env::home_dir()?.join(".cache")))
+        .map(|cache| cache.join("anneal/rocksdb"))
 }
 
 /// Creates the directory for the library, and waits until no other build is using it. Falls back to
 /// the target directory if the user has no writable cache.
 fn lock_directory(key: &str) -> io::Result<(PathBuf, File)> {
     let lock = |root: PathBuf| {
-        let directory = root.join("anneal/rocksdb").join(key);
+        let directory = root.join(key);
         fs::create_dir_all(&directory)?;
         let file = File::create(directory.join("lock"))?;
         file.lock()?;
         Ok((directory, file))
     };
-    env::var_os("XDG_CACHE_HOME")
-        .map(PathBuf::from)
-        .filter(|cache| cache.is_absolute())
-        .or_else(|| Some(env::home_dir()?.join(".cache")))
+    cache()
         .and_then(|cache| lock(cache).ok())
         .map_or_else(|| lock(cargo_variable("OUT_DIR").into()), Ok)
+}
+
+fn is_unused(source: &str) -> bool {
+    source
+        .strip_prefix("utilities/")
+        .is_some_and(|name| UNUSED_UTILITIES.iter().any(|it| name.starts_with(it)))
 }
 
 /// Compiles the library into `directory`. An interrupted build leaves no library.
@@ -123,9 +163,13 @@ fn compile(mut build: cc::Build, package: &Path, directory: &Path) -> io::Result
             "util/build_version.cc" => "build_version.cc",
             source => source,
         })
-        .map(|source| format!("#include \"{source}\"\n"))
         .collect();
-    for (number, includes) in sources.chunks(sources.len().div_ceil(UNITS)).enumerate() {
+    for (number, sources) in sources.chunks(sources.len().div_ceil(UNITS)).enumerate() {
+        let includes: Vec<_> = sources
+            .iter()
+            .filter(|source| !is_unused(source))
+            .map(|source| format!("#include \"{source}\"\n"))
+            .collect();
         let unit = work.join(format!("unit{number}.cc"));
         fs::write(&unit, includes.concat())?;
         build.file(unit);
