@@ -118,10 +118,20 @@ lint-workflows: ## Check the GitHub workflows with actionlint and ShellCheck (ne
 	@scripts/conda.sh "$(CARGO_TARGET_DIR)/actionlint" actionlint=1.7.12 shellcheck
 	@PATH="$(CARGO_TARGET_DIR)/actionlint/bin:$$PATH" actionlint
 
-test: ## Run all tests (CRATE=node selects a crate, ONLY=members:: filters by name)
-	@scripts/setup.sh chromium chromium-driver git iproute2 openssh-server procps python3-venv xz-utils
+# tests/tiers.toml defines the tiers. A selection by CRATE or ONLY ignores them.
+test: TIER = $(if $(CRATE)$(ONLY),all,test)
+test-all: TIER = all
+# The tests that neither `make verify` nor `make test` runs.
+test-rest: TIER = rest
+
+test: ## Run the unit and in-process tests and the main end-to-end tests, or any that you select (CRATE=node ONLY=members::)
+test-all: ## Run every test, including the browser tests, chaos runs and long simulations
+test test-all test-rest: test-setup
+	@CARGO="$(CARGO)" python3 -B tests/runner $(TIER) --crates "$$CRATE" --only "$$ONLY"
+
+test-setup:
+	@scripts/setup.sh git procps python3 python3-venv xz-utils
 	$(call first-build,debug)
-	@CARGO="$(CARGO)" FAST= scripts/test.sh "$$CRATE" "$$ONLY"
 
 DEBUG_BINARY = $(CARGO_TARGET_DIR)/debug/anneal
 
@@ -139,9 +149,7 @@ test-python: debug-binary
 openstack-cloud:
 	@[ -n "$$OS_CLOUD$$OS_AUTH_URL$(FAKE)" ] || { echo "No OpenStack cloud is configured. Set OS_CLOUD to an entry in clouds.yaml, or source an openrc file."; exit 1; }
 
-check: ## Run formatting, clippy and the fast tests for the crates that you changed (BASE=main compares with another commit)
-	@scripts/setup.sh git xz-utils
-	$(call first-build,debug)
+check: test-setup ## Run formatting, clippy, the fast tests of changed crates and ten end-to-end tests (BASE=main compares with another commit)
 	@CARGO="$(CARGO)" scripts/check.sh "$$BASE"
 
 verify: ## Check formatting, clippy, web UI types, architecture rules, docs and the code map, without changing files

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks what has changed since a commit: formatting and architecture rules, and Clippy and the fast
-# tests of each changed crate. Crates that only depend on a changed crate are not checked.
+# Checks what has changed since a commit: formatting, architecture rules, Clippy on each changed
+# crate and its dependents, the fast tests of each changed crate, and ten end-to-end tests.
 #
 # Usage: check.sh [BASE]. BASE defaults to HEAD, or to its parent if nothing is uncommitted.
 set -euo pipefail
@@ -34,14 +34,6 @@ git diff --quiet "$base" -- Cargo.toml Cargo.lock ||
   echo "Cargo.toml or Cargo.lock has changed, which can affect every crate. Also run: .ci/run"
 
 "$cargo" fmt --all --check
-if [ ${#changed[@]} -gt 0 ]; then
-  # `--all-targets` would include anneal-test-features, and with it the whole workspace.
-  arguments=(-p anneal-test-features --bins --tests --examples) library=()
-  for crate in "${!changed[@]}"; do
-    arguments+=(-p "${changed[$crate]}")
-    [ ! -f "$crate/src/lib.rs" ] || library=(--lib)
-  done
-  "$cargo" clippy --locked --all-features "${arguments[@]}" "${library[@]}" -- -D warnings
-fi
-changed[tests/architecture]=
-FAST=yes "$(dirname "$0")/test.sh" "${!changed[*]}"
+# Cargo skips the crates that the change does not affect.
+"$cargo" clippy --locked --workspace --all-features --all-targets -- -D warnings
+exec python3 -B "$(dirname "$0")/../tests/runner" check --crates "$crates tests/architecture"

@@ -32,6 +32,7 @@ probe() {
     procps) description="procps (pgrep)" && has pgrep ;;
     iproute2) description="iproute2 (ip)" && has ip ;;
     python3-venv) description="Python 3 with the venv module" && python3 -c 'import ensurepip' 2>/dev/null ;;
+    python3) description="Python 3.11 or newer" && python3 -c 'import tomllib' 2>/dev/null ;;
     node-typescript) description="the TypeScript compiler (tsc)" && has tsc ;;
     *) description=$1 && has "$1" ;;
   esac

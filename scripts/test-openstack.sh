@@ -13,16 +13,8 @@ all=(--locked --all-features -p anneal-test-features)
 
 export ANNEAL_TEST_CLOUD=$OS_CLOUD ANNEAL_TEST_ADMIN_CLOUD=${OS_ADMIN_CLOUD:-}
 status=0
-# Usage: run_modules PACKAGE MODULE... Runs the tests of these modules whose name contains FILTER.
-run_modules() {
-  local test=("$cargo" test "${all[@]}" -p "$1" --test it --) listing names
-  listing=$("${test[@]}" --list "${@:2}") || return
-  mapfile -t names < <(sed -n 's/: test$//p' <<<"$listing" | grep -F -- "$filter")
-  [ ${#names[@]} = 0 ] || "${test[@]}" --exact "${names[@]}"
-}
-filter=${1:-}
-run_modules anneal-openstack drift:: imports:: lives:: lost:: replacements:: types:: || status=$?
-run_modules anneal-tests openstack:: || status=$?
+CARGO=$cargo python3 -B tests/runner all --crates "providers/openstack tests" --only "${1:-}" --slots 2 \
+  --module={drift,imports,lifecycle,lost,replacements,types,openstack} || status=$?
 
 if [ "${OS_PASSWORD:-}" != secret ] || [ -z "${OS_AUTH_URL:-}" ]; then
   echo "Skipping the comparison with the fake OpenStack: it requires the openrc file of a test cloud."

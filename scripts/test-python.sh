@@ -2,7 +2,8 @@
 # Runs the Python package's tests, and continues after a failure. Each file gets its own pytest
 # process, because steps and the default cluster are process-wide.
 #
-# Usage: test-python.sh PATH-TO-ANNEAL [FILTER]. FILTER selects the files whose name contains it.
+# Usage: test-python.sh PATH-TO-ANNEAL [FILTER]. FILTER is the name of a file, or a part of
+# several names.
 set -euo pipefail
 ANNEAL_BINARY=$(realpath -e "$1")
 cd "$(dirname "$0")/.."
@@ -13,7 +14,7 @@ export ANNEAL_BINARY PYTHONPATH=$PWD/python/src PYTHONDONTWRITEBYTECODE=1
 # instead of blocking the whole run.
 run_file() {
   local output status=0
-  output=$(timeout --foreground 900 "$python" -m pytest --quiet "$1" 2>&1) || status=1
+  output=$(timeout --foreground 900 "$python" -m pytest --quiet --durations=0 "$1" 2>&1) || status=1
   [ $status = 0 ] || output+=$'\n'"To rerun this file: make test-python ONLY=$(basename "${1#*/test_}" .py)"
   printf '== %s\n%s\n' "$1" "$output"
   return $status
@@ -22,4 +23,6 @@ export -f run_file
 export python
 
 # The tests mostly wait for members, so two files run at a time.
-printf '%s\0' python/tests/test_*"${2:-}"*.py | xargs -0 -n 1 -P 2 bash -c 'run_file "$0"' || exit 1
+files=("python/tests/${2:-}")
+[ -f "${files[0]}" ] || files=(python/tests/test_*"${2:-}"*.py)
+printf '%s\0' "${files[@]}" | xargs -0 -n 1 -P 2 bash -c 'run_file "$0"' || exit 1

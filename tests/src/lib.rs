@@ -26,7 +26,7 @@ mod wal;
 
 pub use anneal_test_support::{
     Anneal, Build, CommandOutput, Daemon, Launch, MemberProcess, TEST_TIMEOUT, Variables, binary,
-    eventually, eventually_async, failpoints, free_address, free_port, poll, provider,
+    eventually, eventually_async, failpoints, free_address, free_port, poll, provider, skip,
     write_executable,
 };
 pub use browser::{Browser, ENTER, TAB};

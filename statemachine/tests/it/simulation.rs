@@ -200,6 +200,26 @@ fn regression_seeds_preserve_invariants() {
     }
 }
 
+/// A sample of the longer runs below, for `make test` and `make check`.
+#[test]
+fn short_mixed_run_preserves_invariants() {
+    let make_config = |seed| {
+        let config = Config::from_seed(seed);
+        match seed % 5 {
+            0 => config.up_to_newest_level().with_consent(seed),
+            1 => config.with_dictated_actions(seed),
+            2 => config.with_replace_only_providers(seed),
+            _ => config,
+        }
+    };
+    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 20, make_config, random_leader);
+    let required = [
+        "a create is permitted",
+        "an engine is lost after the effect",
+    ];
+    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+}
+
 #[test]
 fn imports_preserve_invariants() {
     let make_config = |seed| Config::from_seed(seed).with_imports();

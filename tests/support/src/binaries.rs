@@ -35,7 +35,7 @@ fn locate(package: &str, name: &str) -> PathBuf {
         dir.pop();
     }
     let binary = dir.join(name);
-    // `scripts/test.sh` sets this variable after building the whole workspace.
+    // The test runner sets this variable after building the binaries.
     let is_built = std::env::var_os("ANNEAL_TEST_BINARIES_ARE_BUILT").is_some();
     if (is_test && !is_built) || !binary.exists() {
         build(&dir, package, name);

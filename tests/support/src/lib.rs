@@ -7,6 +7,7 @@ mod cli;
 mod daemon;
 mod ports;
 mod process;
+mod skip;
 mod wait;
 
 pub use binaries::{binary, client, failpoints, provider, write_executable};
@@ -14,4 +15,5 @@ pub use cli::{Anneal, CommandOutput, isolated_command};
 pub use daemon::Daemon;
 pub use ports::{free_address, free_port};
 pub use process::{Build, Launch, MemberProcess, Variables, openstack_variables};
+pub use skip::skip;
 pub use wait::{Observation, TEST_TIMEOUT, eventually, eventually_async, poll, wait_for_path};

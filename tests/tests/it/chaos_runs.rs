@@ -6,13 +6,14 @@ use std::{path::Path, time::Duration};
 
 use anneal_tests::{
     chaos::{Report, Settings, Stop, run},
-    provider,
+    provider, skip,
 };
 use rustix::process::geteuid;
 use tokio::sync::Semaphore;
 
-/// Limits the number of concurrent runs. A debug-build cluster under load uses most of a core. With
-/// more runs than cores, leases keep expiring and the runs take longer than they would in sequence.
+/// Limits the number of concurrent runs under `cargo test`. A debug-build cluster under load uses
+/// most of a core. With more runs than cores, leases keep expiring and the runs take longer than they
+/// would in sequence.
 static CONCURRENT_RUNS: Semaphore = Semaphore::const_new(2);
 
 /// Number of writes per client in each phase of a fault: when the fault starts, while it lasts, and
@@ -31,8 +32,9 @@ async fn short_run(
         .acquire()
         .await
         .expect("the semaphore stays open");
-    let is_root = geteuid().is_root();
-    let faults = [faults, if is_root { as_root } else { &[] }].concat();
+    // Only these faults need namespaces and mounts, which root in a container may not create.
+    let uses_root = geteuid().is_root() && !as_root.is_empty();
+    let faults = [faults, if uses_root { as_root } else { &[] }].concat();
     let stacks = 8;
     let failpoints = faults.iter().any(|word| word.starts_with("die_at_"));
     let settings = Settings {
@@ -44,9 +46,9 @@ async fn short_run(
         stacks,
         writes_per_step: (!failpoints).then_some(WRITES_PER_STEP),
         lease_ms: 2_000,
-        partitions: is_root,
+        partitions: uses_root,
         failpoints,
-        disks: is_root,
+        disks: uses_root,
         released: None,
         openstack: None,
         only: faults.iter().map(|&word| word.to_owned()).collect(),
@@ -87,6 +89,18 @@ async fn short_run(
     report
 }
 
+/// Reports a run that could not inject all of its faults as skipped.
+fn skip_unless_root() {
+    if !geteuid().is_root() {
+        skip("network and disk faults need root; the other faults caused no violation");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failover_loses_and_duplicates_nothing() {
+    short_run(16, (3, 0), &["kill_leader"], &[]).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kills_freezes_and_rotations_lose_and_duplicate_nothing() {
     let faults = [
@@ -107,6 +121,7 @@ async fn kills_freezes_and_rotations_lose_and_duplicate_nothing() {
     assert_eq!(report.witness_holds.get("replace"), Some(&2), "{report}");
     assert!(report.witness_holds.contains_key("recreate"), "{report}");
     assert!(report.ruling.deletions.contains_key("approved"), "{report}");
+    skip_unless_root();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -122,6 +137,7 @@ async fn role_changes_and_partitions_lose_nothing() {
     ];
     let as_root = ["leader_in_minority", "leader_without_clients"];
     short_run(12, (5, 1), &faults, &as_root).await;
+    skip_unless_root();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -155,4 +171,5 @@ async fn failpoints_and_disk_faults_lose_nothing() {
         "full_disk",
     ];
     short_run(13, (3, 0), &faults, &as_root).await;
+    skip_unless_root();
 }

@@ -1,4 +1,4 @@
-//! Runs the scripts behind `make test` and `make check` on a small workspace whose tests fail in
+//! Runs the programs behind `make test` and `make check` on a small workspace whose tests fail in
 //! every possible way.
 
 use std::{
@@ -8,6 +8,7 @@ use std::{
     process::{Command, Output, Stdio},
 };
 
+use anneal_tests::{TEST_TIMEOUT, eventually};
 use tempfile::TempDir;
 
 const CRATES: [(&str, &str); 5] = [
@@ -18,7 +19,15 @@ const CRATES: [(&str, &str); 5] = [
     ("tests/architecture", "rules"),
 ];
 
-const SOURCES: [(&str, &str); 7] = [
+const TIERS: &str = "
+binaries = []
+check = { tests = ['slow::smoke'] }
+test = { tests = ['slow::chosen'] }
+groups = [{ name = 'slow tests', tests = { tests = ['*'] } }]
+";
+
+const SOURCES: [(&str, &str); 8] = [
+    ("tests/tiers.toml", TIERS),
     ("tests/architecture/src/lib.rs", ""),
     ("features/src/main.rs", "fn main() {}"),
     (
@@ -34,32 +43,32 @@ const SOURCES: [(&str, &str); 7] = [
     ),
     (
         "template/src/lib.rs",
-        "#[test] fn holds() {}\n#[test] #[ignore] fn is_ignored() {}\n",
+        "#[test] fn holds() {}\n#[test] #[ignore = \"a reason\"] fn is_ignored() {}\n",
     ),
     ("tests/src/lib.rs", ""),
     (
         "tests/tests/it.rs",
         "#[test] fn aborts() { std::process::abort() }\n\
-         mod chaos_runs { #[test] fn runs_once() {} }\n",
+         mod slow { #[test] fn smoke() {} #[test] fn chosen() {} #[test] fn left_out() {} }\n",
     ),
 ];
 
 const SUMMARY: &str = "
-To rerun the failed tests:
+Skipped:
+  template is_ignored: a reason
 
-  make test CRATE=node  # doctest node/src/lib.rs - (line 1)
+To rerun the failed tests:
+  make test CRATE=node ONLY=doctests
+  make test CRATE=node ONLY=inner::prints_a_failure_list
   make test CRATE=node ONLY=one
   make test CRATE=node ONLY=other
-  make test CRATE=node ONLY=inner::prints_a_failure_list
-  make test CRATE=tests  # a test program exited before its tests finished
+  make test CRATE=tests ONLY=aborts
 
-3 passed, 5 failed
+5 passed, 5 failed, 1 skipped
 ";
 
 fn script(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../scripts")
-        .join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(name)
 }
 
 struct Workspace(TempDir);
@@ -95,37 +104,72 @@ impl Workspace {
             .args(arguments)
             .current_dir(self.0.path())
             .env("CARGO_TARGET_DIR", self.0.path().join("target"))
-            .env_remove("FAST")
             .stdin(Stdio::null())
             .output()
             .expect("the program runs")
     }
 
-    /// Runs `test.sh`. Asserts the exit code and that stdout ends with `ending`. For usage errors
-    /// (code 2), checks stderr instead.
+    /// Runs the test runner. Asserts the exit code and that stdout ends with `ending`. For usage
+    /// errors (code 2), checks stderr instead.
     #[track_caller]
-    fn assert_run(&self, arguments: &[&str], code: i32, ending: &str) {
-        let output = self.run(script("test.sh"), arguments);
+    fn assert_run(&self, arguments: &[&str], code: i32, ending: &str) -> String {
+        let runner = script("tests/runner");
+        let output = self.run(
+            "python3",
+            &[&["-B", runner.to_str().unwrap()], arguments].concat(),
+        );
         let stdout = String::from_utf8_lossy(&output.stdout);
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(code), "{stdout}{stderr}");
         let text = if code == 2 { &stderr } else { &stdout };
         assert!(text.ends_with(ending), "{stdout}{stderr}");
+        stdout.into_owned()
     }
 }
 
 #[test]
-fn full_run_continues_after_failures_and_lists_rerun_commands() {
-    Workspace::new().assert_run(&[], 101, SUMMARY);
+fn full_run_continues_after_failures_and_lists_the_slowest_tests_and_rerun_commands() {
+    let workspace = Workspace::new();
+    let output = workspace.assert_run(&["all"], 101, SUMMARY);
+    let (_, slowest) = output.split_once("Slowest tests:\n").unwrap();
+    let seconds: Vec<f64> = slowest
+        .lines()
+        .map_while(|line| line.split_whitespace().next()?.parse().ok())
+        .collect();
+    assert_eq!(seconds.len(), 10, "{output}");
+    assert!(seconds.is_sorted_by(|a, b| a >= b), "{output}");
+}
+
+#[test]
+fn quick_tier_and_the_rest_run_each_test_once() {
+    let workspace = Workspace::new();
+    let run = |tier, ending| {
+        workspace.assert_run(&[tier], 101, ending);
+        let times = fs::read_to_string(workspace.0.path().join("target/test-times.tsv")).unwrap();
+        let rows = times.lines().skip(1).map(|row| row.splitn(3, '\t').last());
+        rows.flatten().map(str::to_owned).collect::<Vec<_>>()
+    };
+    let left_out = "`make test-all`:\n     2 slow tests\n\n4 passed, 4 failed, 1 skipped\n";
+    let mut parts = [run("test", left_out), run("rest", "\n1 passed, 1 failed\n")].concat();
+    let mut all = run("all", SUMMARY);
+    parts.sort();
+    all.sort();
+    assert_eq!((parts.len(), parts), (11, all));
 }
 
 #[test]
 fn crate_and_filter_select_tests() {
     let workspace = Workspace::new();
-    workspace.assert_run(&["template/"], 0, "\n1 passed, 0 failed\n");
-    workspace.assert_run(&["node", "holds"], 0, "\n1 passed, 0 failed\n");
-    workspace.assert_run(&["node", "other"], 101, "\n0 passed, 1 failed\n");
-    workspace.assert_run(&["", "holds"], 0, "\n2 passed, 0 failed\n");
+    for (selection, code, summary) in [
+        ("--crates=template/", 0, "1 passed, 0 failed, 1 skipped"),
+        ("--crates=node --only=holds", 0, "1 passed, 0 failed"),
+        ("--crates=node --only=other", 101, "0 passed, 1 failed"),
+        ("--only=holds", 0, "2 passed, 0 failed"),
+        ("--module=slow", 0, "3 passed, 0 failed"),
+    ] {
+        let arguments: Vec<_> = selection.split(' ').chain(["all"]).collect();
+        workspace.assert_run(&arguments, code, &format!("\n{summary}\n"));
+    }
 }
 
 #[test]
@@ -133,20 +177,40 @@ fn selection_that_matches_nothing_is_an_error() {
     let workspace = Workspace::new();
     let crates =
         "error: unknown crate 'nod'; choose one of: node template tests tests/architecture\n";
-    workspace.assert_run(&["nod"], 2, crates);
+    workspace.assert_run(&["all", "--crates=nod"], 2, crates);
     let tests = "error: no test name contains 'typo'\n";
-    workspace.assert_run(&["template", "typo"], 2, tests);
+    workspace.assert_run(&["all", "--only=typo"], 2, tests);
+    workspace.assert_run(&["all", "--module=typo"], 2, "the module 'typo'\n");
+    workspace.write("tests/tiers.toml", &TIERS.replace("chosen", "renamed"));
+    let stale = "names 'slow::renamed', but tests has no such integration test\n";
+    workspace.assert_run(&["test"], 2, stale);
 }
 
 #[test]
-fn killed_runner_fails_the_run() {
+fn test_that_cannot_run_is_reported_as_skipped() {
+    let workspace = Workspace::new();
+    let helper = include_str!("../../support/src/skip.rs");
+    let test = "#[test] fn mounts() { skip(\"needs root\") }";
+    workspace.write("template/src/lib.rs", &format!("{helper}{test}"));
+    let ending = "Skipped:\n  template mounts: needs root\n\n0 passed, 0 failed, 1 skipped\n";
+    workspace.assert_run(&["all", "--crates=template"], 0, ending);
+}
+
+#[test]
+fn terminated_runner_fails_the_run_and_stops_its_tests() {
     let workspace = Workspace::new();
     let kills_parent = r#"#[test] fn kills_parent() {
-        let script = format!("printf unfinished; kill -9 {}", std::os::unix::process::parent_id());
-        std::process::Command::new("sh").args(["-c", &script]).status().unwrap();
+        let lock = std::fs::File::create("lock").unwrap();
+        lock.lock().unwrap();
+        let script = format!("kill {}; sleep 600", std::os::unix::process::parent_id());
+        std::process::Command::new("sh").args(["-c", &script]).stdout(lock).status().unwrap();
     }"#;
     workspace.write("template/src/lib.rs", kills_parent);
-    workspace.assert_run(&["template"], 101, " passed, 1 failed\n");
+    workspace.assert_run(&["all", "--crates=template"], 143, "test.log\n");
+    let lock = fs::File::open(workspace.0.path().join("template/lock")).unwrap();
+    eventually("the test and its child exit", TEST_TIMEOUT, || {
+        lock.try_lock().map_err(|error| error.to_string())
+    });
 }
 
 #[test]
@@ -158,47 +222,51 @@ fn every_program_of_a_crate_must_finish_and_pass() {
         "#[test] fn exits() { std::process::exit(0) }",
     );
     workspace.write("template/tests/c.rs", "#[test] fn holds() {}");
-    workspace.assert_run(&["template"], 101, "\n2 passed, 2 failed\n");
+    let ending = "\n2 passed, 2 failed, 1 skipped\n";
+    workspace.assert_run(&["all", "--crates=template"], 101, ending);
 }
 
 #[test]
-fn check_covers_only_the_changed_crates() {
+fn check_tests_the_changed_crates_and_type_checks_their_dependents() {
     let workspace = Workspace::new();
     workspace.write(".gitignore", "target\n");
-    let commit = "cargo fmt --all && git init -q && git add . && \
+    workspace.write("tests/src/lib.rs", "pub use pure::used;\n");
+    let commit = "cargo add --offline -p aborting --path template && \
+                  cargo fmt --all && git init -q && git add . && \
                   git -c user.name=test -c user.email=test@localhost commit -qm first";
     assert!(workspace.run("sh", &["-c", commit]).status.success());
     let check = |path, text| {
         workspace.write(path, text);
-        let output = workspace.run(script("check.sh"), &[]);
+        let output = workspace.run(script("scripts/check.sh"), &[]);
         let text = [output.stdout, output.stderr].concat();
         (output.status.success(), String::from_utf8(text).unwrap())
     };
     let library = "template/src/lib.rs";
     for (source, expected) in [
+        ("pub fn renamed() {}\n", "unresolved import `pure::used`"),
         ("fn  unformatted() {}\n", "Diff in"),
         (
             "pub fn lint() -> u8 {\n    return 1;\n}\n",
             "needless_return",
         ),
         (
-            "#[test]\nfn fails() {\n    panic!()\n}\n",
+            "pub fn used() {}\n#[test]\nfn fails() {\n    panic!()\n}\n",
             "CRATE=template ONLY=fails",
         ),
     ] {
         let (passed, output) = check(library, source);
         assert!(!passed && output.contains(expected), "{output}");
     }
-    // The other crates have failing tests.
-    let (passed, output) = check(library, "#[test]\nfn holds() {}\n");
+    // The other crates have failing tests. Only `slow::smoke` runs after every change.
+    let (passed, output) = check(library, "pub fn used() {}\n#[test]\nfn holds() {}\n");
     assert!(
-        passed && output.contains("\n1 passed, 0 failed\n"),
+        passed && output.contains("\n2 passed, 0 failed\n"),
         "{output}"
     );
     // A new file selects its crate, whose integration test is slow and would abort.
     let (passed, output) = check("tests/notes.txt", "");
     assert!(
-        passed && output.contains("Skipping the integration tests of tests."),
+        passed && output.contains(" 2 slow tests\n\n3 passed, 0 failed\n"),
         "{output}"
     );
 }

@@ -1,7 +1,7 @@
 //! Golden tests for the table output, JSON output and exit code of every command, run against the
 //! fake cluster.
 //!
-//! Run `BLESS=1 make test CRATE=anneal ONLY=surface_answers::` to update the golden file.
+//! Run `BLESS=1 make test CRATE=cli ONLY=surface_answers::` to update the golden file.
 
 use std::path::Path;
 use std::process::Stdio;

@@ -1,7 +1,7 @@
 //! Golden test for the help of every command. Scripts and users depend on the flags, so any change
 //! must be visible in code review.
 //!
-//! Run `BLESS=1 make test CRATE=anneal ONLY=surface_help::` to update the golden file.
+//! Run `BLESS=1 make test CRATE=cli ONLY=surface_help::` to update the golden file.
 
 use crate::program::commands::{HIDDEN, HIDDEN_FLAGS, help, subcommands, tree};
 use crate::program::{anneal, compare_with_golden};

@@ -1,0 +1,94 @@
+"""Asks Cargo for the crates of the workspace, builds their test programs, and lists the tests."""
+
+import json
+import os
+import re
+import subprocess
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Literal
+
+CARGO = os.environ.get("CARGO", "cargo")
+# Selecting this package keeps the features of dependencies the same as in a workspace build.
+FEATURES_PACKAGE = "anneal-test-features"
+FLAGS = ("--locked", "--all-features", "-p", FEATURES_PACKAGE)
+
+
+class UsageError(Exception):
+    """The arguments or the list of tiers are wrong."""
+
+
+@dataclass(frozen=True)
+class Test:
+    crate: str
+    kind: Literal["unit", "integration", "doc"]
+    name: str
+    command: tuple[str, ...]
+
+    @property
+    def module(self) -> str | None:
+        return self.name.partition("::")[0] if self.kind == "integration" else None
+
+    def __str__(self) -> str:
+        return f"{self.crate} {self.name}"
+
+
+def output(*command: str) -> str:
+    return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+
+def crate_of(manifest: str) -> str:
+    return str(Path(manifest).parent.relative_to(Path.cwd()))
+
+
+class Workspace:
+    """The workspace in the current directory. Crates are named by their directories."""
+
+    def __init__(self) -> None:
+        metadata = json.loads(output(CARGO, "metadata", "--locked", "--no-deps", "--format-version=1"))
+        self.target = Path(metadata["target_directory"])
+        self.packages: dict[str, str] = {
+            crate_of(package["manifest_path"]): package["name"]
+            for package in metadata["packages"]
+            if package["name"] != FEATURES_PACKAGE
+        }
+        self.crates = sorted(self.packages)
+
+    def resolve(self, name: str) -> str:
+        """Accepts a directory or its last component, such as `heat` for `interfaces/heat`."""
+        name = name.rstrip("/")
+        matches = [name] if name in self.packages else [crate for crate in self.crates if Path(crate).name == name]
+        if not matches:
+            raise UsageError(f"unknown crate '{name}'; choose one of: {' '.join(self.crates)}")
+        return matches[0]
+
+    def select(self, crates: Iterable[str]) -> list[str]:
+        return [*FLAGS, *(f"--package={self.packages[crate]}" for crate in crates)]
+
+    def build_binaries(self, crates: list[str]) -> None:
+        subprocess.run([CARGO, "build", *self.select(crates), "--bins"], check=True)
+
+    def build_tests(self, crates: list[str], targets: str = "--tests") -> Iterator[Test]:
+        if not crates:
+            return
+        json_flag = "--message-format=json-render-diagnostics"
+        for line in output(CARGO, "test", *self.select(crates), targets, "--no-run", json_flag).splitlines():
+            artifact = json.loads(line)
+            if (program := artifact.get("executable")) and artifact["profile"]["test"]:
+                crate, is_integration = crate_of(artifact["manifest_path"]), artifact["target"]["kind"] == ["test"]
+                for name in re.findall(r"^(.+): test$", output(program, "--list"), re.MULTILINE):
+                    # With a single thread, libtest would run the test on the main thread's larger stack.
+                    command = (program, "--exact", name, "--nocapture", "--test-threads=2")
+                    yield Test(crate, "integration" if is_integration else "unit", name, command)
+
+    def doctests(self, crates: list[str]) -> Iterator[Test]:
+        """Yields one test for each library with examples. Starting rustdoc for the others would take minutes."""
+        for crate in crates:
+            if Path(crate, "src/lib.rs").exists() and any(map(has_example, Path(crate, "src").rglob("*.rs"))):
+                yield Test(crate, "doc", "doctests", (CARGO, "test", *self.select([crate]), "--doc"))
+
+
+def has_example(source: Path) -> bool:
+    fences = re.findall(rb"//[/!] *```(\w*)", source.read_bytes())
+    return any(language != b"text" for language in fences[::2])

@@ -1,0 +1,133 @@
+"""Runs each test in its own process, several at a time."""
+
+import contextlib
+import os
+import re
+import signal
+import subprocess
+import time
+from collections.abc import Generator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Literal
+
+from cargo import Test
+from tiers import Group, Tiers
+
+# A test that runs for this long has hung. The slowest tests take a few minutes on a busy machine.
+TIMEOUT_SECONDS = 1800
+# Most unit tests finish within a few of these intervals.
+POLL_SECONDS = 0.005
+
+Outcome = Literal["passed", "failed", "skipped"]
+
+
+@dataclass(frozen=True)
+class Result:
+    test: Test
+    outcome: Outcome
+    # The test's output, or the reason why the test was skipped.
+    text: str
+    seconds: float
+    # Includes the child processes that the test waited for.
+    cpu_seconds: float
+
+
+class Process:
+    def __init__(self, test: Test, group: Group | None, log: Path) -> None:
+        self.test, self.group, self.log = test, group, log
+        self.skip_file = log.with_suffix(".skipped")
+        self.started = time.monotonic()
+        # A pipe would stay open for as long as any descendant of the test lives.
+        with log.open("ab") as file:
+            self.child = subprocess.Popen(
+                test.command,
+                cwd=test.crate,
+                env={**os.environ, "ANNEAL_TEST_SKIP_FILE": str(self.skip_file)},
+                stdin=subprocess.DEVNULL,
+                stdout=file,
+                stderr=file,
+                process_group=0,
+            )
+
+    def kill(self) -> None:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(self.child.pid, signal.SIGKILL)
+
+    def poll(self) -> Result | None:
+        seconds = time.monotonic() - self.started
+        pid, status, usage = os.wait4(self.child.pid, os.WNOHANG)
+        if pid == 0:
+            if seconds > TIMEOUT_SECONDS:
+                self.kill()
+            return None
+        self.child.returncode = os.waitstatus_to_exitcode(status)
+        outcome, text = self.outcome(seconds)
+        self.log.unlink()
+        return Result(self.test, outcome, text, seconds, usage.ru_utime + usage.ru_stime)
+
+    def outcome(self, seconds: float) -> tuple[Outcome, str]:
+        text, code = self.log.read_text(errors="replace"), self.child.returncode
+        passed = [int(count) for count in re.findall(r"^test result: \w+\. (\d+) passed", text, re.MULTILINE)]
+        if seconds > TIMEOUT_SECONDS:
+            return "failed", f"{text}\nThe test did not finish within {TIMEOUT_SECONDS} s."
+        if not passed:
+            return "failed", f"{text}\nThe program exited with status {code} before the test finished."
+        if self.skip_file.exists():
+            return "skipped", self.skip_file.read_text()
+        if code != 0:
+            return "failed", text
+        if any(passed):
+            return "passed", text
+        reason = re.search(r"\.\.\. ignored, (.+)", text)
+        return "skipped", reason[1] if reason else "ignored"
+
+
+def record_signals() -> list[int]:
+    """Returns a list that receives the signals that end the run.
+
+    Raising from a handler could lose a process that has just started. The handlers also keep tests
+    from inheriting the ignored SIGINT and SIGQUIT of a shell's background job.
+    """
+    received: list[int] = []
+    hangup = [] if signal.getsignal(signal.SIGHUP) == signal.SIG_IGN else [signal.SIGHUP]
+    for number in (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, *hangup):
+        signal.signal(number, lambda number, _: received.append(number))
+    return received
+
+
+def slots_of(group: Group | None) -> int:
+    return group.slots if group else 1
+
+
+def run(tests: list[Test], tiers: Tiers, slots: int, logs: Path) -> Generator[Result, None, None]:
+    """Starts the groups in the order of `tiers`, and then the other tests. Yields each result."""
+    queues: dict[Group | None, list[tuple[int, Test]]] = {group: [] for group in [*tiers.groups, None]}
+    for number, test in enumerate(tests):
+        queues[tiers.group(test)].append((number, test))
+    running: list[Process] = []
+
+    def start_tests() -> None:
+        for group, queue in queues.items():
+            while queue and not (group and sum(other.group is group for other in running) == group.at_once):
+                # Wait for enough slots. Starting smaller tests instead would starve this one.
+                if running and slots_of(group) + sum(slots_of(other.group) for other in running) > slots:
+                    return
+                number, test = queue.pop(0)
+                running.append(Process(test, group, logs / f"{number}-{test.name[:200]}.log"))
+
+    signals = record_signals()
+    try:
+        start_tests()
+        while running:
+            time.sleep(POLL_SECONDS)
+            if signals:
+                raise SystemExit(128 + signals[0])
+            for process in running.copy():
+                if result := process.poll():
+                    running.remove(process)
+                    start_tests()
+                    yield result
+    finally:
+        for process in running:
+            process.kill()
