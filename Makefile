@@ -248,7 +248,7 @@ soak: setup ## Run three members under load for SOAK=30 minutes, and check for m
 storm: setup ## Stress-test proposals, log purges and checkpoints for STORM=150 seconds
 	@ANNEAL_STORM_SECONDS=$(STORM) $(CARGO) test --release --locked -p anneal-node --test it -- storm:: --nocapture
 
-# Records this release's data directories as fixtures for compatibility tests (NAME=0.3.0).
+# Records this release's data directories as fixtures for compatibility tests (NAME is its commit).
 record-release: build
 	@$(BUILD) --release --locked -p anneal-test-provider
 	@scripts/record-release.sh "$(NAME)" "$(CARGO_TARGET_DIR)/release/anneal" "$(CARGO_TARGET_DIR)/release/terraform-provider-rehearsal"
@@ -361,7 +361,7 @@ release-binary: setup
 bench/main: release-binary ## Run the main benchmarks (N=100000 resources)
 	@$(CARGO) run --release --locked -p anneal-bench -- --resources $(N)
 
-bench/release: build ## Compare wall time, CPU time and memory with a release (RELEASE=0.2.0 N=100000)
+bench/release: build ## Compare wall time, CPU time and memory with a release (RELEASE=0.3.0 N=100000)
 	@released=$$(scripts/released.sh) && $(CARGO) run --release --locked -p anneal-bench -- compare --released "$$released" --resources $(N)
 
 bench/curves: release-binary ## Measure and plot how each operation scales with graph shape and size (SIZES=1000,10000,100000)

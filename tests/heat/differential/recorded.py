@@ -1,4 +1,4 @@
-"""The subset of Heat's recordings that `make test` replays against the fake OpenStack.
+"""The subset of Heat's recordings that `make test-all` replays against the fake OpenStack.
 
 The fake and a real cloud differ in many constant fields, such as the MTU and host names. The subset
 therefore keeps the statuses, the outputs, and the fields that change in the course of a case.
