@@ -159,7 +159,7 @@ verify: ## Check formatting, clippy, web UI types, architecture rules, docs and 
 	@tsc --project interfaces/ui
 	@$(CARGO) clippy $(ALL) --all-targets -- -D warnings
 	@RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(ALL) --no-deps --document-private-items --quiet
-	@$(CARGO) test --locked --all-features -p anneal-test-architecture -p anneal-test-features --test it
+	@$(CARGO) test --locked --all-features -p anneal-test-architecture -p anneal-test-features --tests
 	@echo "verify: all checks passed"
 
 fix: setup ## Apply rustfmt and clippy fixes

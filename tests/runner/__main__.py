@@ -41,17 +41,18 @@ def parse_arguments() -> argparse.Namespace:
 
 def build(arguments: argparse.Namespace, workspace: Workspace, tiers: Tiers) -> list[Test]:
     """Builds the selected crates, and returns their tests of all tiers."""
-    crates = sorted({workspace.resolve(name) for name in arguments.crates.split()}) or workspace.crates
-    tiers.check_names(workspace.crates, [])
+    crates = sorted({crate for name in arguments.crates.split() for crate in workspace.resolve(name)})
+    crates = crates or workspace.crates
+    tiers.check_names(workspace.crates, [], [])
     tests = [*workspace.build_tests(crates), *workspace.doctests(crates)]
     suites = [crate for crate in tiers.check if arguments.tier == "check" and crate not in crates]
     end_to_end = list(workspace.build_tests(suites, "--test=it"))
-    tiers.check_names(workspace.crates, tests + end_to_end)
+    tiers.check_names(workspace.crates, crates + suites, tests + end_to_end)
     tests += [test for test in end_to_end if contains(tiers.check, test)]
     for module in set(arguments.module) - {test.module for test in tests}:
         raise UsageError(f"no integration test is in the module '{module}'")
     tests = [test for test in tests if not arguments.module or test.module in arguments.module]
-    return sorted((test for test in tests if arguments.only in test.name), key=str)
+    return sorted((test for test in tests if test.name_contains(arguments.only)), key=str)
 
 
 def prepare(tests: list[Test], workspace: Workspace, tiers: Tiers) -> None:
@@ -71,7 +72,7 @@ def prepare(tests: list[Test], workspace: Workspace, tiers: Tiers) -> None:
 def run(tests: list[Test], tiers: Tiers, slots: int, target: Path) -> list[execution.Result]:
     results, reported = [], time.monotonic()
     with (
-        (target / "test.log").open("w", buffering=1) as log,
+        (target / "test.log").open("w", buffering=1, encoding="utf-8") as log,
         tempfile.TemporaryDirectory(prefix="running-tests-", dir=target) as logs,
         contextlib.closing(execution.run(tests, tiers, slots, Path(logs))) as finished,
     ):
@@ -109,6 +110,9 @@ def main() -> int:
 if __name__ == "__main__":
     try:
         sys.exit(main())
+    except BrokenPipeError:
+        # A normal exit would try to flush the closed pipe again.
+        os._exit(128 + signal.SIGPIPE)
     except KeyboardInterrupt:
         sys.exit(128 + signal.SIGINT)
     except UsageError as error:

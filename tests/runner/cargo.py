@@ -30,12 +30,25 @@ class Test:
     def module(self) -> str | None:
         return self.name.partition("::")[0] if self.kind == "integration" else None
 
+    def name_contains(self, text: str) -> bool:
+        """A crate's doctests run together, so the name of any one of them selects all."""
+        if text in self.name:
+            return True
+        return self.kind == "doc" and any(text in name for name in list_tests(*self.command, "--"))
+
     def __str__(self) -> str:
         return f"{self.crate} {self.name}"
 
 
 def output(*command: str) -> str:
     return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+
+def list_tests(*command: str) -> list[str]:
+    listing = output(*command, "--list", "--format=pretty")
+    if not re.search(r"^\d+ tests?, \d+ benchmarks?$", listing, re.MULTILINE):
+        raise UsageError(f"{command[0]} does not list its tests; use Rust's default test harness")
+    return re.findall(r"^(.+): test$", listing, re.MULTILINE)
 
 
 def crate_of(manifest: str) -> str:
@@ -55,13 +68,13 @@ class Workspace:
         }
         self.crates = sorted(self.packages)
 
-    def resolve(self, name: str) -> str:
-        """Accepts a directory or its last component, such as `heat` for `interfaces/heat`."""
-        name = name.rstrip("/")
+    def resolve(self, name: str) -> list[str]:
+        """Returns the crate in this directory, or else every crate whose directory ends with the name."""
+        name = str(Path(name))
         matches = [name] if name in self.packages else [crate for crate in self.crates if Path(crate).name == name]
         if not matches:
             raise UsageError(f"unknown crate '{name}'; choose one of: {' '.join(self.crates)}")
-        return matches[0]
+        return matches
 
     def select(self, crates: Iterable[str]) -> list[str]:
         return [*FLAGS, *(f"--package={self.packages[crate]}" for crate in crates)]
@@ -77,7 +90,7 @@ class Workspace:
             artifact = json.loads(line)
             if (program := artifact.get("executable")) and artifact["profile"]["test"]:
                 crate, is_integration = crate_of(artifact["manifest_path"]), artifact["target"]["kind"] == ["test"]
-                for name in re.findall(r"^(.+): test$", output(program, "--list"), re.MULTILINE):
+                for name in list_tests(program):
                     # With a single thread, libtest would run the test on the main thread's larger stack.
                     command = (program, "--exact", name, "--nocapture", "--test-threads=2")
                     yield Test(crate, "integration" if is_integration else "unit", name, command)
@@ -90,5 +103,6 @@ class Workspace:
 
 
 def has_example(source: Path) -> bool:
-    fences = re.findall(rb"//[/!] *```(\w*)", source.read_bytes())
-    return any(language != b"text" for language in fences[::2])
+    text = source.read_bytes()
+    fences = re.findall(rb"^[ /!*]*(?:```|~~~)(\w*)", text, re.MULTILINE)
+    return b"doc = include_str!" in text or any(language != b"text" for language in fences[::2])

@@ -73,7 +73,8 @@ class Process:
             return "failed", f"{text}\nThe test did not finish within {TIMEOUT_SECONDS} s."
         if not passed:
             return "failed", f"{text}\nThe program exited with status {code} before the test finished."
-        if self.skip_file.exists():
+        # `skip` panics once. Any other panic is a failure.
+        if self.skip_file.exists() and text.count(" panicked at ") <= 1:
             return "skipped", self.skip_file.read_text()
         if code != 0:
             return "failed", text

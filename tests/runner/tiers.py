@@ -7,9 +7,24 @@ from pathlib import Path
 from cargo import Test, UsageError
 
 PATH = Path("tests/tiers.toml")
+# The only crate whose tests `make verify` runs.
+VERIFIED_CRATE = "tests/architecture"
 
 # The names or name prefixes of integration tests, by crate.
 Selection = dict[str, list[str]]
+
+
+def require(condition: bool, problem: str) -> None:
+    if not condition:
+        raise ValueError(problem)
+
+
+def is_list(value: object) -> bool:
+    return isinstance(value, list) and all(isinstance(item, str) for item in value)
+
+
+def is_selection(value: object) -> bool:
+    return isinstance(value, dict) and all(map(is_list, value.values()))
 
 
 def contains(selection: Selection, test: Test) -> bool:
@@ -31,6 +46,14 @@ class Group:
     at_once: int | None = None
     target: str = "test-all"
 
+    def __post_init__(self) -> None:
+        require(is_selection(self.tests), f"`tests` of '{self.name}' must map crates to lists of names")
+        require(is_list(self.packages), f"`packages` of '{self.name}' must be a list of names")
+        for number in (self.slots, 1 if self.at_once is None else self.at_once):
+            require(isinstance(number, int) and number > 0, f"`slots` and `at_once` of '{self.name}' must be 1 or more")
+        is_verified = self.target == "verify" and list(self.tests) == [VERIFIED_CRATE]
+        require(self.target == "test-all" or is_verified, f"`make {self.target}` does not run '{self.name}'")
+
 
 @dataclass
 class Tiers:
@@ -38,6 +61,10 @@ class Tiers:
     check: Selection
     test: Selection
     groups: list[Group]
+
+    def __post_init__(self) -> None:
+        require(is_list(self.binaries), "`binaries` must be a list of crates")
+        require(all(map(is_selection, (self.check, self.test))), "[check] and [test] must map crates to lists of names")
 
     @classmethod
     def read(cls) -> "Tiers":
@@ -72,10 +99,10 @@ class Tiers:
         groups = (group for group in self.groups if group.target != "verify")
         return test.kind == "integration" and any("*" in group.tests.get(test.crate, []) for group in groups)
 
-    def check_names(self, crates: list[str], tests: list[Test]) -> None:
+    def check_names(self, crates: list[str], built: list[str], tests: list[Test]) -> None:
         """Rejects a name that matches nothing, so that a renamed test cannot silently leave its tier."""
-        built = {test.crate for test in tests}
-        for selection in (self.check, self.test, *(group.tests for group in self.groups)):
+        binaries: Selection = {crate: [] for crate in self.binaries}
+        for selection in (binaries, self.check, self.test, *(group.tests for group in self.groups)):
             for crate, names in selection.items():
                 if crate not in crates:
                     raise UsageError(f"{PATH} names the crate '{crate}', which does not exist")

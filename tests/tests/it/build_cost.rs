@@ -16,7 +16,7 @@ fn cargo(arguments: &[&str]) -> String {
     String::from_utf8(output.stdout).expect("cargo prints UTF-8")
 }
 
-/// Returns each external dependency of the selected packages with its enabled features.
+/// Returns each dependency of the selected packages with its enabled features.
 fn dependencies(selection: &[&str]) -> BTreeSet<String> {
     let tree = [
         "tree",
@@ -26,7 +26,6 @@ fn dependencies(selection: &[&str]) -> BTreeSet<String> {
     ];
     cargo(&[&tree, selection].concat())
         .lines()
-        .filter(|line| !line.starts_with("anneal"))
         .map(|line| line.trim_end_matches(" (*)").to_owned())
         .filter(|line| !line.is_empty())
         .collect()
@@ -37,7 +36,11 @@ fn dependency_features_match_the_workspace() {
     let workspace = dependencies(&["--workspace"]);
     let selected = dependencies(&["-p", "anneal-test-features"]);
     assert!(workspace.len() > 100, "{workspace:?}");
-    let missing: Vec<_> = workspace.difference(&selected).collect();
+    // The selection may lack a crate of the workspace, but must not build one with fewer features.
+    let is_ours = |line: &&String| line.starts_with("anneal");
+    let external = workspace.difference(&selected).filter(|it| !is_ours(it));
+    let ours = selected.difference(&workspace).filter(is_ours);
+    let missing: Vec<_> = external.chain(ours).collect();
     assert!(
         missing.is_empty(),
         "`make test CRATE=…` would recompile these crates with other features. Add the dependency \

@@ -187,6 +187,23 @@ fn selection_that_matches_nothing_is_an_error() {
 }
 
 #[test]
+fn tiers_that_would_drop_tests_are_rejected() {
+    let workspace = Workspace::new();
+    for (setting, error) in [
+        ("at_once = 0", "must be 1 or more\n"),
+        ("target = 'typo'", "does not run 'slow tests'\n"),
+        ("target = 'verify'", "does not run 'slow tests'\n"),
+    ] {
+        let tiers = TIERS.replace("name =", &format!("{setting}, name ="));
+        workspace.write("tests/tiers.toml", &tiers);
+        workspace.assert_run(&["all"], 2, error);
+    }
+    workspace.write("tests/tiers.toml", TIERS);
+    workspace.write("tests/tests/it.rs", "");
+    workspace.assert_run(&["test"], 2, "tests has no such integration test\n");
+}
+
+#[test]
 fn test_that_cannot_run_is_reported_as_skipped() {
     let workspace = Workspace::new();
     let helper = include_str!("../../support/src/skip.rs");
@@ -194,6 +211,10 @@ fn test_that_cannot_run_is_reported_as_skipped() {
     workspace.write("template/src/lib.rs", &format!("{helper}{test}"));
     let ending = "Skipped:\n  template mounts: needs root\n\n0 passed, 0 failed, 1 skipped\n";
     workspace.assert_run(&["all", "--crates=template"], 0, ending);
+
+    let test = "#[test] fn fails() { let _ = std::thread::spawn(|| skip(1)).join(); panic!() }";
+    workspace.write("template/src/lib.rs", &format!("{helper}{test}"));
+    workspace.assert_run(&["all", "--crates=template"], 101, "\n0 passed, 1 failed\n");
 }
 
 #[test]
