@@ -38,9 +38,9 @@ BUILD = EXTRA_CFLAGS=-g0 MALLOC_CONF=thp:always,metadata_thp:always $(CARGO) bui
 
 # Prints the cost of a cold build if nothing was built with this profile yet. Usage: PROFILE
 first-build = @[ -d "$(CARGO_TARGET_DIR)/$(1)/deps" ] || echo "This is the first build. $(COST_$(1))"
-COST_debug = make verify and make test together take about 50 minutes on two cores.
-COST_demo = The demo takes about 7 minutes on two cores.
-COST_release = A release build takes about 20 minutes on two cores.
+COST_debug = make test takes about half an hour on two slow cores.
+COST_demo = The demo takes about 15 minutes on two slow cores.
+COST_release = A release build takes about 70 minutes of CPU time on slow cores.
 
 # To start quickly, the demo uses an unoptimized build without optional features, unless a release
 # binary already exists.

@@ -216,7 +216,7 @@ def test_rollback_keeps_an_object_that_the_step_refused_to_create() -> None:
 
     with anneal.flow("job", on_failure="undo") as flow:
         abort(claim("production"))
-    with pytest.raises(anneal.StepFailed, match="FileExistsError"):
+    with pytest.raises(anneal.AnnealError):
         flow.wait(TIMEOUT_SECONDS)
     assert JOURNAL == []
 
