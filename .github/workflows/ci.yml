@@ -24,9 +24,6 @@ jobs:
       - run: git config --global --add safe.directory "$PWD"
       - run: rustup component add clippy rustfmt
       - run: .ci/run
-        env:
-          # The runner is discarded, and has little disk.
-          CARGO_INCREMENTAL: 0
 
   compatibility:
     runs-on: ubuntu-24.04
