@@ -79,8 +79,7 @@ def test_only_added_and_removed_items_have_effects(run: Any) -> None:
 
 
 @both_forms
-def test_kept_items_keep_their_secrets(run: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(load, "stateful", False)
+def test_kept_items_keep_their_secrets(run: Any) -> None:
     run("ab", token="-first")
     run("bc", token="-first")
     assert effects() == ["+a-first", "+b-first", "+c-first", "-a"]

@@ -237,35 +237,88 @@ def test_undo_removes_only_the_object_that_a_failed_step_created() -> None:
     assert objects == {"removed", "kept"}
 
 
-def test_one_failed_read_does_not_hide_an_older_object() -> None:
-    objects, faults = {"older": True}, {"older": [RuntimeError("503")], "own": [RuntimeError("404")] * 9}
+def roll_back(block: Callable[[], object]) -> str:
+    """Run a block and then a step that fails, and return the flow's error."""
+    with anneal.flow("job", on_failure="undo") as flow:
+        abort.named("check")(block())
+    with pytest.raises(anneal.StepFailed) as raised:
+        flow.wait(TIMEOUT_SECONDS)
+    assert raised.value.step == "check"
+    return str(raised.value)
 
-    def find(name: str) -> bool:
-        if faults.get(name):
-            raise faults[name].pop()
-        return objects[name]
 
-    @anneal.step(read=find, undo=lambda name: JOURNAL.append(f"-{name}"))
-    def queue(name: str) -> None:
-        objects[name] = True
+@pytest.mark.parametrize("error", [None, FileExistsError, anneal.Pending("not ready", after=0.01)], ids=repr)
+def test_step_whose_read_raised_is_run_and_undone(error: Any) -> None:
+    def ping() -> bool:
+        if not JOURNAL:
+            raise ConnectionRefusedError
+        return True
 
-    run(lambda: [queue(name) for name in ("older", "own")])
+    def service() -> None:
+        if not JOURNAL:
+            JOURNAL.append("+")
+            if error:
+                raise error
+
+    assert "undo_existing" not in roll_back(anneal.step(name=f"svc::S{id(error)}", read=ping, undo=lambda: JOURNAL.append("-"))(service))
+    assert JOURNAL == ["+", "-"]
+
+
+@anneal.step(read=lambda name: name != "new", undo=lambda name: JOURNAL.append(f"-{name}"))
+def configure(name: str, text: str = "") -> None:
+    if name == "taken" or text == "invalid":
+        raise FileExistsError
+    JOURNAL.append(f"+{name}{text}")
+
+
+def test_error_of_a_rollback_names_the_spared_steps() -> None:
+    message = roll_back(lambda: [configure(name) for name in ("edited", "new", "taken")])
+    assert sorted(JOURNAL) == ["+edited", "+new", "-new"]
+    assert "did not undo configure(edited), configure(taken), because" in message
+    assert "`undo_existing=True`" in message
+    with pytest.raises(anneal.StepFailed) as attached:
+        anneal.attach("job").wait(TIMEOUT_SECONDS)
+    assert str(attached.value) == message
+    assert "undo_existing" not in roll_back(lambda: configure("new"))
+
+
+def test_error_of_a_cancelled_flow_names_the_spared_steps() -> None:
+    with anneal.flow("job") as flow:
+        configure("edited")
+        anneal.wait_for_signal("never")
+    wait_until(lambda: anneal.attach("job").status() == "waiting")
+    assert anneal.attach("job").cancel(timeout=TIMEOUT_SECONDS)
+    with pytest.raises(anneal.FlowCancelled, match=r"did not undo configure\(edited\).*undo_existing=True"):
+        flow.wait(TIMEOUT_SECONDS)
+
+
+def test_undo_existing_reverts_an_edit_of_an_older_object() -> None:
+    files = {"app.conf": "old"}
+
+    @anneal.step(read=lambda name: name in files, undo=lambda name, saved: files.update({name: saved}), undo_existing=True)
+    def edit(name: str, text: str) -> str:
+        saved, files[name] = files[name], text
+        return saved
+
+    assert "undo_existing" not in roll_back(lambda: edit("app.conf", "new"))
+    assert files == {"app.conf": "old"}
+    for text in ("first", "second"):
+        run(lambda text=text: edit("app.conf", text))
+        assert files == {"app.conf": text}
     anneal.flow("job").undo(TIMEOUT_SECONDS)
-    assert JOURNAL == ["-own"]
+    assert files == {"app.conf": "old"}
 
 
-@pytest.mark.parametrize("error", [anneal.Fail, PermissionError, ConnectionError])
-def test_step_does_not_start_if_its_read_has_no_access(error: type[Exception]) -> None:
-    def find() -> bool:
-        raise error("denied")
+def test_undo_existing_applies_to_a_step_that_has_already_run(monkeypatch: pytest.MonkeyPatch) -> None:
+    run(lambda: configure("edited"))
+    monkeypatch.setattr(configure, "undo_existing", True)
+    anneal.flow("job").undo(TIMEOUT_SECONDS)
+    assert JOURNAL == ["+edited", "-edited"]
 
-    @anneal.step(read=find, undo=lambda: JOURNAL.append("-"), retry=anneal.RetryPolicy(never=ConnectionError))
-    def topic() -> None:
-        JOURNAL.append("+")
 
-    with pytest.raises(anneal.StepFailed, match="did not start"):
-        run(topic)
-    assert JOURNAL == []
+def test_corrected_argument_is_applied_to_an_older_object() -> None:
+    assert run(lambda: configure("app.conf", "invalid")) == []
+    assert run(lambda: configure("app.conf", "=1")) == ["+app.conf=1"]
 
 
 def test_step_does_not_start_if_cancelled_during_its_read() -> None:
@@ -371,7 +424,7 @@ def test_renamed_step_keeps_its_objects(monkeypatch: pytest.MonkeyPatch) -> None
         run(lambda: register("team", "cy"))
 
 
-def test_edited_settings_replace_an_object_in_order_but_a_rotated_secret_does_not() -> None:
+def test_edited_settings_and_a_rotated_secret_replace_an_object_in_order() -> None:
     @anneal.step(undo=lambda: JOURNAL.append("-"), secret="token")
     def bucket(settings: dict[str, Any], token: str) -> None:
         assert token
@@ -382,8 +435,7 @@ def test_edited_settings_replace_an_object_in_order_but_a_rotated_secret_does_no
     assert run(lambda: bucket({"title": "a", "size": 2}, "first")) == ["-", "+2"]
     # Only the shared name guarantees this order.
     assert list(anneal.attach("job").results()) == names
-    with pytest.raises(anneal.AnnealError, match="secret argument has changed"):
-        run(lambda: bucket({"title": "a", "size": 2}, "second"))
+    assert run(lambda: bucket({"title": "a", "size": 2}, "second")) == ["-", "+2"]
 
 
 @pytest.mark.parametrize("stop", [lambda: anneal.attach("job").cancel(), lambda: anneal.flow("job").undo()])

@@ -74,10 +74,11 @@ def test_undo_receives_the_default_with_which_the_step_ran() -> None:
     assert undone == ["staging"]
 
 
-@pytest.mark.parametrize(("error", "expected"), [(ConnectionError, "failure"), (KeyError, "made")])
-def test_only_a_transient_error_from_read_delays_the_step(error: type[Exception], expected: str) -> None:
+@pytest.mark.parametrize("error", [ConnectionError(), KeyError(), anneal.Fail("no"), anneal.Pending("later"), SystemExit()], ids=repr)
+def test_exception_from_read_before_the_step_is_only_logged(error: BaseException, caplog: pytest.LogCaptureFixture) -> None:
     step = run_cell("def find(): raise error\n@anneal.step(read=find, undo=lambda: None)\ndef cell(): pass", error=error)
-    assert execute(Executor(None, lambda _: step), action=CREATE).HasField(expected)
+    assert execute(Executor(None, lambda _: step), action=CREATE).HasField("made")
+    assert f"`read` raised {type(error).__name__} before the step" in caplog.text
 
 
 def test_empty_search_does_not_overrule_an_exception() -> None:

@@ -55,6 +55,7 @@ class Step(Generic[Function]):
         self.overlaps: bool = options.get("overlaps", False)
         self.stateful: bool = options.get("stateful", True)
         self.undo: Callable[..., Any] | None = options.get("undo")
+        self.undo_existing: bool = options.get("undo_existing", False)
         self.read: Callable[..., Any] | None = options.get("read")
         self.update: Callable[..., Any] | None = options.get("update")
         retry = options.get("retry")
@@ -323,6 +324,7 @@ def step(function: Callable[P, T], /) -> TypedStep[Callable[P, T], Callable[P, T
 def step(
     *,
     undo: Callable[..., Any] | None = None,
+    undo_existing: bool = False,
     read: Callable[..., Any] | None = None,
     update: Callable[..., Any] | None = None,
     name: str | None = None,
@@ -345,6 +347,8 @@ def step(function: Callable[..., Any] | None = None, /, *, name: str | None = No
 
     Options:
         undo: Reverts the step.
+        undo_existing: Whether to call `undo` even if `read` found the object before the step ran. Set this option for a
+            step that edits an existing object.
         read: Checks whether the step's object still exists. Returns the current result, True to keep the stored result,
             or None or False if the object is absent.
         update: Applies changed arguments in place. Returns the new result, or None to keep the stored result. Without
@@ -368,8 +372,8 @@ def step(function: Callable[..., Any] | None = None, /, *, name: str | None = No
 
 # Maps an option to its older name, which remains valid.
 _OPTION_ALIASES = {"concurrency": "at_a_time", "previous_names": "former"}
-_OPTIONS = frozenset(
-    ("undo", "read", "update", "retry", "lost", "secret", "timeout", "overlaps", "stateful", *_OPTION_ALIASES, *_OPTION_ALIASES.values())
+_OPTIONS = frozenset(("undo", "undo_existing", "read", "update", "retry", "lost", "secret", "timeout", "overlaps", "stateful")).union(
+    _OPTION_ALIASES, _OPTION_ALIASES.values()
 )
 
 

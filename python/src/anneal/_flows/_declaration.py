@@ -17,7 +17,7 @@ from ._barriers import add_barriers
 from ._map_calls import MapCall
 from ._names import assign_names, changes_stored_call
 from ._renamed_steps import keep_stored_types, record_current_names
-from ._rewrites import reject_possible_items, reject_renamed_calls, reject_rewritten_calls, reject_rotated_secrets
+from ._rewrites import reject_possible_items, reject_renamed_calls, reject_rewritten_calls
 from ._stale_signals import keep_cursors
 
 if TYPE_CHECKING:
@@ -75,7 +75,6 @@ class Declaration:
             self._reject_early_replacements(_map_template.reveal_items(previous), wait)
             reject_renamed_calls(self._flow, self.calls, previous.resources)
         reject_rewritten_calls(self._flow, self.calls[self.submitted :], previous.resources, stored.has_object)
-        reject_rotated_secrets(self._flow, self.calls[self.submitted :], previous, stored.has_object)
         reject_possible_items(self._flow, self.calls[self.submitted :], previous.resources)
         resources = {call.name: {"type": call.type, "properties": call.properties()} for call in self.calls}
         resources |= {call.name: resources[call.name] | {"replacement_policy": "create_first"} for call in self.calls if call.creates_first}

@@ -22,7 +22,6 @@ from . import _exit, _watch
 from ._declaration import Declaration, StoredFlow
 from ._map_calls import MapCall
 from ._results import Change, Results
-from ._rewrites import guards_secrets
 from ._stale_signals import StaleSignals, waits_with_subject
 from ._watch_async import in_thread, undo_async, wait_async
 
@@ -234,8 +233,7 @@ class Flow:
         try:
             snapshot = stack.show() if is_dynamic else None
             has_failed = snapshot is not None and snapshot.status == "failed"
-            needs_secrets = is_dynamic or any(guards_secrets(call.step) for call in self._declaration.calls)
-            template = stack.load(with_secrets=True) if needs_secrets else stack.load_for_matching()
+            template = stack.load(with_secrets=True) if is_dynamic else stack.load_for_matching()
             self._stored = StoredFlow(template, stack.pending_undos(), has_failed, stack.has_object)
         except ClusterError as error:
             if error.reason != "stack_not_found":

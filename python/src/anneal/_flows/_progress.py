@@ -6,6 +6,7 @@ import sys
 from typing import Any
 
 from anneal._stacks._template import is_internal
+from anneal._workers._older_objects import is_spared
 
 _EVENT_LABELS = {
     "created": "done",
@@ -37,5 +38,6 @@ def print_event(event: Any, printed_steps: set[str]) -> None:
         # Do not repeat progress messages that were printed while the step ran.
         is_redundant = not text or (remark is not None and event.resource in printed_steps)
         text = "" if is_redundant else f": {text}"
-        line = "".join(char if char.isprintable() else " " for char in f"{event.resource}  {_EVENT_LABELS[event.kind]}{text}")
+        label = "not undone" if is_spared(event) else _EVENT_LABELS[event.kind]
+        line = "".join(char if char.isprintable() else " " for char in f"{event.resource}  {label}{text}")
         print(line, file=sys.stderr)

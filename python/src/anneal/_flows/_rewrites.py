@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from typing import TYPE_CHECKING, Any
 
 from anneal._calls import Call, fingerprint, to_template
@@ -16,7 +15,6 @@ from ._names import changes_stored_call
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from anneal._stacks._template import Template
     from anneal._steps import Step
 
 
@@ -36,30 +34,6 @@ def reject_rewritten_calls(flow: str, calls: Sequence[Call], previous: Mapping[s
                 f"differently ({arguments}). To keep the object, revert that edit. To replace the object, revert the edit and run "
                 "the flow once without the call"
             )
-
-
-def guards_secrets(step: Step[Any]) -> bool:
-    """Return whether a changed secret would undo a stateful step."""
-    return bool(step.secret and step.undo and step.stateful and not step.update)
-
-
-def reject_rotated_secrets(flow: str, calls: Sequence[Call], previous: Template, has_object: Callable[[str], bool]) -> None:
-    """Raise `AnnealError` if a stateful step would be replaced only for a secret, which can change without any edit."""
-    for call in calls:
-        stored = previous.resources.get(call.name)
-        if not (stored and guards_secrets(call.step)) or changes_stored_call(call, stored):
-            continue
-        pairs = [(previous.secrets[name], (kind, text)) for name, kind, text in call.secrets() if name in previous.secrets]
-        is_rotated = any(_secret_value(*old) != _secret_value(*new) for old, new in pairs)
-        if is_rotated and any(map(has_object, items_of(stored) if call.item_parameter else [call.name])):
-            raise AnnealError(
-                f"flow {flow}: {call.name} would be undone and run again, because a secret argument has changed. To keep the object, "
-                "give the step an `update` function. To replace the object, run the flow once with `stateful=False` on the step"
-            )
-
-
-def _secret_value(kind: str, text: str) -> Any:
-    return text if kind == "string" else json.loads(text)
 
 
 def _is_rewritten(call: Call, previous: Mapping[str, Any]) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import json
 import math
 import sys
@@ -18,6 +19,7 @@ from anneal._stacks._template import EXPANDER_PREFIX, OPEN
 from anneal._wire import api
 from anneal._workers import _local_worker
 from anneal._workers._flow_hints import WATCHED_FLOWS
+from anneal._workers._older_objects import SPARED_REMARK, is_spared
 
 from ._progress import print_event
 
@@ -56,9 +58,14 @@ class Completion:
         self._stack_id: int = reply.stack_id if reply else 0
         self._revision: int = reply.revision if reply else 0
         self._start_index: int = reply.index if reply else 0
-        self.is_rolled_back = False
+        self._rollback_revision = 0
         self.index = self._start_index
         """The log index up to which events have been received."""
+
+    @property
+    def is_rolled_back(self) -> bool:
+        """Whether the run has been followed by a rollback, which may still be running."""
+        return self._rollback_revision > 0
 
     def may_have_ended(self, snapshot: Any) -> bool:
         """Return whether a snapshot of the stack is worth passing to `check`."""
@@ -89,7 +96,7 @@ class Completion:
             raise self.failure(snapshot)
         if snapshot.status == "converged":
             if self.is_rolled_back:
-                raise self._step_failure() or FlowCancelled(f"flow {name} was cancelled and rolled back")
+                raise self._step_failure() or FlowCancelled(f"flow {name} was cancelled and rolled back{self._spared_steps()}")
             if all(item.json and not item.hidden and _MASK not in item.json for item in snapshot.outputs):
                 return {item.name: json.loads(item.json) for item in snapshot.outputs}
             return self.stack.outputs()
@@ -111,7 +118,7 @@ class Completion:
         for revision in self.stack.changes_after(self._revision):
             if revision.revision > latest:
                 break
-            self.is_rolled_back = revision.change == "rollback"
+            self._rollback_revision = revision.revision if revision.change == "rollback" else 0
             if not self.is_rolled_back and not self._is_attached:
                 raise AnnealError(f"flow {self.stack.name} was changed concurrently by another client")
         self._revision = latest
@@ -127,7 +134,7 @@ class Completion:
 
     def failure(self, snapshot: Any) -> AnnealError:
         """Return the error of a failed stack."""
-        return self._step_failure() or AnnealError(f"flow {self.stack.name} failed: {snapshot.reason}")
+        return self._step_failure() or AnnealError(f"flow {self.stack.name} failed: {snapshot.reason}{self._spared_steps()}")
 
     def _step_failure(self) -> StepFailed | None:
         """Return the run's first failure, which caused any later ones."""
@@ -140,9 +147,18 @@ class Completion:
                 first = event
         if first is None:
             return None
-        error = StepFailed(first.resource.removeprefix(EXPANDER_PREFIX), first.text)
+        error = StepFailed(first.resource.removeprefix(EXPANDER_PREFIX), first.text + self._spared_steps())
         error.__cause__ = _local_worker.step_error(self.stack.cluster, self.stack.name, first.resource)
         return error
+
+    def _spared_steps(self) -> str:
+        """Return the end of an error message, which names the steps that the rollback did not undo."""
+        if not self.is_rolled_back:
+            return ""
+        events = itertools.takewhile(lambda event: event.revision >= self._rollback_revision, self.stack.recent_events())
+        if not (names := sorted({event.resource for event in events if is_spared(event)})):
+            return ""
+        return f"; the rollback did not undo {', '.join(names)}, because {SPARED_REMARK}. To undo such a step, declare `undo_existing=True`"
 
 
 class Watch:

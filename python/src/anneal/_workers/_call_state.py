@@ -39,7 +39,7 @@ class Origin(str, enum.Enum):
 
     @property
     def is_older(self) -> bool:
-        """Whether the flow did not create the object, and therefore must not undo it."""
+        """Whether the flow did not create the object."""
         return self in (Origin.REUSED, Origin.ADOPTED)
 
 
@@ -75,7 +75,6 @@ def origin_of(call: Any) -> Origin:
 
 def set_origin(made: Any, origin: Origin) -> None:
     """Record the origin of a new object."""
-    made.may_be_adopted = origin is Origin.ADOPTED
     made.attributes_json = json.dumps(json.loads(made.attributes_json) | {_ORIGIN: json.dumps({_ORIGIN: origin})})
 
 

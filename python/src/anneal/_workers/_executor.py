@@ -34,13 +34,13 @@ from ._call_state import (
 from ._failures import CREATE, DELETE, EFFECT_NONE, EFFECT_UNKNOWN, OWNERSHIP_CHECK, PERMANENT, READ, UPDATE, to_failure
 from ._flow_hints import used_paths
 from ._older_objects import (
-    ABSENCE_ERRORS,
     FOUND_MESSAGE,
+    SPARED_REMARK,
+    changes_older_object,
     has_found_object,
     may_be_leftover,
-    may_mean_absent,
-    reject_replacement,
     replaces_own_object,
+    spares_older_objects,
 )
 from ._outcomes import Outcome, OutcomeCache
 from ._shared_objects import SharedObjects, takes_context
@@ -56,8 +56,9 @@ if TYPE_CHECKING:
 _MAX_ERRORS = 1_000
 # The result of a probe is needed only until the next call for the same object.
 _MAX_PROBE_RECORDS = 10_000
-# Short, because a step whose `read` always raises for an absent object waits this long.
-_REREAD_SECONDS = 0.5
+_UNAPPLIED_HINT = (
+    "; cannot apply the changed arguments to an object that is older than the step. Restore the arguments, or delete the object yourself"
+)
 _log = logging.getLogger("anneal")
 
 
@@ -73,7 +74,6 @@ class Executor:
         self._outcomes = OutcomeCache()
         self._shared = SharedObjects(cluster)
         self._undone_keys: BoundedDict[str, None] = BoundedDict(_MAX_PROBE_RECORDS)
-        self._doubtful_reads: BoundedDict[tuple[str, str], bool] = BoundedDict(_MAX_PROBE_RECORDS)
         # Permanent failures that `read` did not overrule, by instance and arguments. The cluster retries a create or an update
         # after such a probe, and receives the stored failure without the step running again, unless the step was redefined.
         self._permanent_failures: BoundedDict[tuple[str, bytes], Outcome] = BoundedDict(_MAX_PROBE_RECORDS)
@@ -113,15 +113,19 @@ class Executor:
                 if _is_older(before) and not self._has_announced(call):
                     return self._not_started(step, call, Pending(FOUND_MESSAGE, after=0.1))._replace(before=before)
                 is_spared = call.action == DELETE and self._is_spared(step, ctx, call)
+                must_succeed = _is_older(before) and changes_older_object(self._cluster, call)
         except BaseException as error:  # noqa: BLE001 - any exception is reported as the step's failure
             return self._not_started(step, call, error)
-        return Outcome(work.Answer(absent=work.Absent()), step) if is_spared else self._run_step(step, ctx, call, before)
+        if is_spared:
+            return Outcome(work.Answer(absent=work.Absent()), step)
+        return self._run_step(step, ctx, call, before, must_succeed=must_succeed)
 
     def _has_announced(self, call: Any) -> bool:
         earlier = self._outcomes.last_finished(call.key)
         return bool(earlier and _is_older(earlier.before)) or has_found_object(self._cluster, call)
 
-    def _run_step(self, step: Step[Any], ctx: Context, call: Any, before: Any) -> Outcome:
+    def _run_step(self, step: Step[Any], ctx: Context, call: Any, before: Any, *, must_succeed: bool) -> Outcome:
+        """Run a step or its callback. With `must_succeed`, `read` cannot overrule an exception."""
         answer = work.Answer()
         arguments, previous_arguments, stored = (
             arguments_of(step, call, call.properties_json),
@@ -147,6 +151,10 @@ class Executor:
             failed = self._failed(step, ctx, call, error)._replace(before=before)
             if failed.answer.failure.HasField("left"):
                 _inherit_origin(step, before, failed.answer.failure.left)
+            elif must_succeed and failed.answer.failure.effect == EFFECT_UNKNOWN:
+                # A probe would find the spared object, and report the changed arguments as applied.
+                failed.answer.failure.effect = EFFECT_NONE
+                failed.answer.failure.message += _UNAPPLIED_HINT
             if not self._read_after_failure(step, ctx, call, failed, answer):
                 return failed
         self.errors.pop((call.stack, call.resource), None)
@@ -157,8 +165,6 @@ class Executor:
             self.errors[call.stack, call.resource] = error
         failure = self._failure(step, call, error)
         failure.effect = EFFECT_NONE
-        if call.action == CREATE and not isinstance(error, (Retry, Pending)):
-            failure.message += "; the step did not start, because `read` failed"
         if not failure.message.startswith(OWNERSHIP_CHECK):
             failure.message = f"{OWNERSHIP_CHECK}: {failure.message}"
         return Outcome(work.Answer(failure=failure), step)
@@ -167,26 +173,22 @@ class Executor:
         """Return whether to skip an undo, because a stateful object does not belong to its step alone."""
         if not (step.undo and step.stateful):
             return False
-        if origin_of(call) is Origin.ADOPTED and (read := step.read):
-            reject_replacement(self._cluster, step, call, lambda arguments: bool(step.call(read, ctx, arguments, stored_result(call))))
-        if origin_of(call).is_older:
-            _log.warning(
-                "%s: not undone, because its object existed before the step ran; `stateful=False` allows such an undo", call.resource
-            )
+        if spares_older_objects(step) and origin_of(call).is_older:
+            _log.warning("%s: not undone, because %s; `undo_existing=True` allows such an undo", call.resource, SPARED_REMARK)
+            ctx.log(SPARED_REMARK)
             return True
         if owner := self._shared.remaining_owner(step, call):
             _log.warning("%s: not undone, because %s has the same object", call.resource, owner)
         return owner is not None
 
     def _read_before_create(self, step: Step[Any], ctx: Context, call: Any) -> Any:
-        """Return an answer with the stateful object that a create finds and its origin, or None if `read` cannot tell."""
-        if not (call.action == CREATE and step.read and step.undo and step.stateful):
+        """Return an answer with the stateful object that a create finds and its origin, or None if the origin is unknown."""
+        if not (call.action == CREATE and step.read and spares_older_objects(step)):
             return None
         # A read would now find the object of the earlier attempt.
         if (earlier := self._outcomes.last_finished(call.key)) and earlier.before and not _has_object(earlier.before):
             return earlier.before
         arguments = arguments_of(step, call, call.properties_json)
-        has_raised = self._doubtful_reads.pop((call.stack, call.resource), False)
         try:
             found = step.call(step.read, ctx, arguments)
             if not _is_nothing(found) and takes_context(step.read):
@@ -194,15 +196,17 @@ class Executor:
                 unused_key = copy.copy(ctx)
                 unused_key.key = secrets.token_hex(16)
                 found = step.call(step.read, unused_key, arguments)
-        except Exception as error:
-            if not may_mean_absent(step, call, error):
-                raise
-            _ensure_active(ctx)
-            if has_raised or isinstance(error, ABSENCE_ERRORS):
-                return None
-            # An exception that means "absent" recurs, whereas a passing fault would hide an older object.
-            self._doubtful_reads[call.stack, call.resource] = True
-            raise Pending(f"`read` raised {type(error).__name__}, and runs once more", after=_REREAD_SECONDS) from error
+        except (Interrupted, TimedOut):
+            # The worker has stopped `read`, so the call itself is over.
+            raise
+        except BaseException as error:  # noqa: BLE001 - `read` may depend on the step, for example on a service that it starts
+            _log.warning(
+                "%s: `read` raised %s before the step, so the object counts as new, and can be undone: %s",
+                call.resource,
+                type(error).__name__,
+                error,
+            )
+            found = None
         _ensure_active(ctx)
         if _is_nothing(found) or replaces_own_object(self._cluster, call):
             return work.Answer(absent=work.Absent())
@@ -418,13 +422,11 @@ def _create_probe(call: Any) -> Any:
 
 
 def _accept_found_object(call: Any, failed: Outcome, answer: Any) -> None:
-    """Count a failed create as complete. A permanent error may have said that the object already existed."""
+    """Count a failed create as complete."""
     failure = failed.answer.failure
     _log.warning("%s: `read` found the object, although the step raised %s", call.resource, failure.message)
     if _has_object(failed.before):
         set_origin(answer.made, Origin.ADOPTED if _is_older(failed.before) else Origin.SHARED)
-    elif failed.before is None and getattr(failure, "class") == PERMANENT:
-        set_origin(answer.made, Origin.ADOPTED)
 
 
 def _inherit_origin(step: Step[Any], before: Any, made: Any) -> None:

@@ -3,37 +3,31 @@
 from __future__ import annotations
 
 import itertools
-import json
 from typing import TYPE_CHECKING, Any
 
-from anneal._errors import Fail
-from anneal._stacks._secret_copies import contains_secret
 from anneal._stacks._stack import StackClient, find_stack
-from anneal._values._format import is_equivalent
 
-from ._call_state import origin_in
-from ._failures import OWNERSHIP_CHECK, PERMANENT, to_failure
+from ._failures import OWNERSHIP_CHECK
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from anneal._cluster import Cluster
     from anneal._steps import Step
 
 #: A create that finds an object first answers `Pending` with this message, and runs the step in its next attempt. The resulting
 #: event is the only record that survives a crash during the step, so this text is durable.
 FOUND_MESSAGE = f"{OWNERSHIP_CHECK}: the object already exists"
-#: What `read` usually raises for an absent object, or for lack of the step's result.
-ABSENCE_ERRORS = (FileNotFoundError, LookupError, TypeError, AttributeError)
-# How members display a secret.
-_MASK = "******"
+#: The remark of an undo that was skipped. The flow's error lists the steps whose deletion event has this remark.
+SPARED_REMARK = "`read` found the object before the step ran"
 
 
-def may_mean_absent(step: Step[Any], call: Any, error: Exception) -> bool:
-    """Return whether a step may start although its `read` has raised `error`. Many libraries raise for an absent object."""
-    if isinstance(error, (Fail, ConnectionError, TimeoutError, PermissionError)):
-        return False
-    return isinstance(error, FileNotFoundError) or getattr(to_failure(step, call, error), "class") == PERMANENT
+def spares_older_objects(step: Step[Any]) -> bool:
+    """Return whether a step's `undo` is skipped for an object that `read` returned before the step."""
+    return step.undo is not None and step.stateful and not step.undo_existing
+
+
+def is_spared(event: Any) -> bool:
+    """Return whether an event records that a step was removed without its `undo`."""
+    return event.code == "instance_deleted" and SPARED_REMARK in event.arguments.get("remark", "")
 
 
 def replaces_own_object(cluster: Cluster, call: Any) -> bool:
@@ -76,21 +70,12 @@ def _instance(call: Any) -> int:
     return int(call.instance.rpartition("-")[2])
 
 
-def reject_replacement(cluster: Cluster, step: Step[Any], call: Any, exists: Callable[[dict[str, Any]], bool]) -> None:
-    """Raise `Fail` if the successor of an adopted step would adopt the object again, and thereby ignore its new arguments."""
+def changes_older_object(cluster: Cluster, call: Any) -> bool:
+    """Return whether a create applies edited arguments to an object that its predecessor's undo has spared."""
     stack = find_stack(cluster, call)
-    resource = stack.resource(call.resource, properties=True, desired=True) if stack else None
-    if not (stack and resource and resource.properties_json and resource.type in (step.type, *step.previous_names)):
-        return
-    old = json.loads(call.known.properties_json or "{}")
-    new = {
-        name: old.get(name) if contains_secret(value, [_MASK]) else value for name, value in json.loads(resource.properties_json).items()
-    }
-    if is_equivalent(old, new):
-        return
-    successor = {} if call.instance.endswith(f"-{resource.instance}") else stack.attributes(call.resource)
-    if origin_in(successor).is_older if successor else exists(new):
-        raise Fail(
-            "cannot apply the changed arguments, because the object is older than the step, and is therefore never undone. Restore "
-            "the arguments and run the flow. Then give the step an `update` function, or delete the object yourself"
-        )
+    if not (stack and _instances_that_found_objects(stack, call) - {_instance(call)}):
+        return False
+    settled_revision = stack.show().settled_revision
+    settled = stack.load_if_retained(settled_revision).resources.get(call.resource) if settled_revision else None
+    declared = stack.load_for_matching().resources.get(call.resource)
+    return bool(settled and declared and settled.get("properties") != declared.get("properties"))

@@ -22,7 +22,7 @@ class Outcome(NamedTuple):
     definition: object
     is_interrupted: bool = False
     before: Any = None
-    """For a failed create, the answer of the `read` that preceded the first attempt, if that was conclusive."""
+    """For a failed create, the answer of the `read` that preceded the first attempt, if any."""
 
 
 class OutcomeCache:
