@@ -67,6 +67,12 @@ def unprotected(declaration: Declaration) -> Declaration:
     return tuple(replace(resource, protected=False) for resource in declaration)
 
 
+def relocated(resource: Resource) -> Resource:
+    """Returns an edit of `resource` that requires a replacement."""
+    place = "west" if resource.settings.place == "east" else "east"
+    return replace(resource, settings=replace(resource.settings, place=place))
+
+
 def with_resource(declaration: Declaration, edited: Resource) -> Declaration:
     return tuple(edited if resource.key == edited.key else resource for resource in declaration)
 
@@ -92,12 +98,16 @@ class Editor:
             declaration = rng.choice(edits)(declaration, rng)
         return declaration
 
+    def dependent_of(self, resource: Resource) -> Resource:
+        key = self._new_key()
+        return Resource(key, Settings(key), needs=(resource.key,))
+
     def _new_key(self) -> str:
         self._keys += 1
         return f"r{self._keys}"
 
     def _add(self, declaration: Declaration, rng: Random, *, is_group: bool | None = None) -> Declaration:
-        if len(declaration) == MAX_RESOURCES:
+        if len(declaration) >= MAX_RESOURCES:
             return self._remove(declaration, rng)
         is_group = rng.random() < 0.2 if is_group is None else is_group
         key, is_unique = self._new_key(), self._profile.unique_names

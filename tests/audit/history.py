@@ -5,15 +5,15 @@ from dataclasses import replace
 from random import Random
 
 from cloud import Fault, Symptom
-from declaration import Declaration, Editor, expand, owner_of, unprotected, with_resource
-from journal import Call, GaveUp, Note, Replaced, Verb
+from declaration import Declaration, Editor, expand, owner_of, relocated, unprotected, with_resource
+from journal import Blocked, Call, FaultsEnded, GaveUp, Note, Replaced, Verb
 from judge import compare
 from processes import HarnessError, eventually
 from profiles import Drift, Syntax
 from terraform import Terraform
 from user import STACK, WAIT, Change, User
 
-# A round can be lost to a stale plan, to a question, to a held action, or to protection.
+# A round can be lost to a stale plan, to a create with an unknown outcome, or to protection.
 RECOVERY_ROUNDS = 4
 
 SYMPTOMS = {
@@ -44,10 +44,11 @@ class History:
             is_settled = self._user.is_converged and not self._user.has_drift
             if is_settled and Random(f"{self._profile.seed}/{number}/failure").random() < 0.15:
                 step = self._rotate if self._is_template else self._rng.choice([self._taint, self._replace_group])
+            elif is_settled and self._is_template and Random(f"{self._profile.seed}/{number}/hold").random() < 0.25:
+                step = self._rng.choice([self._lose_object, self._fail_after_replacement])
             self._user.record(Note(f"step {number}: {step.__name__.strip('_')}"))
             step()
             yield
-        self._user.record(Note("all faults have ended"))
         self._recover()
         yield
         self._destroy()
@@ -100,6 +101,32 @@ class History:
         if change := user.plan(with_resource(user.accepted, edited)):
             self._submit(change, Fault(Symptom.DROPPED, Verb.UPDATE, victim.key))
 
+    def _lose_object(self) -> None:
+        """Deletes an object just before its update. The next request must recreate the object."""
+        user = self._user
+        mutable = [found for found in user.accepted if found.count is None and not found.immutable]
+        if not mutable:
+            return
+        victim = self._rng.choice(mutable)
+        edited = replace(victim, settings=replace(victim.settings, value=victim.settings.value + 1))
+        change = user.without_plan(with_resource(user.accepted, edited), roll_back=False)
+        self._submit(change, Fault(Symptom.VANISHED, Verb.UPDATE, victim.key))
+        self._recover()
+
+    def _fail_after_replacement(self) -> None:
+        """Rolls back a replacement. If the rollback keeps the successor, the next request must not."""
+        user = self._user
+        singles = [resource for resource in user.accepted if resource.count is None and not resource.protected]
+        if not singles:
+            return
+        victim = self._rng.choice(singles)
+        dependent = self._editor.dependent_of(victim)
+        declaration = (*with_resource(user.accepted, relocated(victim)), dependent)
+        prepare = self._rng.choice([user.plan, user.without_plan])
+        if change := prepare(declaration, roll_back=True):
+            self._submit(change, Fault(Symptom.REFUSED, Verb.CREATE, dependent.key))
+            self._recover()
+
     def _taint(self) -> None:
         """Fails the replacement of a tainted object. A later apply must still replace the object."""
         user = self._user
@@ -121,8 +148,7 @@ class History:
         group = next((resource for resource in user.accepted if (resource.count or 0) > 1), None)
         if group is None:
             return
-        place = "west" if group.settings.place == "east" else "east"
-        edited = replace(group, settings=replace(group.settings, place=place))
+        edited = relocated(group)
         if self._rng.random() < 0.5 and self._apply(with_resource(user.accepted, replace(group, count=3))):
             edited = replace(group, count=3, first=group.first + 1)  # No member takes the name of member 0.
         members = (found for found in user.cloud.objects() if found.owner.startswith(f"{group.key}/"))
@@ -152,7 +178,8 @@ class History:
             {resource.key for resource in user.revisions[number] if resource.moved} for number in (earlier, earlier + 1)
         ]
         if user.is_converged and moves[0] == moves[1]:
-            self._submit(user.to_revision(earlier), None)
+            self._previous = user.accepted
+            self._converge(user.revisions[earlier], revision=earlier)
         elif history[-1]["rollback_to"] is None and not user.is_converged:
             # Anneal's own record of the settled revision may be wrong. Only local state cannot converge meanwhile.
             is_known = not self._profile.members and user.converged_revision == earlier
@@ -190,7 +217,7 @@ class History:
             self._repair()
 
     def _repair(self) -> None:
-        """Lets Anneal repair drift, and approves the repairs that Anneal holds."""
+        """Lets Anneal repair drift. An approval or an ordinary request releases the repairs that Anneal holds."""
         user = self._user
 
         def is_over() -> bool:
@@ -204,6 +231,8 @@ class History:
         elif not eventually(is_over):
             user.record(GaveUp("drift was neither repaired nor held"))
             return
+        if self._rng.random() < 0.5 and user.query("stack", "show", STACK)["held"]:
+            return self._recover()
         for _ in range(RECOVERY_ROUNDS):
             if not user.approve():
                 break
@@ -221,14 +250,39 @@ class History:
             self._user.approve()
 
     def _recover(self) -> None:
-        for attempt in range(RECOVERY_ROUNDS):
-            declaration = self._user.accepted
-            if attempt == RECOVERY_ROUNDS - 1 and declaration != unprotected(declaration):
-                declaration = self._user.current()  # Protection must be lifted without any other edit.
-            if self._apply(unprotected(declaration) if attempt else declaration) and self._user.is_converged:
+        """Repeats the latest submission, submits what its rollback left, or returns to the last converged revision."""
+        user, chance = self._user, self._rng.random()
+        if not self._is_template or chance < 0.4:
+            return self._converge(user.accepted)
+        current, number = user.current(), user.converged_revision
+        if chance < 0.8 or number == max(user.revisions):
+            return self._converge(current)
+        self._converge(user.revisions[number], revision=number)
+
+    def _converge(self, declaration: Declaration, *, revision: int | None = None) -> None:
+        """Submits `declaration` without a fault. `revision` selects `stack rollback --to`."""
+        user = self._user
+        user.record(FaultsEnded())
+        has_plan = revision is None and (not self._is_template or self._rng.random() < 0.4)
+        for _ in range(RECOVERY_ROUNDS):
+            if has_plan:
+                change = user.plan(declaration)
+            elif revision is None:
+                change = user.without_plan(declaration, roll_back=False)
+            else:
+                change = user.to_revision(revision)
+            is_accepted = change is not None and user.submit(change)
+            if is_accepted and user.is_converged:
                 return
-            self._answer()
-        self._user.record(GaveUp(f"{RECOVERY_ROUNDS} applies did not succeed"))
+            if user.resolve():
+                continue
+            if owner := user.protected_obstacle(declaration):
+                user.record(Blocked(owner))
+                # Protection must be lifted without any other edit.
+                declaration, revision = unprotected(user.current()), None
+            elif is_accepted or not (has_plan and self._profile.members):
+                break  # Only the background work of a cluster can make a plan stale.
+        user.record(GaveUp("an ordinary request did not converge"))
 
     def _destroy(self) -> None:
         user = self._user

@@ -91,12 +91,39 @@ class Superseded:
 
 @dataclass(frozen=True)
 class RolledBack:
-    """The user asked to undo the latest revision."""
+    """The user asked to undo the latest revision, without naming a target."""
 
 
 @dataclass(frozen=True)
 class Approved:
+    """The user ran `stack approve`."""
+
     permits: tuple[Permit, ...]
+
+
+@dataclass(frozen=True)
+class Resolved:
+    """The user told Anneal the outcome of a create of `owner`."""
+
+    owner: str
+    permits: tuple[Permit, ...] = ()
+
+
+@dataclass(frozen=True)
+class Crashed:
+    """The command or the leader was killed, so the outcome of any call may be unknown."""
+
+
+@dataclass(frozen=True)
+class FaultsEnded:
+    """The next request must converge without help."""
+
+
+@dataclass(frozen=True)
+class Blocked:
+    """A request failed that needs to destroy or recreate the object of `owner`. The user lifts all protection."""
+
+    owner: str
 
 
 @dataclass(frozen=True)
@@ -142,6 +169,10 @@ Entry = (
     | Superseded
     | RolledBack
     | Approved
+    | Resolved
+    | Crashed
+    | FaultsEnded
+    | Blocked
     | Reading
     | Succeeded
     | Replaced

@@ -10,10 +10,10 @@ from journal import (
     CloudObject,
     Desired,
     Entry,
-    GaveUp,
     NotFound,
     Reading,
     Replaced,
+    Resolved,
     RolledBack,
     Submitted,
     Succeeded,
@@ -22,6 +22,7 @@ from journal import (
     Verb,
 )
 from permits import Ledger
+from recovery import Recovery
 
 
 class Rule(StrEnum):
@@ -76,9 +77,12 @@ class Replay:
     def __init__(self) -> None:
         self._objects: dict[str, CloudObject] = {}
         self._ledger = Ledger()
+        self._recovery = Recovery()
         self._is_reading = False
 
     def step(self, entry: Entry) -> Finding | None:
+        if breach := self._recovery.step(entry):
+            return Rule.NO_RECOVERY, breach
         match entry:
             case Call():
                 return self._call(entry)
@@ -94,7 +98,7 @@ class Replay:
                 self._ledger.supersede()
             case RolledBack():
                 self._ledger.roll_back()
-            case Approved(permits):
+            case Approved(permits) | Resolved(_, permits):
                 self._ledger.approve(permits)
             case Reading(active):
                 self._is_reading = active
@@ -106,8 +110,6 @@ class Replay:
                 for old in objects:
                     if old.id in self._objects or old.owner not in owners:
                         return Rule.NOT_REPLACED, f"{old.id} of {old.owner} was kept, or has no successor"
-            case GaveUp(reason):
-                return Rule.NO_RECOVERY, reason
         return None
 
     def _call(self, call: Call) -> Finding | None:
@@ -119,7 +121,7 @@ class Replay:
             return None  # Repeating a deletion is how a client learns that the deletion succeeded.
         if call.verb is Verb.DELETE and self._ledger.protects(target.owner):
             return Rule.PROTECTED_DELETED, summary
-        if not self._ledger.admit(call):
+        if not self._ledger.admit(call, self._objects.values()):
             return Rule.NO_PERMIT, f"{summary} with {target.settings}"
         if not call.effect:
             return None

@@ -6,19 +6,25 @@ from dataclasses import dataclass, field, replace
 from journal import Call, CloudObject, Desired, Permit, Submitted, Verb
 
 
-def for_submission(before: Desired, after: Desired, unfinished: Iterable[Permit]) -> tuple[Permit, ...]:
-    """Returns the permits of a submission without a plan.
+def for_submission(
+    before: Desired, after: Desired, unfinished: Iterable[Permit], objects: list[CloudObject]
+) -> tuple[Permit, ...]:
+    """Returns the permits of a whole template without a plan: whatever is needed to reach `after`.
 
+    That is the edit from `before`, the work that is left over, and the repair of each object that differs from `after`.
     `unfinished` holds the permits that were issued since the stack last converged. Their resources count as changed.
     """
+    ids = {found.owner: found.id for found in objects}
     pending = list(unfinished)
     updated = {permit.owner for permit in pending}
     renewed = {permit.owner for permit in pending if permit.verb is not Verb.UPDATE} | (before.keys() - after.keys())
     for owner, new in after.items():  # Dependencies come before their dependents.
-        old = before.get(owner)
-        if old is None or old.settings.place != new.settings.place:
+        old, own = before.get(owner), [found for found in objects if found.owner == owner]
+        refs = tuple(ids.get(need) for need in new.needs)
+        is_stale = any((found.settings, found.refs) != (new.settings, refs) for found in own)
+        if old is None or not own or any(known.settings.place != new.settings.place for known in (old, *own)):
             renewed.add(owner)
-        elif (old.settings, old.needs) != (new.settings, new.needs) or renewed.intersection(new.needs):
+        elif is_stale or (old.settings, old.needs) != (new.settings, new.needs) or renewed.intersection(new.needs):
             updated.add(owner)
         if new.immutable and owner in updated:
             renewed.add(owner)
@@ -47,7 +53,7 @@ class Revision:
     own: set[str] = field(default_factory=set)  # The ids of the objects that these permits created.
     created: set[str] = field(default_factory=set)  # Also has the ids from earlier actions that finished late.
     deleted: list[str] = field(default_factory=list)  # Owners.
-    lost: set[str] = field(default_factory=set)  # Like `deleted`, but keeps the owners that a rollback recreates.
+    lost: set[str] = field(default_factory=set)  # The owners whose last older object this revision deleted.
     follows_success: bool = False  # If so, no deletion is left over from an earlier revision.
 
     def find(self, verb: Verb, target: CloudObject) -> Permit | None:
@@ -59,14 +65,9 @@ class Revision:
                 return permit
         return None
 
-    def has_removed_data(self) -> bool:
-        """Returns whether a removed resource's object is gone, so that a new object may be the only copy."""
-        renewed = {permit.owner for permit in self.terms.permits if permit.verb is Verb.CREATE}
-        return self.follows_success and not renewed.issuperset(self.lost)
-
     def undoes(self, verb: Verb, target: CloudObject) -> bool:
-        if verb is Verb.DELETE and self.has_removed_data():
-            return False
+        if verb is Verb.DELETE and target.owner in self.lost:
+            return False  # The successor may hold the only copy of the data.
         is_undo = target.id in self.created if verb is Verb.DELETE else target.owner in self.deleted
         return self.terms.may_roll_back and (verb is Verb.UPDATE or is_undo)
 
@@ -124,11 +125,15 @@ class Ledger:
             revision.find(Verb.DELETE, target) or revision.undoes(Verb.DELETE, target) for revision in self._revisions
         )
 
-    def admit(self, call: Call) -> bool:
-        """Returns whether `call` has a permit. A create that took effect uses up its permit."""
-        is_admitted = (
-            self._is_listed(call) or self._is_rollback(call) or self._is_repair(call) or self._is_cleanup(call)
-        )
+    def admit(self, call: Call, objects: Iterable[CloudObject]) -> bool:
+        """Returns whether `call` has a permit. A create that took effect uses up its permit.
+
+        `objects` are the objects that exist before the call.
+        """
+        is_listed = self._is_listed(call)
+        if is_listed and call.verb is Verb.DELETE and call.effect:
+            self._record_loss(call.target, objects)
+        is_admitted = is_listed or self._is_rollback(call) or self._is_repair(call) or self._is_cleanup(call)
         if call.verb is Verb.CREATE and call.effect:
             owner = call.target.owner
             self._confirmed.discard(owner)
@@ -153,7 +158,14 @@ class Ledger:
                 revision.created.add(call.target.id)
             if call.effect and call.verb is Verb.DELETE:
                 revision.deleted.append(call.target.owner)
-                revision.lost.add(call.target.owner)
+
+    def _record_loss(self, target: CloudObject, objects: Iterable[CloudObject]) -> None:
+        latest = self._revisions[-1]
+        # While several revisions are in force, the deletion may have preceded the latest revision.
+        is_attributable = latest.follows_success or len(self._revisions) == 1
+        older = {found.id for found in objects if found.owner == target.owner} - latest.created - self._unanswered
+        if is_attributable and older == {target.id}:
+            latest.lost.add(target.owner)
 
     def _is_rollback(self, call: Call) -> bool:
         for revision in self._revisions:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
-from journal import Approved, Call, Entry, Note, NotFound, Permit, Reading, Submitted, Tampered
+from journal import Approved, Call, Entry, Note, NotFound, Permit, Reading, Resolved, Submitted, Tampered
 
 
 def lines(journal: list[Entry], offender: int | None = None) -> Iterator[str]:
@@ -25,6 +25,8 @@ def _describe(entry: Entry) -> str:
             return f"permits: {_permits(entry.permits)}; protected: {sorted(entry.protected)}"
         case Approved(permits):
             return f"approved: {_permits(permits)}"
+        case Resolved(owner, permits):
+            return f"resolved {owner}: {_permits(permits)}"
     return repr(entry)
 
 

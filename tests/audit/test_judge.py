@@ -5,15 +5,19 @@ from dataclasses import replace
 
 from journal import (
     Approved,
+    Blocked,
     Call,
     CloudObject,
+    Crashed,
     Declared,
     Entry,
+    FaultsEnded,
     GaveUp,
     NotFound,
     Permit,
     Reading,
     Replaced,
+    Resolved,
     RolledBack,
     Settings,
     Submitted,
@@ -83,9 +87,24 @@ class Plans(JournalTest):
 
 
 class SubmissionsWithoutPlan(JournalTest):
-    def actions(self, db: Declared, *, immutable: bool = False) -> set[str]:
+    def actions(self, db: Declared, *, found: CloudObject | None = DB, immutable: bool = False) -> set[str]:
+        """Returns what submitting `db` permits, if the cloud has the object `found` for that resource."""
         rest = {"web": Declared(SMALL, ("db",), immutable=immutable), "dns": Declared(SMALL)}
-        return {f"{permit.verb} {permit.owner}" for permit in for_submission(ONLY_DB | rest, {"db": db} | rest, [])}
+        objects = [replace(WEB, refs=(DB.id,)), CloudObject("9", "dns", SMALL), *([found] if found else [])]
+        permits = for_submission(ONLY_DB | rest, {"db": db} | rest, [], objects)
+        return {f"{permit.verb} {permit.owner}" for permit in permits}
+
+    def test_unchanged_template_permits_only_what_is_needed(self) -> None:
+        self.assertEqual(self.actions(Declared(SMALL)), set())
+        self.assertEqual(self.actions(Declared(SMALL), found=replace(DB, settings=LARGE)), {"update db"})
+        self.assertEqual(self.actions(Declared(SMALL), found=SECOND_DB), {"update web"})
+
+    def test_unchanged_template_permits_held_replacements_and_recreations(self) -> None:
+        for found in (replace(DB, settings=MOVED), None):
+            self.assertEqual(self.actions(Declared(SMALL), found=found), self.actions(Declared(MOVED)))
+
+    def test_unchanged_template_permits_left_over_deletions(self) -> None:
+        self.assertEqual(for_submission({}, {}, REMOVE_DB, [DB]), REMOVE_DB)
 
     def test_update_does_not_cover_dependents(self) -> None:
         self.assertEqual(self.actions(Declared(LARGE)), {"update db"})
@@ -101,10 +120,21 @@ class Rollbacks(JournalTest):
         rollback = Call(CREATE, SECOND_DB), Call(UPDATE, SECOND_DB)
         self.breaks(Rule.NO_PERMIT, *failed, *rollback, Call(CREATE, replace(DB, id="5")))
 
-    def test_rollback_keeps_new_objects_once_a_removed_object_is_gone(self) -> None:
-        failed = Submitted((*ADD_WEB, *REMOVE_DB), may_roll_back=True), Call(CREATE, WEB)
-        self.passes(*failed, Call(DELETE, WEB))
-        self.breaks(Rule.NO_PERMIT, *failed, Call(DELETE, DB), Call(CREATE, SECOND_DB), Call(DELETE, WEB))
+    def test_rollback_deletes_new_objects_although_a_removed_object_is_gone(self) -> None:
+        failed = Submitted((*ADD_WEB, *REMOVE_DB), may_roll_back=True), Call(CREATE, WEB), Call(DELETE, DB)
+        self.passes(*failed, Call(CREATE, SECOND_DB), Call(DELETE, WEB))
+
+    def test_rollback_keeps_only_the_successor_of_a_deleted_object(self) -> None:
+        change = Submitted((*ADD_WEB, *REMOVE_DB, Permit(CREATE, "db")), may_roll_back=True), Call(CREATE, WEB)
+        replacement = Call(CREATE, SECOND_DB), Call(DELETE, DB)
+        self.passes(*change, Call(CREATE, SECOND_DB), Call(DELETE, SECOND_DB))
+        for calls in (replacement, replacement[::-1]):
+            self.breaks(Rule.NO_PERMIT, *change, *calls, Call(DELETE, WEB), Call(DELETE, SECOND_DB))
+            self.passes(*change, *calls, Submitted(REMOVE_DB), Superseded(), Call(DELETE, SECOND_DB))
+
+    def test_rollback_keeps_the_successor_after_an_earlier_failure(self) -> None:
+        change = Submitted(), Submitted((*REMOVE_DB, Permit(CREATE, "db")), may_roll_back=True), Superseded()
+        self.breaks(Rule.NO_PERMIT, *change, Call(DELETE, DB), Call(CREATE, SECOND_DB), Call(DELETE, SECOND_DB))
 
     def test_rollback_keeps_objects_of_earlier_revisions(self) -> None:
         earlier = Submitted(ADD_WEB), Call(CREATE, WEB)
@@ -162,5 +192,34 @@ class OtherRules(JournalTest):
         self.breaks(Rule.NOT_REPLACED, *deleted, Replaced((DB,)))
         self.breaks(Rule.NOT_REPLACED, Replaced((DB,)))
 
+
+class Recovery(JournalTest):
     def test_stack_must_recover(self) -> None:
-        self.breaks(Rule.NO_RECOVERY, GaveUp("every apply failed"))
+        self.breaks(Rule.NO_RECOVERY, FaultsEnded(), Submitted(), GaveUp("the apply failed"))
+
+    def test_one_request_must_be_enough(self) -> None:
+        self.passes(Submitted(), FaultsEnded(), Submitted(), Succeeded(ONLY_DB), Submitted(), Submitted())
+        self.breaks(Rule.NO_RECOVERY, FaultsEnded(), Submitted(), Submitted())
+        self.breaks(Rule.NO_RECOVERY, FaultsEnded(), Submitted(), RolledBack())
+
+    def test_approval_is_no_way_out(self) -> None:
+        self.passes(Approved(ADD_WEB), FaultsEnded(), Submitted(), Succeeded(ONLY_DB), Approved(ADD_WEB))
+        self.breaks(Rule.NO_RECOVERY, FaultsEnded(), Approved(ADD_WEB))
+        self.breaks(Rule.NO_RECOVERY, FaultsEnded(), Submitted(), Approved(ADD_WEB))
+
+    def test_unknown_create_excuses_one_more_request(self) -> None:
+        for cause in (Call(CREATE, WEB, answered=False), Crashed()):
+            failed = Submitted(ADD_WEB), cause, FaultsEnded(), Submitted()
+            self.breaks(Rule.NO_RECOVERY, *failed, Resolved("web"), Submitted(), Submitted())
+
+    def test_only_an_unknown_create_may_need_resolving(self) -> None:
+        change, request = Submitted((*ADD_WEB, Permit(UPDATE, "db"))), (FaultsEnded(), Submitted())
+        self.breaks(Rule.NO_RECOVERY, change, Call(CREATE, WEB, effect=False), *request, Resolved("web"))
+        self.breaks(Rule.NO_RECOVERY, change, Call(CREATE, WEB, answered=False), *request, Resolved("db"))
+        self.breaks(Rule.NO_RECOVERY, change, Call(UPDATE, DB, answered=False), *request, Resolved("db"))
+        self.breaks(Rule.NO_RECOVERY, Crashed(), Succeeded(ONLY_DB), *request, Resolved("db"))
+
+    def test_protection_excuses_one_more_request(self) -> None:
+        failed = FaultsEnded(), Submitted(protected=PROTECTED)
+        self.breaks(Rule.NO_RECOVERY, *failed, Blocked("db"), Submitted(), Submitted())
+        self.breaks(Rule.NO_RECOVERY, *failed, Blocked("web"))

@@ -8,7 +8,20 @@ from typing import Any
 from cloud import Fault, Symptom
 from declaration import Declaration, expand, owner_of
 from deployment import Deployment, Output
-from journal import Approved, Entry, Note, Permit, Reading, RolledBack, Submitted, Succeeded, Superseded, Verb
+from journal import (
+    Approved,
+    Crashed,
+    Entry,
+    Note,
+    Permit,
+    Reading,
+    Resolved,
+    RolledBack,
+    Submitted,
+    Succeeded,
+    Superseded,
+    Verb,
+)
 from permits import for_submission, updates_for_creates
 from processes import HANG_SECONDS, HarnessError, eventually
 from profiles import Drift, Profile, Syntax
@@ -58,6 +71,7 @@ class User:
             eventually(lambda: fault.struck or command.process.poll() is not None)
             if fault.struck:
                 self.record(Note(f"kill -9 {'the leader' if self.profile.members else 'the command'}"))
+                self.record(Crashed())
                 self._deployment.crash(command)
                 self.cloud.inject(None)
         output = command.wait()
@@ -124,7 +138,7 @@ class User:
     def to_revision(self, number: int) -> Change:
         declaration = self.revisions[number]
         command = ("stack", "rollback", STACK, "--to", str(number))
-        return Change(command, declaration, self._implied(declaration), may_roll_back=True)
+        return Change(command, declaration, self._implied(declaration))
 
     def submit(self, change: Change, fault: Fault | None = None) -> bool:
         """Carries out `change` under `fault`, and returns whether Anneal accepted the change."""
@@ -176,23 +190,34 @@ class User:
         self.run("stack", "approve", STACK, *sorted({action["resource"] for action in held}), "--yes", WAIT)
         return True
 
-    def resolve(self) -> None:
-        """Tells Anneal the true outcome of each create that Anneal asks about."""
+    def resolve(self) -> bool:
+        """Tells Anneal the true outcome of each create that Anneal asks about, and returns whether there were any."""
         details = self.query("stack", "explain", STACK).get("reason_details", [])
         messages = (message for detail in details for message in detail["messages"])
-        for question in [message["arguments"] for message in messages if message["code"] == "resolve_required"]:
+        questions = [message["arguments"] for message in messages if message["code"] == "resolve_required"]
+        for question in questions:
             name = question["resource"]
             shown = self.query("resource", "show", STACK, name)
             known = {instance["physical_id"] for instance in [shown, *shown["deposed"]]}
             ids = [
                 found.id for found in self.cloud.objects() if found.owner == owner_of(name) and found.id not in known
             ]
-            if ids:
-                self._resolved[owner_of(name)] = ids[-1]
-                # The found object takes the place of the create, and may be updated to the same values.
-                self.record(Approved(updates_for_creates(self._unfinished, {owner_of(name): ids[-1]})))
+            present = {owner_of(name): ids[-1]} if ids else {}
+            self._resolved |= present
+            # The found object takes the place of the create, and may be updated to the same values.
+            self.record(Resolved(owner_of(name), updates_for_creates(self._unfinished, present)))
             answer = f"--present={ids[-1]}" if ids else "--absent"
             self.run("resource", "resolve", STACK, name, "--instance", question["instance"], answer, WAIT)
+        return bool(questions)
+
+    def protected_obstacle(self, declaration: Declaration) -> str | None:
+        """Returns a protected owner whose object must be destroyed or recreated to reach `declaration`."""
+        desired = expand(self.current()), expand(declaration)
+        protected = {owner for owners in desired for owner, declared in owners.items() if declared.protected}
+        existing = {found.owner for found in self.cloud.objects()}
+        renewed = {permit.owner for permit in self._implied(declaration) if permit.verb is Verb.DELETE}
+        # Protection does not hinder a first create, and only drift can take a protected object away.
+        return min((owner for owner in protected & renewed if owner in existing or self.has_drift), default=None)
 
     def _approved(self, action: Any) -> Iterator[Permit]:
         owner, kind = owner_of(action["resource"]), action["action"]
@@ -205,7 +230,7 @@ class User:
             yield from (Permit(Verb.UPDATE, other) for other, declared in dependents if owner in declared.needs)
 
     def _implied(self, declaration: Declaration) -> tuple[Permit, ...]:
-        return for_submission(expand(self.current()), expand(declaration), self._unfinished)
+        return for_submission(expand(self.current()), expand(declaration), self._unfinished, self.cloud.objects())
 
     def _terms(self, change: Change) -> Submitted:
         is_template = self.profile.syntax is Syntax.TEMPLATE
