@@ -22,8 +22,8 @@ use anneal_statemachine::{
     StateMachine,
     command::{
         ActionResult, AssignItem, AssignWork, Blob, Change, ChangeStack, Command, CommandKind,
-        CommitStaged, Definition, Difference, Policy, RegisterEngine, ReportItem, ReportedObject,
-        SetResource, StagePart, Stamp, TypeTraits,
+        CommitStaged, Consent, Definition, Difference, Policy, RegisterEngine, ReportItem,
+        ReportedObject, SetResource, StagePart, Stamp, TypeTraits,
     },
     digest::{blob_digest, definition_digest},
     id::{EngineRef, RequestId, Revision, StackId},
@@ -284,7 +284,7 @@ fn main() {
     println!(
         "| operation | entry | entries | all s | each ms | longest ms |\n|---|---|---|---|---|---|"
     );
-    let difference = Difference::default();
+    let difference = Difference::new(Consent::TEMPLATE);
     let created = declaration(&cli, 0, cli.protect);
     run.submit(created, None, Change::Create { difference });
     let stack = run
@@ -295,7 +295,7 @@ fn main() {
     run.print("create");
     let update = |base| Change::Update {
         base: Revision(base),
-        difference: Difference::default(),
+        difference: Difference::new(Consent::TEMPLATE),
     };
     run.submit(declaration(&cli, 1, cli.protect), Some(stack), update(1));
     run.converge(stack);
@@ -306,7 +306,13 @@ fn main() {
         run.print("update that ends the protection");
     }
     let request = RequestId(*b"delete the stack");
-    let delete = change_command(request, Change::Delete { base: None });
+    let delete = change_command(
+        request,
+        Change::Delete {
+            base: None,
+            is_planned: false,
+        },
+    );
     run.apply(CommandKind::ChangeStack(delete));
     run.advance();
     run.converge(stack);

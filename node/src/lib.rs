@@ -81,7 +81,7 @@ pub use telemetry as seen;
 
 /// Compilation and submission of templates.
 pub mod submit {
-    pub use anneal_planner::submitter::{ChangeContext, SubmitOutcome, Submitter};
+    pub use anneal_planner::submitter::{ChangeContext, RollbackTarget, SubmitOutcome, Submitter};
     pub use anneal_submission::{
         Claim, Compiler, ConstraintCheckers, ConstraintChecks, ConstraintResults, CurrentStack,
         DesiredPage, InvalidTemplate, Pool, PreparedChange, ReceivedSubmission, StackReader,

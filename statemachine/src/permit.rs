@@ -7,10 +7,12 @@
 //! The decisions read only the resource itself and its stack's options. A change to another
 //! resource therefore cannot invalidate a queued action. This module never modifies the state.
 
+mod forget;
 pub(crate) mod inherit;
 pub(crate) mod legacy;
 mod update;
 
+pub(crate) use forget::Evidence;
 pub(crate) use update::GrantUpdate;
 
 use crate::command::DeletionPolicy;
@@ -25,7 +27,7 @@ pub(crate) struct Permit<A>(A);
 
 /// Assigning a create for the resource.
 pub(crate) struct Create(pub(crate) ResourceId);
-/// Assigning an update for the resource.
+/// An update that may change the resource's object.
 pub(crate) struct Update(pub(crate) ResourceId);
 /// Taking the current instance out of use, after which its object is deleted.
 pub(crate) struct Depose(pub(crate) InstanceId);
@@ -51,10 +53,11 @@ impl Permit<Create> {
 }
 
 impl Permit<Update> {
-    /// Permits assigning an update. Unless [`may_modify`] holds when the call starts, the engine
-    /// only checks that the provider plans no change to the object.
-    pub(crate) fn to_update(id: ResourceId) -> Self {
-        Self(Update(id))
+    /// Permits changing the object in place. Without this permit, an update only verifies that the
+    /// provider plans no change.
+    pub(crate) fn to_update(state: &State, id: ResourceId) -> Option<Self> {
+        let is_permitted = !needs_grant(state, id) || allows(state, id, ActionSet::UPDATE);
+        is_permitted.then_some(Self(Update(id)))
     }
 }
 
@@ -106,40 +109,6 @@ impl Permit<Delete> {
     }
 }
 
-/// The reason why an instance can leave the state without abandoning an object by accident.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Evidence {
-    /// The instance never had an object.
-    NeverCreated,
-    /// The provider confirmed the deletion, or found no object for an obsolete instance.
-    Deleted,
-    /// The object was reported missing, and either holds no data or has a successor.
-    Missing,
-    /// Another instance tracks the same object.
-    TrackedElsewhere,
-    /// A user asked for this instance to be forgotten, in a plan or in a command.
-    Requested,
-}
-
-impl Permit<Forget> {
-    pub(crate) fn to_forget(state: &State, id: InstanceId, evidence: Evidence) -> Self {
-        let row = &state.instance(id).row;
-        debug_assert!(match evidence {
-            Evidence::NeverCreated => row.is_absent(),
-            Evidence::Missing => !must_keep_missing(state, id) || row.consent.is_missing,
-            Evidence::Deleted | Evidence::TrackedElsewhere | Evidence::Requested => true,
-        });
-        Self(Forget(id))
-    }
-}
-
-impl From<Permit<Delete>> for Permit<Forget> {
-    /// With `deletion_policy: retain`, a permitted deletion only forgets the instance.
-    fn from(Permit(Delete(id)): Permit<Delete>) -> Self {
-        Self(Forget(id))
-    }
-}
-
 /// Returns the resource's grant, unless the grant has expired.
 pub(crate) fn live_grant(state: &State, id: ResourceId) -> Option<Grant> {
     let row = &state.resource(id).row;
@@ -148,11 +117,6 @@ pub(crate) fn live_grant(state: &State, id: ResourceId) -> Option<Grant> {
 
 pub(crate) fn allows(state: &State, id: ResourceId, action: ActionSet) -> bool {
     live_grant(state, id).is_some_and(|grant| grant.allows(action))
-}
-
-/// Returns whether an update of the resource may change its object.
-pub(crate) fn may_modify(state: &State, id: ResourceId) -> bool {
-    !needs_grant(state, id) || allows(state, id, ActionSet::UPDATE)
 }
 
 /// Returns whether creating or updating the resource's object needs a grant.
@@ -236,8 +200,9 @@ pub(crate) fn is_failed_create(row: &InstanceRow) -> bool {
     (row.tainted || row.consent.failed_create) && !row.consent.is_imported
 }
 
-/// Returns whether the leftover of a failed create is spared by cleanups, retries and rollbacks. The
-/// create of a Terraform type, such as `aws_sqs_queue`, may return an object that existed before.
+/// Returns whether the leftover of a failed create is spared by cleanups, retries and rollbacks,
+/// because the object may have existed before. A command's `read` can miss an object, and the create
+/// of a Terraform type, such as `aws_sqs_queue`, may return an existing one.
 pub(crate) fn is_unproven_leftover(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let plugin_id = |instance: InstanceId| {
@@ -254,7 +219,8 @@ pub(crate) fn is_unproven_leftover(state: &State, id: InstanceId) -> bool {
         policy.is_some_and(|policy| policy.deletion == DeletionPolicy::Retain)
             && is_plugin_type(state.type_name_of(id))
     };
-    row.tainted && (is_retained() || plugin_id(id).is_some_and(is_unknown))
+    row.tainted
+        && (row.consent.is_unproven || is_retained() || plugin_id(id).is_some_and(is_unknown))
 }
 
 fn rollback_grant(state: &State, id: ResourceId) -> Option<Grant> {
@@ -293,6 +259,12 @@ fn may_destroy(state: &State, id: InstanceId, actions: ActionSet) -> bool {
     let is_granted = |grant: Grant| {
         grant.allows(actions) || (inherit::is_pending_repair(grant) && is_opted_in())
     };
+    if row.consent.is_unproven && is_stateful(state, id) {
+        let is_shown = |grant: Grant| grant.source() == GrantSource::Plan && grant.allows(actions);
+        return !is_shielded(state, id)
+            && (row.consent.approved_at > 0
+                || live_grant(state, row.resource).is_some_and(is_shown));
+    }
     // The leftover of a failed recreation could be the original object under the same name.
     let is_missing = |old| state.instance(old).row.consent.is_missing;
     let is_own_leftover = || {

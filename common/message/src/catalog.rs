@@ -454,7 +454,7 @@ messages! {
             => ("{}", listing("on hold", names, *more));
         /// `count` actions of the stack are held until an operator approves them.
         ApprovalsPending { stack: Text, count: u64 } = "approvals_pending" => (
-            "{} held for approval: run `anneal stack approve {stack}`",
+            "{} held for approval: run `anneal stack approve {stack}`, or apply again",
             plural(*count, "action")
         );
         /// A replaced instance cannot be deleted; `cause` is the code of its wait reason.

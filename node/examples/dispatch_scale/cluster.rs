@@ -13,7 +13,7 @@ use anneal_node::dispatch::select::{Candidate, SelectedWork};
 use anneal_provider_core::{Limits, Registry};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{
-    ActionResult, Blob, Change, ChangeStack, Command, CommandKind, Definition, Difference,
+    ActionResult, Blob, Change, ChangeStack, Command, CommandKind, Consent, Definition, Difference,
     ProbeResult, RegisterEngine, ReportItem, ReportedObject, SetResource, StackOptions, Stamp,
     TypeTraits,
 };
@@ -271,7 +271,7 @@ impl Cluster {
         let difference = Difference {
             set: (0..count).map(resource).collect(),
             options: Some(StackOptions::default()),
-            ..Difference::default()
+            ..Difference::new(Consent::TEMPLATE)
         };
         let mut request = [0; 16];
         request[8..].copy_from_slice(&self.index.to_be_bytes());

@@ -93,7 +93,15 @@ async fn uncreated_resource_does_not_block_stack_deletion() {
     let world = Arc::new(FakeCloud::new());
     let stack = interrupt_before_create(directory.path(), &world).await;
     let restarted = start_alone(short_lease_config(directory.path(), &[], "a"), &world).await;
-    change(&restarted, "web", Change::Delete { base: None }).await;
+    change(
+        &restarted,
+        "web",
+        Change::Delete {
+            base: None,
+            is_planned: false,
+        },
+    )
+    .await;
     until_status(&restarted, stack, None).await;
     assert_eq!(world.effects_on("tie"), [""; 0]);
     restarted.shutdown().await.unwrap();

@@ -110,7 +110,15 @@ async fn external_object_is_read_but_never_modified() {
     )
     .await;
     until_converged(&member, stack).await;
-    change(&member, "web", Change::Delete { base: None }).await;
+    change(
+        &member,
+        "web",
+        Change::Delete {
+            base: None,
+            is_planned: false,
+        },
+    )
+    .await;
     until_status(&member, stack, None).await;
     assert_eq!(
         world.effects_on("theirs"),
@@ -175,7 +183,15 @@ async fn imported_object_becomes_managed() {
     let refused = try_submit(&member, "s", &text, header).await.unwrap_err();
     assert!(refused.to_string().contains("no resource wbe"), "{refused}");
 
-    change(&member, "s", Change::Delete { base: None }).await;
+    change(
+        &member,
+        "s",
+        Change::Delete {
+            base: None,
+            is_planned: false,
+        },
+    )
+    .await;
     until_status(&member, stack, None).await;
     assert_eq!(world.value_of("there"), None);
     member.shutdown().await.unwrap();
@@ -310,8 +326,9 @@ async fn imported_object_is_replaced_if_a_plan_permits_it() {
             items: vec![item],
             configuration: None,
             template_order: Vec::new(),
+            is_from_heat: false,
         })),
-        ..Difference::default()
+        ..Difference::new(Consent::TEMPLATE)
     };
     let plan = CommandKind::ChangeStack(ChangeStack {
         request: RequestId(*uuid::Uuid::now_v7().as_bytes()),

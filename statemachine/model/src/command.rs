@@ -22,6 +22,7 @@ pub use change::{
 };
 pub use consent::{
     Approval, Consent, ConsentScope, MAX_APPROVALS_PER_ENTRY, MAX_PLANNED_ACTIONS, PlannedActions,
+    Sender,
 };
 pub use engine::{AssignItem, AssignWork, RegisterEngine, RetryPolicy};
 pub use hook::{Hook, Hooks};

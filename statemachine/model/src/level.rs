@@ -189,6 +189,15 @@ pub enum Feature {
     /// step of a plan affects, and leaves the others in `StackRow::deferred_instances` and
     /// `StackRow::deferred_resources`.
     DeferredInstances,
+    /// Enables `Consent::Template`: a whole template permits the work that earlier changes left over,
+    /// and a patch no longer does. The command, instead of its author, says which revisions belong to
+    /// one run of a Python flow.
+    WholeTemplates,
+    /// A rollback without a plan destroys the failed change's objects even if that change has deleted
+    /// others. Only the direct successor of a deleted or retained object stays.
+    CompleteRollbacks,
+    /// Enables `Failure::is_unproven` and the `is_planned` of a stack's deletion.
+    UnprovenLeftovers,
 }
 
 impl Feature {
@@ -253,6 +262,7 @@ impl Feature {
             | Self::EdgeRows
             | Self::DeferredInstances
             | Self::CodedEvents => 3,
+            Self::WholeTemplates | Self::CompleteRollbacks | Self::UnprovenLeftovers => 4,
         }
     }
 }

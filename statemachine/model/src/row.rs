@@ -189,6 +189,9 @@ pub struct ResourceExtras {
     pub repairs: Option<Box<RepairStreak>>,
     /// The [`PlanItem::result`] of the last plan, until the resource settles or is submitted again.
     pub planned_result: Option<Box<Bytes>>,
+    /// The first revision of the last change that deleted or retained an older stateful object of this
+    /// resource, or 0. The rollback of that change keeps the object's successor.
+    pub replaced_in: Revision,
 }
 
 sparse_fields!(ResourceRow.extras: ResourceExtras);
@@ -209,6 +212,7 @@ impl SharedDefault for ResourceExtras {
                 },
                 repairs: None,
                 planned_result: None,
+                replaced_in: Revision(0),
             }
         }
     }

@@ -4,7 +4,7 @@
 use crate::command::{ConsentScope, Import, item_cost};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
-use crate::id::{InstanceId, RequestId, Revision, StackId, Text};
+use crate::id::{RequestId, Revision, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::Outcome;
@@ -58,6 +58,11 @@ impl ApplyContext<'_> {
                     if done && !self.state.awaits_plan_items(id) {
                         self.announce_held(id);
                     }
+                    done
+                }
+                PendingStep::Renew { mut after } => {
+                    let done = self.renew_batch(id, &mut after, &mut budget);
+                    self.edit_stack(id).queue[0] = PendingStep::Renew { after };
                     done
                 }
             };
@@ -240,19 +245,11 @@ impl ApplyContext<'_> {
         let is_finished = !has_deletions || awaits_approval_to_delete(self.state, stack);
         if has_deletions && !stack.row.permits.is_live {
             self.edit_stack(id).permits.is_live = true;
-            self.keep_objects_from_rollback(id);
+            legacy::spare_existing_objects(self, id);
         }
         if is_finished {
             let row = self.edit_stack(id);
             row.settled_revision = row.revision;
-        }
-    }
-
-    /// Makes a later rollback without a plan hold the destruction of every existing stateful object.
-    pub(crate) fn keep_objects_from_rollback(&mut self, id: StackId) {
-        let last_instance = InstanceId(self.state.cluster.last_instance);
-        if self.state.stack(id).row.permits.last_earlier_instance < last_instance {
-            self.edit_stack(id).permits.last_earlier_instance = last_instance;
         }
     }
 

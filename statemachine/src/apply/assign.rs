@@ -132,7 +132,10 @@ impl ApplyContext<'_> {
         check_placement(self.state, engine, type_name, host.as_ref(), id, false)?;
         let permit = match action {
             Action::Create => Permit::to_create(self.state, id).map(ApplyPermit::Create),
-            _ => Some(ApplyPermit::Update(Permit::to_update(id))),
+            _ => Some(
+                Permit::to_update(self.state, id)
+                    .map_or(ApplyPermit::Verify(id), ApplyPermit::Update),
+            ),
         };
         let permit = permit.ok_or(AssignRejection::Blocked(WaitReason::Held(
             HoldReason::Creation,

@@ -7,7 +7,8 @@ mod revise;
 use crate::apply::change::check::{
     check_base, check_create, check_delete, check_difference, check_rollback,
 };
-use crate::command::{Change, ChangeStack, Consent, Difference, Hook, StackAction};
+use crate::apply::renew::waiting_instances;
+use crate::command::{Change, ChangeStack, Consent, Difference, Hook, Sender, StackAction};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, Revision, StackId, Text};
@@ -76,9 +77,10 @@ impl ApplyContext<'_> {
                 difference,
                 failed,
             } => self.roll_back(id, request, base, to, difference, failed),
-            Change::Delete { base } => (self.delete_stack(id, base, false))
+            Change::Delete { base, is_planned } => self
+                .delete_stack(id, base, false, is_planned)
                 .inspect(|_| self.edit_stack(id).caller_credentials = credentials),
-            Change::Abandon { base } => self.delete_stack(id, base, true),
+            Change::Abandon { base } => self.delete_stack(id, base, true, false),
             Change::Pause => Ok(self.pause(id)),
             Change::Resume => Ok(self.resume(id)),
             Change::Cancel { allow_finish } => Ok(self.cancel(id, allow_finish)),
@@ -121,8 +123,8 @@ impl ApplyContext<'_> {
         cause: RevisionCause,
     ) -> Result<bool, Rejection> {
         check_base(self.state, id, base)?;
-        limit_rollback(self.state, &mut difference, cause);
-        let consent = std::mem::take(&mut difference.consent);
+        limit_rollback(self.state, id, &mut difference, cause);
+        let consent = std::mem::replace(&mut difference.consent, Consent::Withheld);
         let is_queued = self.state.stack(id).has_pending_changes();
         let is_new_apply =
             consent.is_configuration() && !joins_running_apply(self.state, id, &consent);
@@ -161,10 +163,7 @@ impl ApplyContext<'_> {
     /// Handles a submission that does not change the stack, and clears the stack's failures. No
     /// revision is created, so a paused stack stays paused.
     fn resubmit_unchanged(&mut self, id: StackId, consent: Consent) {
-        let difference = Difference {
-            consent,
-            ..Difference::default()
-        };
+        let difference = Difference::new(consent);
         let consent = &difference.consent;
         self.update_grants(GrantUpdate::ChangeBegins {
             stack: id,
@@ -173,12 +172,16 @@ impl ApplyContext<'_> {
         });
         self.accept_consent(id, consent);
         self.begin_action(id, self.action);
-        if resubmission_starts_work(self.state, id) || !consent.plan_items().is_empty() {
+        if resubmission_starts_work(self.state, id)
+            || !consent.plan_items().is_empty()
+            || waiting_instances(self.state, id, consent).next().is_some()
+        {
             self.schedule_stack_check(id);
         } else if self.state.stack(id).converged {
             self.end_action(id, StackActionResult::Complete);
         }
         self.emit(Some(id), EventKind::Unchanged, Message::Unchanged);
+        self.renew_work(id, consent);
         self.schedule_marked_replacements(id, &difference);
         self.clear_failures(id);
         self.resubmit_resources(id, consent.scope());
@@ -206,6 +209,9 @@ impl ApplyContext<'_> {
             // outcome is stored for deduplication. Otherwise a delayed duplicate could arrive after
             // later changes and undo them.
             check_base(self.state, id, base)?;
+            if difference.consent.covers_earlier_work() {
+                self.resubmit_unchanged(id, difference.consent);
+            }
             return Ok(true);
         }
         self.update(
@@ -223,17 +229,24 @@ impl ApplyContext<'_> {
         id: StackId,
         base: Option<Revision>,
         abandon: bool,
+        is_planned: bool,
     ) -> Result<bool, Rejection> {
         if let Some(base) = base {
             check_base(self.state, id, base)?;
         }
         check_delete(self.state, id)?;
+        if is_planned {
+            self.confirm_leftovers(id);
+        }
         let row = &self.state.stack(id).row;
         if row.deleting && (row.abandoning || !abandon) {
             self.resubmit_unchanged(id, Consent::Submission);
             return Ok(true);
         }
-        let (empty, declared) = (Difference::default(), DeclaredCounts::default());
+        let (empty, declared) = (
+            Difference::new(Consent::Submission),
+            DeclaredCounts::default(),
+        );
         // A destroy plan may have removed all resources already, in an order that their stored
         // dependencies do not imply.
         let is_emptied = !abandon && self.state.stack(id).declared == declared;
@@ -260,6 +273,15 @@ impl ApplyContext<'_> {
         self.emit(Some(id), EventKind::Deleting, message);
         self.process_queue(id, self.items_per_entry());
         Ok(false)
+    }
+
+    /// Permits deleting the stack's unproven leftovers, which a plan has shown. All of them are held.
+    fn confirm_leftovers(&mut self, id: StackId) {
+        let held = self.state.stack(id).held.iter().copied();
+        let is_unproven = |id: &InstanceId| self.state.instance(*id).row.consent.is_unproven;
+        for leftover in Vec::from_iter(held.filter(is_unproven)) {
+            self.update_grants(GrantUpdate::Confirmed(leftover));
+        }
     }
 
     fn pause(&mut self, id: StackId) -> bool {
@@ -341,14 +363,25 @@ fn resubmission_starts_work(state: &State, id: StackId) -> bool {
         && (stack.hooked.iter().any(reacts) || stack.drifted.iter().any(is_marked))
 }
 
-/// Limits a rollback without a plan to undoing the stack's unfinished change. The Heat API's
-/// restore of a snapshot is exempt, because Heat deletes whatever the snapshot lacks.
-pub(crate) fn limit_rollback(state: &State, difference: &mut Difference, cause: RevisionCause) {
-    if state.has(Feature::Permits)
-        && cause != RevisionCause::Declared
-        && difference.consent == Consent::Submission
-        && difference.action != Some(StackAction::Restore)
-    {
+/// Sets the consent of a rollback that no user has asked for by its revision or by a plan.
+///
+/// Such a rollback may only undo the stack's unfinished change. The automatic rollback of a change
+/// from the Heat API is exempt, and so is a restore, because Heat finishes both.
+pub(crate) fn limit_rollback(
+    state: &State,
+    id: StackId,
+    difference: &mut Difference,
+    cause: RevisionCause,
+) {
+    let is_automatic = cause.is_automatic_rollback();
+    let is_unlimited = match difference.consent {
+        Consent::Submission => difference.action != Some(StackAction::Restore),
+        Consent::Template(_) => is_automatic,
+        _ => false,
+    };
+    if is_automatic && state.stack(id).row.permits.is_from_heat {
+        difference.consent = Consent::Template(Sender::Heat);
+    } else if is_unlimited && cause != RevisionCause::Declared && state.has(Feature::Permits) {
         difference.consent = Consent::Rollback;
     }
 }

@@ -219,9 +219,13 @@ impl ApplyContext<'_> {
                 && is_protected(self.state, row.resource)
             {
                 // The command names only the host, so it does not permit recreating this object.
-                self.forget(Permit::to_forget(self.state, id, Evidence::Requested));
+                self.forget(Permit::proven(
+                    self.state,
+                    id,
+                    Evidence::HostForgotten(host),
+                ));
             } else {
-                self.forget_lost(id);
+                self.forget_lost(id, Evidence::HostForgotten(host));
             }
         }
         true

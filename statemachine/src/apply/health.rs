@@ -114,6 +114,7 @@ impl ApplyContext<'_> {
         let owner = self.state.instance(id).row.resource;
         self.edit(id, |row| {
             row.tainted = false;
+            (row.consent.extras).edit(|extras| extras.is_unproven = false);
             row.marked_healthy = true;
             row.observed = ObservedState::Present { healthy: true };
             row.fingerprint = None;
@@ -199,7 +200,7 @@ impl ApplyContext<'_> {
             // Replacing this object may require replacing its dependents. Record the user's
             // submission as the cause, so that those replacements count as approved too.
             let owner = self.state.instance(id).row.resource;
-            if *consent == Consent::Submission {
+            if consent.scope() == ConsentScope::Submission {
                 self.update_grants(GrantUpdate::Revised(owner, ConsentScope::Submission, None));
             }
             if consent.scope() == ConsentScope::Plan {

@@ -22,6 +22,7 @@ mod plan;
 mod planned;
 mod records;
 mod refresh;
+mod renew;
 mod report;
 mod request;
 mod resubmit;

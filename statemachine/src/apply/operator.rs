@@ -55,9 +55,11 @@ impl ApplyContext<'_> {
             Err(rejection) => return Outcome::Rejected(rejection),
         };
         let current = self.state.resource(change.resource).current;
+        let deleted = current.filter(|_| hook == Hook::PostDelete);
+        let permit = deleted.map(|id| Permit::proven(self.state, id, Evidence::Deleted));
         self.change_hooks(change);
-        if let Some(deleted) = current.filter(|_| hook == Hook::PostDelete) {
-            self.forget(Permit::to_forget(self.state, deleted, Evidence::Deleted));
+        if let Some(permit) = permit {
+            self.forget(permit);
         }
         Outcome::Accepted
     }
@@ -149,7 +151,7 @@ impl ApplyContext<'_> {
         let Some(physical_id) = physical_id else {
             if is_undeletable(self.state, id) {
                 self.emit_instance(id, EventKind::Forgotten, Message::ResolvedAbandoned);
-                return self.forget(Permit::to_forget(self.state, id, Evidence::Requested));
+                return self.forget(Permit::proven(self.state, id, Evidence::Resolved));
             }
             return self.resolve_as_absent(id);
         };
@@ -168,7 +170,7 @@ impl ApplyContext<'_> {
             // clear its physical id. That action will find no object.
             match self.state.instance(holder).row.in_flight() {
                 Some(_) => self.set_physical_id(holder, None),
-                None => self.forget_lost(holder),
+                None => self.forget_lost(holder, Evidence::TrackedBy(id)),
             }
         }
         self.replace_physical_id(id, Some(physical_id));
@@ -187,7 +189,7 @@ impl ApplyContext<'_> {
         self.emit_instance(id, EventKind::Resolved, Message::ResolvedAbsent);
         let row = &self.state.instance(id).row;
         if row.seen_present {
-            return self.forget_lost(id);
+            return self.forget_lost(id, Evidence::Resolved);
         }
         let (owner, is_current) = (row.resource, row.is_current());
         self.set_absent(id);
@@ -198,10 +200,10 @@ impl ApplyContext<'_> {
 
     /// Forgets an instance because an operator states that its object is gone. The statement also
     /// permits creating a new object.
-    pub(crate) fn forget_lost(&mut self, id: InstanceId) {
+    pub(crate) fn forget_lost(&mut self, id: InstanceId, evidence: Evidence<'_>) {
         let row = &self.state.instance(id).row;
         let (owner, is_current) = (row.resource, row.is_current());
-        self.forget(Permit::to_forget(self.state, id, Evidence::Requested));
+        self.forget(Permit::proven(self.state, id, evidence));
         if is_current {
             self.update_grants(GrantUpdate::Retried(owner));
         }

@@ -9,6 +9,7 @@ use crate::outcome::Outcome;
 use crate::permit::live_grant;
 use crate::row::Deadline;
 use crate::row::{ActionSet, GrantSource};
+use crate::rules::legacy;
 
 impl ApplyContext<'_> {
     /// Pauses or resumes the cluster. While paused, stack timeouts are suspended and running
@@ -54,12 +55,11 @@ impl ApplyContext<'_> {
         self.unpin_all_calls();
         self.adopt_leftover_objects();
         if self.state.has(Feature::Permits) {
-            // An unfinished change may have succeeded since, and its objects may be in use.
             let stacks = self.state.stacks.iter();
             let unfinished = stacks.filter(|(_, stack)| !stack.converged);
             let unfinished: Vec<StackId> = unfinished.map(|(id, _)| *id).collect();
             for id in unfinished {
-                self.keep_objects_from_rollback(id);
+                legacy::spare_existing_objects(self, id);
             }
         }
         self.discard_reviews();

@@ -39,7 +39,7 @@ impl ApplyContext<'_> {
         for item in &plan.items {
             self.apply_plan_item(stack, item);
         }
-        if has_queued_definitions(self.state, stack) {
+        if has_queued_grants(self.state, stack) {
             self.revoke_after_queue(stack);
         } else if !self.state.stack(stack).converged {
             // The grants of a converged stack have already expired.
@@ -93,7 +93,7 @@ impl ApplyContext<'_> {
         let is_wanted = self.state.wanted_unless_cascaded(id);
         match directive {
             Directive::Forget => {
-                self.retain_instance(Permit::to_forget(self.state, id, Evidence::Requested));
+                self.retain_instance(Permit::proven(self.state, id, Evidence::Planned));
             }
             Directive::Restore => drop(self.cancel_deletion(id)),
             Directive::Mark => self.mark_for_next_plan(id),
@@ -163,6 +163,25 @@ impl ApplyContext<'_> {
         after: &mut Option<Text>,
         budget: &mut usize,
     ) -> bool {
+        let (batch, is_done) = self.next_resources(stack, after, budget);
+        for id in batch {
+            self.update_grants(GrantUpdate::Superseded(id, revoke_before));
+            let resource = self.state.resource(id);
+            if !resource.settled || resource.has_deposed() {
+                self.enqueue(id);
+            }
+        }
+        is_done
+    }
+
+    /// Takes up to `budget` resources whose names follow `after`, and advances `after`. Also returns
+    /// whether no resources remain.
+    pub(crate) fn next_resources(
+        &self,
+        stack: StackId,
+        after: &mut Option<Text>,
+        budget: &mut usize,
+    ) -> (Vec<ResourceId>, bool) {
         let from = after.as_ref().map_or(Unbounded, Excluded);
         let mut names = self.state.stack(stack).names.iter_from(from);
         let batch: Vec<ResourceId> = names.by_ref().take(*budget).map(|(_, id)| *id).collect();
@@ -172,14 +191,7 @@ impl ApplyContext<'_> {
         if let Some(last) = batch.last() {
             *after = Some(self.state.resource(*last).row.name.clone());
         }
-        for id in batch {
-            self.update_grants(GrantUpdate::Superseded(id, revoke_before));
-            let resource = self.state.resource(id);
-            if !resource.settled || resource.has_deposed() {
-                self.enqueue(id);
-            }
-        }
-        is_done
+        (batch, is_done)
     }
 
     /// Announces the stack's held actions after a staged plan, which suppresses these events.
@@ -216,12 +228,14 @@ fn restores_interrupted(state: &State, id: InstanceId, directive: Directive) -> 
         && (state.instances.get(&id)).is_some_and(|known| known.row.has_interrupted_deletion())
 }
 
-fn has_queued_definitions(state: &State, stack: StackId) -> bool {
+fn has_queued_grants(state: &State, stack: StackId) -> bool {
     let mut queue = state.stack(stack).row.queue.iter();
     queue.any(|step| {
         matches!(
             step,
-            PendingStep::ApplyStage { .. } | PendingStep::RemoveAll { .. }
+            PendingStep::ApplyStage { .. }
+                | PendingStep::RemoveAll { .. }
+                | PendingStep::Renew { .. }
         )
     })
 }

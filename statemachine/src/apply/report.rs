@@ -17,7 +17,7 @@ use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, ReportOutcome};
 use crate::permit::{
-    Evidence, GrantUpdate, Permit, is_failed_create, is_protected, may_modify, must_keep_missing,
+    Evidence, GrantUpdate, Permit, is_failed_create, is_protected, must_keep_missing,
 };
 use crate::row::{Action, AssignmentRow, Hold, ObservedState};
 use crate::rules::cascade::first_irreplaceable;
@@ -198,7 +198,7 @@ impl ApplyContext<'_> {
                 row.effect = None;
             });
         }
-        self.forget(Permit::to_forget(self.state, id, Evidence::Deleted));
+        self.forget(Permit::proven(self.state, id, Evidence::Deleted));
         self.probe_successor(owner, physical_id.as_ref());
     }
 
@@ -209,7 +209,7 @@ impl ApplyContext<'_> {
             self.on_missing(id, Some(Action::Update));
             self.set_requires(id, assignment.requires_before.clone());
         } else {
-            self.forget(Permit::to_forget(self.state, id, Evidence::Missing));
+            self.forget(Permit::proven(self.state, id, Evidence::Missing));
         }
     }
 
@@ -232,7 +232,9 @@ impl ApplyContext<'_> {
     /// Holds an update that would change its object, unless a permit has arrived in the meantime.
     fn on_needs_permit(&mut self, id: InstanceId, assignment: &AssignmentRow, reason: Text) {
         let owner = self.state.instance(id).row.resource;
-        if self.end_update_without_effect(id, assignment) && !may_modify(self.state, owner) {
+        if self.end_update_without_effect(id, assignment)
+            && Permit::to_update(self.state, owner).is_none()
+        {
             let fingerprint = self.state.desired_fingerprint(owner).unwrap_or_default();
             self.clear_retry_state(RetrySubject::Resource(owner));
             self.hold_change(

@@ -314,8 +314,8 @@ fn check_commit(
     if !difference.set.is_empty() || !difference.remove.is_empty() || has_plan_items {
         return Err(Rejection::NotACommit);
     }
-    limit_rollback(state, &mut difference, cause);
     if let Some(id) = id {
+        limit_rollback(state, id, &mut difference, cause);
         check_imports(state, id, &difference.imports)?;
     }
     check_planned_actions(state, &difference.consent)?;

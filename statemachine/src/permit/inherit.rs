@@ -4,12 +4,17 @@
 //! its own grant from that record once its dependencies have settled. A submission thus needs no
 //! row for each dependent, and no graph traversal.
 
-use crate::id::ResourceId;
+use crate::id::{InstanceId, ResourceId};
 use crate::level::Feature;
 use crate::permit::{is_failed_create, is_unproven_leftover, legacy, live_grant};
 use crate::row::{ActionSet, Grant, GrantSource, Origin};
 use crate::state::State;
 use std::cell::LazyCell;
+
+/// Every permit to replace an object.
+pub(crate) const REPLACEMENTS: ActionSet = ActionSet::REPLACE
+    .union(ActionSet::REPLACE_IF_EDITED)
+    .union(ActionSet::DESPITE_DRIFT);
 
 /// Returns the dependencies of resource `id` whose attributes were last changed by `origin`, after
 /// log index `since`. Omits dependencies whose values the resource does not use.
@@ -97,8 +102,7 @@ pub(crate) fn after_automatic_change(
     // The failed change's permit to replace does not cover a replacement that the rollback causes.
     let is_undone =
         |grant: Grant| matches!(grant.source(), GrantSource::Submission | GrantSource::Plan);
-    let revoked =
-        (ActionSet::REPLACE | ActionSet::REPLACE_IF_EDITED).when(before.is_some_and(is_undone));
+    let revoked = REPLACEMENTS.when(before.is_some_and(is_undone));
     let actions = before.map_or(ActionSet::NONE, Grant::actions) - revoked;
     let actions = actions | ActionSet::UPDATE | undoable(state, id);
     Grant::new(GrantSource::Rollback, actions, index)
@@ -110,7 +114,7 @@ pub(crate) fn after_drift(before: Option<Grant>, index: u64) -> Grant {
     let actions = before.map_or(ActionSet::NONE, Grant::actions) | ActionSet::UPDATE;
     match before.filter(|grant| grant.is_pending()).map(Grant::source) {
         Some(GrantSource::Submission) => {
-            let actions = (actions - ActionSet::REPLACE) | ActionSet::REPLACE_IF_EDITED;
+            let actions = (actions - REPLACEMENTS) | ActionSet::REPLACE_IF_EDITED;
             Grant::new(GrantSource::Repair, actions, index)
         }
         source => Grant::new(source.unwrap_or(GrantSource::Repair), actions, index),
@@ -153,7 +157,11 @@ pub(crate) fn after_submission(
             let actions = repair.actions() | actions | ActionSet::REPLACE_IF_EDITED;
             Grant::new(GrantSource::Repair, actions, index)
         }
-        None => Grant::new(GrantSource::Submission, actions | ActionSet::REPLACE, index),
+        None => {
+            let despite_drift = before.is_some_and(|grant| grant.allows(ActionSet::DESPITE_DRIFT));
+            let replace = ActionSet::REPLACE | ActionSet::DESPITE_DRIFT.when(despite_drift);
+            Grant::new(GrantSource::Submission, actions | replace, index)
+        }
     }
 }
 
@@ -169,8 +177,25 @@ pub(crate) fn undoable(state: &State, id: ResourceId) -> ActionSet {
         current > permits.last_earlier_instance
             && !state.instance(current).row.consent.is_imported
             && !is_unproven_leftover(state, current)
+            && !may_hold_only_copy(state, current)
     });
     (ActionSet::REPLACE | ActionSet::DELETE).when(is_new)
+}
+
+/// Returns whether the instance is the direct successor of a stateful object that the unfinished
+/// change has deleted or retained.
+fn may_hold_only_copy(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    let resource = state.resource(row.resource);
+    let permits = &state.stack(resource.row.stack).row.permits;
+    // The provider may have refused the deletion.
+    let is_intact = |old: InstanceId| {
+        old <= permits.last_earlier_instance && state.instance(old).row.is_restorable()
+    };
+    resource.row.replaced_in == permits.undo_to.next()
+        && row.seen_present
+        && !is_failed_create(row)
+        && !resource.deposed().any(is_intact)
 }
 
 /// Returns the resource whose drift or automatic change is the reason for the pending change of

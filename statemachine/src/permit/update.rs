@@ -15,10 +15,14 @@ pub(crate) enum GrantUpdate<'a> {
     },
     /// A revision changes or removes the resource, whose effective grant is the last field.
     Revised(ResourceId, ConsentScope, Option<Grant>),
+    /// A whole template permits the resource's unfinished work.
+    Resubmitted(ResourceId),
     /// A revision leaves the definition of a settled, stateless resource unchanged.
     Unedited(ResourceId),
     /// The resource is removed because a user deletes or abandons its stack.
     StackRemoved(ResourceId),
+    /// A plan or an operator has confirmed the deletion of this very instance.
+    Confirmed(InstanceId),
     /// A plan lists these actions for the resource.
     Planned(ResourceId, ActionSet),
     /// A plan voids the resource's grant if the grant is older than this log index.

@@ -76,18 +76,12 @@ impl ApplyContext<'_> {
     /// Removes one instance of the resource that has no object and is either obsolete or unusable
     /// (see `is_unusable`). Returns `true` if an instance was removed.
     fn forget_absent(&mut self, id: ResourceId) -> bool {
-        let leftover = self.state.instances_of(id).find(|instance| {
-            self.state.instance(*instance).row.is_absent()
-                && (!self.state.wanted(*instance) || is_unusable(self.state, *instance))
+        let state = &*self.state;
+        let permit = state.instances_of(id).find_map(|instance| {
+            Permit::to_forget(state, instance, Evidence::NeverCreated)
+                .filter(|_| !state.wanted(instance) || is_unusable(state, instance))
         });
-        if let Some(instance) = leftover {
-            self.forget(Permit::to_forget(
-                self.state,
-                instance,
-                Evidence::NeverCreated,
-            ));
-        }
-        leftover.is_some()
+        permit.map(|permit| self.forget(permit)).is_some()
     }
 
     /// Cancels a replacement by putting the old (deposed) instance back into use. Returns `true` if
@@ -140,11 +134,7 @@ impl ApplyContext<'_> {
         if let Some(permit) = displaced {
             self.depose(permit, false);
         } else if let Some(planned) = self.state.resource(id).current {
-            self.forget(Permit::to_forget(
-                self.state,
-                planned,
-                Evidence::NeverCreated,
-            ));
+            self.forget(Permit::proven(self.state, planned, Evidence::NeverCreated));
         }
         self.set_role(deposed, Role::Current);
         self.update_grants(GrantUpdate::Restored(id));

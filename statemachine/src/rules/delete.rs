@@ -177,7 +177,7 @@ fn instance_to_retain(state: &State, id: ResourceId) -> Option<Permit<Forget>> {
                 && !state.wanted(*id)
         };
         let abandoned = state.instances_of(id).find(is_abandoned)?;
-        return Some(Permit::to_forget(state, abandoned, Evidence::Requested));
+        return Permit::to_forget(state, abandoned, Evidence::Abandoned);
     }
     let policy = state.resource(id).policy()?;
     if policy.deletion != DeletionPolicy::Retain {

@@ -15,6 +15,7 @@ use crate::outcome::WaitReason;
 use crate::permit::GrantUpdate;
 use crate::readiness::Readiness;
 use crate::row::{Action, RetryRow, RowKey, RowValue, StackActionResult, StopReason};
+use crate::rules::legacy;
 use crate::signal;
 use crate::state::{RetryState, State};
 
@@ -113,9 +114,8 @@ impl ApplyContext<'_> {
                     self.on_resource_failed(id, stack.row.has_gone_live());
                 }
                 RetrySubject::Instance(id) if is_undoable_removal(self.state, id) => {
-                    // Other deletions may have succeeded, so a new object may be the only copy.
                     let owner = self.state.instance(id).row.resource;
-                    self.keep_objects_from_rollback(self.state.resource(owner).row.stack);
+                    legacy::spare_existing_objects(self, self.state.resource(owner).row.stack);
                     self.on_resource_failed(owner, false);
                 }
                 RetrySubject::Instance(_) => {}

@@ -3,36 +3,27 @@
 //!
 //! Only this module changes a grant, and [`ApplyContext::update_grants`] is its only entry point.
 
-use crate::command::{
-    Approval, Consent, ConsentScope, DeletionPolicy, Difference, DriftPolicy, StackAction,
-};
+use crate::command::{Approval, ConsentScope, DriftPolicy};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
-use crate::id::{InstanceId, ResourceId, Revision, StackId, Text};
+use crate::id::{InstanceId, ResourceId, Revision, StackId};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::HoldReason;
 use crate::permit::inherit::{
-    after_automatic_change, after_drift, after_submission, after_submitted_dependency,
-    effective_grant, is_pending_repair, pending_grant, undoable,
+    REPLACEMENTS, after_automatic_change, after_drift, after_submission,
+    after_submitted_dependency, effective_grant, is_pending_repair, pending_grant, undoable,
 };
 use crate::permit::{
     GrantUpdate, allows, includes_successor, is_failed_create, is_unproven_leftover, live_grant,
     needs_grant,
 };
-use crate::row::{ActionSet, Cause, Grant, GrantSource, Origin};
+use crate::row::{ActionSet, Cause, Grant, GrantSource, Hold, Origin};
 use crate::rules::cascade::cascade_source;
 use crate::rules::drift::drift_policy;
 use crate::rules::hold::hold_reason;
 use crate::rules::legacy;
-use crate::state::State;
-
-/// The resource that the Python package declares while a flow's program may still add steps.
-const OPEN_FLOW_MARKER: &str = "anneal:open";
-/// The author of the revisions in which the Python package expands a `map` step.
-const FLOW_MAP_AUTHOR: &str = "anneal:map";
-/// The `last_earlier_instance` with which a rollback spares even objects that do not exist yet.
-const EVERY_INSTANCE: InstanceId = InstanceId(u64::MAX);
+use crate::rules::rollback::{Loss, begin_change, had_deletable_object, move_loss, record_loss};
 
 impl ApplyContext<'_> {
     pub(crate) fn update_grants(&mut self, update: GrantUpdate<'_>) {
@@ -54,6 +45,8 @@ fn apply(context: &mut ApplyContext<'_>, update: GrantUpdate<'_>) {
             is_rollback,
         } => begin_change(context, stack, difference, is_rollback),
         Revised(id, scope, before) => grant_for_revision(context, id, scope, before),
+        Resubmitted(id) => grant_unfinished_work(context, id),
+        Confirmed(id) => confirm_deletion(context, id),
         Unedited(id) => finish_grant(context, id, index - 1),
         StackRemoved(id) => {
             let grant = Grant::new(GrantSource::Submission, ActionSet::DELETE, index);
@@ -80,7 +73,9 @@ fn apply(context: &mut ApplyContext<'_>, update: GrantUpdate<'_>) {
         } => {
             let owner = context.state.instance(id).row.resource;
             if is_repair {
-                record_drift(context, owner);
+                if !allows(context.state, owner, ActionSet::DESPITE_DRIFT) {
+                    record_drift(context, owner);
+                }
             } else if is_requested
                 && context.state.resource(owner).definition() == Some(definition)
                 && allows(context.state, owner, ActionSet::REPLACE_IF_EDITED)
@@ -93,16 +88,21 @@ fn apply(context: &mut ApplyContext<'_>, update: GrantUpdate<'_>) {
             if allows(context.state, from, ActionSet::REPLACE_IF_EDITED) {
                 record_drift(context, to);
             }
+            move_loss(context, from, to);
             limit_rollback_grant(context, to);
         }
-        Restored(id) | Tainted(id) => limit_rollback_grant(context, id),
+        Restored(id) => limit_rollback_grant(context, id),
+        Tainted(id) => {
+            limit_rollback_grant(context, id);
+            spare_unproven_leftover(context, id);
+        }
         Imported(id, is_imported) => set_imported(context, id, is_imported),
         Replacing(id) => grant_successor(context, id),
         Deleting(id) => {
             grant_successor(context, id);
-            keep_copies_from_rollback(context, id);
+            record_loss(context, id, Loss::Deleted);
         }
-        Retaining(id) => keep_successor_from_rollback(context, id),
+        Retaining(id) => record_loss(context, id, Loss::Retained),
         CreateFailed(id, assigned_at) => use_create_permit(context, id, assigned_at),
         Applied(id, assigned_at) => {
             let owner = context.state.instance(id).row.resource;
@@ -128,28 +128,68 @@ fn grant_for_plan(context: &mut ApplyContext<'_>, id: ResourceId, actions: Actio
     set_grant(context, id, Some(grant));
 }
 
-/// Returns whether the change that a rollback undoes has deleted, or may still delete, an object
-/// that the resource had before that change.
-fn had_deletable_object(state: &State, id: ResourceId) -> bool {
-    let resource = state.resource(id);
-    let stack = state.stack(resource.row.stack);
-    let mut undone = (stack.history).range(stack.row.permits.undo_to.next()..);
-    let before = undone.find_map(|(_, record)| record.items.get(&resource.row.name));
-    let is_reference = |current| state.instance(current).row.traits.is_reference();
-    !resource.current.is_some_and(is_reference)
-        && before.and_then(Option::as_deref).is_some_and(|before| {
-            let deletion = before.policy.as_deref().map(|policy| policy.deletion);
-            before.definition.is_some()
-                && !before.had_no_object
-                && deletion != Some(DeletionPolicy::Retain)
-        })
-}
-
 pub(super) fn set_grant(context: &mut ApplyContext<'_>, id: ResourceId, grant: Option<Grant>) {
     if context.state.resource(id).row.grant != grant {
         context.state.resource_mut(id).row.grant = grant;
         context.touch_resource(id);
         context.enqueue(id);
+        if grant.is_none_or(|grant| grant.source() != GrantSource::Submission) {
+            record_limited_grant(context, id);
+        }
+    }
+}
+
+/// Makes the next whole template look for unfinished work that lacks a permit.
+fn record_limited_grant(context: &mut ApplyContext<'_>, id: ResourceId) {
+    let stack = context.state.resource(id).row.stack;
+    if context.state.stack(stack).row.permits.is_fully_permitted {
+        context.edit_stack(stack).permits.is_fully_permitted = false;
+    }
+}
+
+/// Replaces the grant of a resource that has unfinished work with that of a submission.
+fn grant_unfinished_work(context: &mut ApplyContext<'_>, id: ResourceId) {
+    let resource = context.state.resource(id);
+    let has_instance = resource.current.is_some() || resource.has_deposed();
+    // A submission does not permit what a new result of a read-only resource causes.
+    let is_read_only = resource.policy().is_some_and(|policy| policy.read_only);
+    let actions = match resource.definition() {
+        None if has_instance => ActionSet::DELETE,
+        Some(_) if !resource.settled && !is_read_only => {
+            let current = resource.current.map(|id| &context.state.instance(id).row);
+            let hold = current.and_then(|row| row.consent.hold.as_deref());
+            let has_drifted = matches!(hold, Some(Hold::Replacement { .. }))
+                || live_grant(context.state, id).is_some_and(|grant| {
+                    is_pending_repair(grant) || grant.allows(ActionSet::DESPITE_DRIFT)
+                });
+            let replace = ActionSet::REPLACE | ActionSet::DESPITE_DRIFT.when(has_drifted);
+            ActionSet::CREATE | ActionSet::UPDATE | replace
+        }
+        // A rollback's grant would keep sparing a replaced object.
+        Some(_) if resource.settled && resource.has_deposed() => ActionSet::NONE,
+        _ => return,
+    };
+    let grant = Grant::new(GrantSource::Submission, actions, context.index);
+    set_grant(context, id, Some(grant));
+}
+
+/// Records consent that names the instance itself, and not only its resource.
+fn confirm_deletion(context: &mut ApplyContext<'_>, id: InstanceId) {
+    let index = context.index;
+    context.edit_metadata(id, |row| {
+        row.consent.extras.edit(|extras| extras.approved_at = index);
+    });
+    context.enqueue(context.state.instance(id).row.resource);
+}
+
+/// Voids the permits to destroy a new, unproven leftover, which no earlier plan can have shown.
+fn spare_unproven_leftover(context: &mut ApplyContext<'_>, id: ResourceId) {
+    let state = &*context.state;
+    let is_unproven = |current| state.instance(current).row.consent.is_unproven;
+    let grant = live_grant(state, id).filter(|grant| grant.source() == GrantSource::Plan);
+    if let Some(grant) = grant.filter(|_| state.resource(id).current.is_some_and(is_unproven)) {
+        let rest = grant.actions() - REPLACEMENTS - ActionSet::DELETE;
+        set_grant(context, id, Some(grant.with_actions(rest)));
     }
 }
 
@@ -164,41 +204,6 @@ fn grant(context: &mut ApplyContext<'_>, id: ResourceId, actions: ActionSet) {
         id,
         Some(Grant::new(source, actions, context.index)),
     );
-}
-
-/// Updates the stack's permits for a new revision or an unchanged submission.
-fn begin_change(
-    context: &mut ApplyContext<'_>,
-    id: StackId,
-    difference: &Difference,
-    is_rollback: bool,
-) {
-    let is_by_user = difference.is_user_submission() && context.action != StackAction::Expand;
-    let last_instance = InstanceId(context.state.cluster.last_instance);
-    let starts_change = is_rollback || (is_by_user && !continues_flow_run(context, id));
-    let row = context.edit_stack(id);
-    row.permits.renews_failed = is_by_user && difference.consent == Consent::Submission;
-    if difference.consent == Consent::Rollback {
-        row.permits.is_undoing = true;
-    } else if starts_change {
-        // Restoring a snapshot undoes changes too, but may destroy none of their objects.
-        row.permits.is_undoing = is_rollback && difference.consent == Consent::Withheld;
-        row.permits.undo_to = row.revision;
-        row.permits.last_earlier_instance = last_instance;
-    }
-}
-
-/// Returns whether a revision adds steps to the current run of a Python flow. The revisions of
-/// one run are one change, and are undone together.
-fn continues_flow_run(context: &ApplyContext<'_>, id: StackId) -> bool {
-    let stack = context.state.stack(id);
-    let marker = stack.names.get(&Text::from(OPEN_FLOW_MARKER));
-    let is_open = marker.is_some_and(|it| context.state.resource(*it).definition().is_some());
-    let is_by_map = (context.author.as_deref()).is_some_and(|it| it.contains(FLOW_MAP_AUTHOR));
-    let row = &stack.row;
-    let has_ended = row.stop.is_some() || row.paused || stack.counts.failed > 0;
-    // A map never starts a run, even if its revision is committed just after a step has failed.
-    !row.permits.is_undoing && (is_by_map || (is_open && !has_ended))
 }
 
 /// Voids the stack's unused grants once it has converged, so that they cannot permit an
@@ -228,9 +233,7 @@ pub(super) fn reset_permits(
         expired_at,
         undo_to,
         last_earlier_instance,
-        renews_failed: false,
-        is_undoing: false,
-        is_live: false,
+        ..Default::default()
     };
 }
 
@@ -374,57 +377,15 @@ fn grant_successor(context: &mut ApplyContext<'_>, id: InstanceId) {
     }
 }
 
-/// Keeps a rollback from destroying the new objects that may hold the only copy of the data of `id`,
-/// whose deletion begins. Waiting for the result would miss a call that outlasts the change.
-///
-/// Two cases are exempt, because their callers expect a complete rollback: a worker's step, and a
-/// replacement without a plan, which Heat rolls back by replacing the object again.
-fn keep_copies_from_rollback(context: &mut ApplyContext<'_>, id: InstanceId) {
-    let state = &*context.state;
-    if !has_earlier_data(state, id) {
-        return;
-    }
-    let resource = state.resource(state.instance(id).row.resource);
-    let stack_id = resource.row.stack;
-    let stack = &state.stack(stack_id).row;
-    if resource.definition().is_none() {
-        // A removal is not ordered against the creates, so a later object may be its successor too.
-        context.edit_stack(stack_id).permits.last_earlier_instance = EVERY_INSTANCE;
-    } else if stack.consent.planned_at > stack.permits.expired_at {
-        context.keep_objects_from_rollback(stack_id);
-    }
-}
-
-/// Keeps a rollback from destroying the successor of a retained object. The rollback cannot return to
-/// a forgotten object, and a create that returns existing objects may have made both the same.
-fn keep_successor_from_rollback(context: &mut ApplyContext<'_>, id: InstanceId) {
-    let state = &*context.state;
-    if has_earlier_data(state, id) {
-        // The successor may not exist yet.
-        let stack = state.stack_of(id);
-        context.edit_stack(stack).permits.last_earlier_instance = EVERY_INSTANCE;
-    }
-}
-
-/// Returns whether the instance holds data from before a change that a rollback may still undo.
-fn has_earlier_data(state: &State, id: InstanceId) -> bool {
-    let stack = &state.stack(state.stack_of(id)).row;
-    let last_earlier = stack.permits.last_earlier_instance;
-    !(stack.is_configuration() || stack.permits.is_undoing)
-        && last_earlier != EVERY_INSTANCE
-        && (id <= last_earlier || state.instance(id).row.consent.is_imported)
-        && includes_successor(state, id)
-        && !state.is_worker_call(id)
-}
-
 /// Uses up the permit of a create that was assigned at log index `assigned_at`, and that may
 /// have had an effect. A newer grant belongs to a later request, and stays.
 fn use_create_permit(context: &mut ApplyContext<'_>, id: ResourceId, assigned_at: u64) {
-    let used = ActionSet::CREATE | ActionSet::REPLACE | ActionSet::REPLACE_IF_EDITED;
+    let used = ActionSet::CREATE | REPLACEMENTS;
     let grant = live_grant(context.state, id).filter(|grant| grant.index() < assigned_at);
     if let Some(grant) = grant.filter(|_| needs_grant(context.state, id)) {
         let rest = Grant::new(grant.source(), grant.actions() - used, context.index);
         set_grant(context, id, Some(rest));
+        record_limited_grant(context, id);
     }
 }
 
@@ -511,14 +472,11 @@ fn approve(context: &mut ApplyContext<'_>, stack: StackId, approval: &Approval) 
 fn approve_held(context: &mut ApplyContext<'_>, id: InstanceId, reason: &HoldReason) {
     let owner = context.state.instance(id).row.resource;
     context.release_hold(id);
+    if context.state.instance(id).row.consent.is_unproven {
+        confirm_deletion(context, id);
+    }
     match reason {
-        _ if !context.state.instance(id).row.is_current() => {
-            let index = context.index;
-            context.edit_metadata(id, |row| {
-                row.consent.extras.edit(|extras| extras.approved_at = index);
-            });
-            context.enqueue(owner);
-        }
+        _ if !context.state.instance(id).row.is_current() => confirm_deletion(context, id),
         HoldReason::Deletion | HoldReason::Replacement { .. } | HoldReason::Cascade(_) => {
             let is_removed = context.state.resource(owner).definition().is_none();
             let replace = (ActionSet::REPLACE | ActionSet::CREATE).when(!is_removed);

@@ -139,8 +139,8 @@ impl ApplyContext<'_> {
     /// Retries an action that is waiting for approval. Called when the operator retries the
     /// resource or resubmits the stack.
     ///
-    /// Does nothing if the action waits because many objects went missing at once. A routine
-    /// submission does not confirm that those objects are really gone.
+    /// Does nothing if the action waits because many objects went missing at once. Those objects
+    /// must be read again first; see `recheck_missing`.
     pub(crate) fn retry_held(&mut self, id: InstanceId) {
         if !is_retryable(self.state, id) {
             return;

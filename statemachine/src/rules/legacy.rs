@@ -3,8 +3,11 @@
 //! until its upgrade. Never change this module.
 
 mod planned;
+mod rollback;
 mod upgrade;
 
+pub(crate) use rollback::spare_existing_objects;
+pub(super) use rollback::{flow_sender, record_loss};
 pub(crate) use upgrade::upgrade;
 
 use crate::command::{Approval, Consent, ConsentScope, Policy};

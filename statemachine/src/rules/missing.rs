@@ -4,7 +4,7 @@
 //! The instance therefore stays in the state until a successor exists. If creating the successor
 //! fails, the instance becomes current again, and the next attempt starts by looking for its object.
 
-use crate::command::DriftPolicy;
+use crate::command::{DriftPolicy, OnFailure};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId};
@@ -12,6 +12,7 @@ use crate::message::Message;
 use crate::permit::{Evidence, GrantUpdate, Permit, is_protected, must_keep_missing};
 use crate::row::{Action, ActionSet, Hold, ObservedState, ReportedDrift, Role};
 use crate::rules::drift::drift_policy;
+use crate::state::State;
 use crate::state::physical_ids::display_id;
 
 impl ApplyContext<'_> {
@@ -20,7 +21,7 @@ impl ApplyContext<'_> {
     pub(crate) fn recreate(&mut self, id: InstanceId) {
         let owner = self.state.instance(id).row.resource;
         if !must_keep_missing(self.state, id) {
-            return self.forget(Permit::to_forget(self.state, id, Evidence::Missing));
+            return self.forget(Permit::proven(self.state, id, Evidence::Missing));
         }
         self.update_grants(GrantUpdate::Requested(
             owner,
@@ -59,7 +60,8 @@ impl ApplyContext<'_> {
         });
         let row = &self.state.instance(id).row;
         let owner = row.resource;
-        if row.consent.is_missing && self.set_aside(id) {
+        let is_confirmed = row.consent.is_missing || is_replaced_by_heat(self.state, owner);
+        if is_confirmed && self.set_aside(id) {
             return;
         }
         let may_repair = lost_action.is_none()
@@ -109,7 +111,7 @@ impl ApplyContext<'_> {
         let physical_id = physical_id.map(|it| display_id(self.state.type_name_of(id), it).into());
         let message = Message::MissingReplaced { physical_id };
         self.emit_instance(id, EventKind::Forgotten, message);
-        self.forget(Permit::to_forget(self.state, id, Evidence::Missing));
+        self.forget(Permit::proven(self.state, id, Evidence::Missing));
     }
 
     /// Makes a missing instance current again. The resource's next action is then an update, which
@@ -117,11 +119,7 @@ impl ApplyContext<'_> {
     pub(crate) fn reinstate(&mut self, id: InstanceId) {
         let owner = self.state.instance(id).row.resource;
         if let Some(planned) = self.state.resource(owner).current {
-            self.forget(Permit::to_forget(
-                self.state,
-                planned,
-                Evidence::NeverCreated,
-            ));
+            self.forget(Permit::proven(self.state, planned, Evidence::NeverCreated));
         }
         self.set_role(id, Role::Current);
         self.wake_blocked(id);
@@ -132,4 +130,13 @@ impl ApplyContext<'_> {
         });
         self.track_drift(id, true);
     }
+}
+
+/// Returns whether Heat would replace the resource's missing object without another request. Its
+/// update would fail, and its rollback would then replace the failed resource.
+fn is_replaced_by_heat(state: &State, id: ResourceId) -> bool {
+    let stack = &state.stack(state.resource(id).row.stack).row;
+    stack.permits.is_from_heat
+        && stack.options.on_failure == OnFailure::Rollback
+        && !is_protected(state, id)
 }

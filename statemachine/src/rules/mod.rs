@@ -25,6 +25,7 @@ pub(crate) mod placement;
 pub(crate) mod probe;
 pub(crate) mod propagation;
 pub(crate) mod repair_limit;
+mod rollback;
 pub(crate) mod settle;
 pub(crate) mod slots;
 pub(crate) mod timeouts;

@@ -16,11 +16,7 @@ impl ApplyContext<'_> {
             return false;
         };
         if let Some(planned) = self.state.resource(to).current {
-            self.forget(Permit::to_forget(
-                self.state,
-                planned,
-                Evidence::NeverCreated,
-            ));
+            self.forget(Permit::proven(self.state, planned, Evidence::NeverCreated));
         }
         self.clear_retry_state(RetrySubject::Resource(to));
         // Move all instances, including an old instance whose replacement is still in progress. The

@@ -4,7 +4,7 @@ use crate::StateMachine;
 use crate::digest::Digest;
 use crate::id::{EngineRef, InstanceId, ResourceId, StackId, Text, Token};
 use crate::outcome::Rejection;
-use crate::permit::{Permit, may_modify};
+use crate::permit::{Permit, Update};
 use crate::row::{Action, EngineRow, ObservedState};
 use crate::rules::chain::is_outdated_follower;
 use crate::rules::settle::dependency_instances;
@@ -17,6 +17,21 @@ pub struct EngineView<'s> {
     pub row: &'s EngineRow,
     /// Number of actions in flight on the engine.
     pub in_flight: usize,
+}
+
+/// What an assigned update may do to its object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UpdateAccess {
+    /// The engine calls the provider only if the provider plans no change.
+    Verify,
+    /// The update has a permit to change the object.
+    Modify,
+}
+
+impl UpdateAccess {
+    fn of(permit: Option<Permit<Update>>) -> Self {
+        permit.map_or(Self::Verify, |_| Self::Modify)
+    }
 }
 
 /// The information that an executor needs to run an assignment.
@@ -61,9 +76,9 @@ pub struct AssignmentView {
     /// Set if the desired state has changed or the stack is blocked. If the action has not started
     /// yet, the engine must decline it.
     pub revoked: bool,
-    /// Set for an update that has no permit to change its object. The engine calls the provider
-    /// only if the provider plans no change.
-    pub verify_only: bool,
+    /// What an update may do to its object, or `None` for the other actions. The permit can arrive
+    /// or end between the assignment and the call.
+    pub update: Option<UpdateAccess>,
     /// Set if a user has asked to cancel running actions.
     pub cancel: bool,
     /// Set if the resource's desired state has changed since this action was assigned. The engine
@@ -193,7 +208,8 @@ impl StateMachine {
                 || is_outdated_follower(state, id)
                 || (flight.action == Action::Create
                     && Permit::to_create(state, row.resource).is_none()),
-            verify_only: flight.action == Action::Update && !may_modify(state, row.resource),
+            update: (flight.action == Action::Update)
+                .then(|| UpdateAccess::of(Permit::to_update(state, row.resource))),
             cancel: row.traits.cancellable && stack.row.cancelling,
             // The engine may abort a superseded action, so never report a delete as superseded. A
             // started deletion cannot be undone, and aborting would only cause a probe and a second

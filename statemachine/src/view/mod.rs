@@ -23,7 +23,7 @@ pub use crate::state::work::Work;
 pub use brief::ResourceBrief;
 pub use chunk::Chunk;
 pub use consent::Replacements;
-pub use engine::{AssignmentView, Dependencies, EngineView};
+pub use engine::{AssignmentView, Dependencies, EngineView, UpdateAccess};
 pub use explain::{InstanceView, ResourceView};
 pub use ready::WorkView;
 pub use running::RunningAction;

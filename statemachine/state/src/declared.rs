@@ -34,9 +34,10 @@ impl State {
                 let done = after.as_ref().is_some_and(|after| name <= &**after);
                 (!done).then_some(None)
             }
-            PendingStep::ResetFailures | PendingStep::Import(_) | PendingStep::Review { .. } => {
-                None
-            }
+            PendingStep::ResetFailures
+            | PendingStep::Import(_)
+            | PendingStep::Review { .. }
+            | PendingStep::Renew { .. } => None,
         })
     }
 
@@ -92,7 +93,8 @@ impl State {
             match step {
                 PendingStep::ResetFailures
                 | PendingStep::Import(_)
-                | PendingStep::Review { .. } => {}
+                | PendingStep::Review { .. }
+                | PendingStep::Renew { .. } => {}
                 // This step removes all resources, so only the changes queued after it count.
                 PendingStep::RemoveAll { .. } => return after,
                 PendingStep::ApplyStage { stage, .. } => {

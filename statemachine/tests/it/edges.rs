@@ -60,7 +60,7 @@ impl Cluster {
         };
         let difference = Difference {
             set: resources,
-            ..Difference::default()
+            ..Difference::new(Consent::Submission)
         };
         cluster.submit(Change::Create { difference });
         cluster.converge();
@@ -107,7 +107,7 @@ impl Cluster {
         let difference = Difference {
             set,
             remove: remove.iter().map(|name| (*name).into()).collect(),
-            ..Difference::default()
+            ..Difference::new(Consent::Submission)
         };
         self.submit(Change::Update { base, difference })
     }
@@ -470,6 +470,7 @@ fn step_of_a_plan_is_scheduled_once_and_over_several_entries() {
     ];
     let plan = Plan {
         template_order: Vec::new(),
+        is_from_heat: false,
         items: Vec::new(),
         configuration: Some(ConfigurationSteps {
             order,
@@ -485,7 +486,7 @@ fn step_of_a_plan_is_scheduled_once_and_over_several_entries() {
             base: cluster.member.machine.stack(stack).unwrap().row.revision,
             difference: Difference {
                 consent: Consent::Permits(Box::new(plan)),
-                ..Difference::default()
+                ..Difference::new(Consent::Submission)
             },
         },
         credentials: None,

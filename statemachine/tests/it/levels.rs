@@ -2,11 +2,11 @@
 
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{
-    Blob, Change, ChangeStack, Command, CommandKind, Definition, Difference, Policy,
-    ReplacementPolicy, SetResource, TypeTraits,
+    ActionResult, Blob, Change, ChangeStack, Command, CommandKind, Consent, Definition, Difference,
+    ErrorClass, Failure, Policy, ReplacementPolicy, ReportItem, SetResource, TypeTraits,
 };
 use anneal_statemachine::digest::Digest;
-use anneal_statemachine::id::RequestId;
+use anneal_statemachine::id::{EngineRef, InstanceId, RequestId, Revision, Token};
 use anneal_statemachine::message::{Message, stored::StoredMessage};
 
 fn create(replacement: ReplacementPolicy, replace_only: bool) -> CommandKind {
@@ -37,7 +37,7 @@ fn create(replacement: ReplacementPolicy, replace_only: bool) -> CommandKind {
     };
     let difference = Difference {
         set: vec![set],
-        ..Difference::default()
+        ..Difference::new(Consent::Submission)
     };
     CommandKind::ChangeStack(ChangeStack {
         request: RequestId([0; 16]),
@@ -83,4 +83,53 @@ fn events_store_a_code_from_level_3_and_a_sentence_before() {
         assert_eq!(events[0].message, stored);
         assert_eq!(events[0].message(), message);
     }
+}
+
+#[test]
+fn consent_falls_back_to_what_older_members_know() {
+    let update = |consent| {
+        CommandKind::ChangeStack(ChangeStack {
+            request: RequestId([0; 16]),
+            namespace: "default".into(),
+            name: "s".into(),
+            author: None,
+            change: Change::Update {
+                base: Revision(1),
+                difference: Difference::new(consent),
+            },
+            credentials: None,
+        })
+    };
+    for (consent, since) in [(Consent::TEMPLATE, 4), (Consent::Rollback, 3)] {
+        let command = update(consent);
+        assert_eq!(command.clone().at_level(since), command);
+        assert_eq!(command.at_level(since - 1), update(Consent::Submission));
+    }
+}
+
+#[test]
+fn unproven_leftover_is_an_unknown_outcome_at_level_3() {
+    let report = |is_leftover: bool| CommandKind::Report {
+        items: vec![ReportItem {
+            instance: InstanceId(1),
+            token: Token(1),
+            engine: EngineRef {
+                member: 1,
+                incarnation: 1,
+            },
+            id_scope: Default::default(),
+            result: ActionResult::Failed(Failure {
+                class: ErrorClass::Permanent,
+                before_effect: false,
+                partially_applied: is_leftover,
+                message: "exit code 1".into(),
+                retry_after_ms: None,
+                physical_id: is_leftover.then(|| "site".into()),
+                partial_object: is_leftover.then(Default::default),
+                is_unproven: is_leftover,
+            }),
+        }],
+    };
+    assert_eq!(report(true).at_level(4), report(true));
+    assert_eq!(report(true).at_level(3), report(false));
 }

@@ -4,7 +4,7 @@
 //! and a member that restarts partway through produces the same results.
 
 use anneal_statemachine::command::{
-    ActionResult, AssignItem, AssignWork, Change, ChangeStack, CommandKind, Difference,
+    ActionResult, AssignItem, AssignWork, Change, ChangeStack, CommandKind, Consent, Difference,
     RegisterEngine, ReportItem, ReportedObject, SetResource,
 };
 use anneal_statemachine::id::{EngineRef, RequestId, StackId};
@@ -39,7 +39,7 @@ fn hub_in_flight() -> (Member, StackId, CommandKind) {
         set: std::iter::once(test_resource("hub", None))
             .chain(dependents)
             .collect(),
-        ..Difference::default()
+        ..Difference::new(Consent::Submission)
     };
     member.apply(CommandKind::ChangeStack(ChangeStack {
         request: RequestId::default(),
@@ -162,7 +162,7 @@ fn changing_hub_unsettles_dependents_in_batches() {
             base,
             difference: Difference {
                 set: vec![changed],
-                ..Difference::default()
+                ..Difference::new(Consent::Submission)
             },
         },
         credentials: None,

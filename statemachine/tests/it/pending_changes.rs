@@ -4,7 +4,7 @@
 //! in full.
 
 use anneal_statemachine::command::{
-    Change, ChangeStack, CommandKind, CommitStaged, Difference, ExistingObject, Import,
+    Change, ChangeStack, CommandKind, CommitStaged, Consent, Difference, ExistingObject, Import,
     SetResource, Settings, StackOptions, StagePart,
 };
 use anneal_statemachine::digest::definition_digest;
@@ -61,7 +61,7 @@ fn commit(member: &mut Member, number: u8, mut whole: Difference, base: Option<u
     let content = Difference {
         set: std::mem::take(&mut whole.set),
         remove: std::mem::take(&mut whole.remove),
-        ..Difference::default()
+        ..Difference::new(Consent::Submission)
     };
     let stack = base.and_then(|_| member.machine.stack_named("default", "large"));
     member.apply(part(stage, 0, stack, content));
@@ -83,14 +83,14 @@ fn commit(member: &mut Member, number: u8, mut whole: Difference, base: Option<u
 fn setting(set: Vec<SetResource>) -> Difference {
     Difference {
         set,
-        ..Difference::default()
+        ..Difference::new(Consent::Submission)
     }
 }
 
 fn removing(names: &[&str]) -> Difference {
     Difference {
         remove: names.iter().map(|name| Text::from(*name)).collect(),
-        ..Difference::default()
+        ..Difference::new(Consent::Submission)
     }
 }
 
@@ -324,7 +324,10 @@ fn deletion_empties_desired_state_immediately() {
     let plain = setting(vec![test_resource("a0", None), test_resource("z9", None)]);
     let outcome = commit(&mut member, 2, plain, Some(1));
     assert!(matches!(outcome, Outcome::Stack(_)), "{outcome:?}");
-    let delete = Change::Delete { base: None };
+    let delete = Change::Delete {
+        base: None,
+        is_planned: false,
+    };
     let outcome = member.apply(CommandKind::ChangeStack(change(3, delete)));
     assert!(matches!(outcome.outcome, Outcome::Stack(_)), "{outcome:?}");
     assert!(declared(&member, stack).is_empty());
@@ -354,7 +357,10 @@ fn pending_protection_is_enforced() {
             "{outcome:?}"
         );
     };
-    let delete = Change::Delete { base: None };
+    let delete = Change::Delete {
+        base: None,
+        is_planned: false,
+    };
     assert_protected(
         member
             .apply(CommandKind::ChangeStack(change(2, delete)))
@@ -417,7 +423,7 @@ fn staged_protection_violation_names_same_resource_after_restart() {
     member.apply(part(request(102), 1, stack, second));
     let update = Change::Update {
         base: Revision(1),
-        difference: Difference::default(),
+        difference: Difference::new(Consent::Submission),
     };
     let commit = CommitStaged {
         stage: request(102),
@@ -448,11 +454,14 @@ fn staged_resource_count_is_recomputed_for_recreated_stack() {
     let old = member.machine.stack_named("default", "large");
     // Stage a change that sets ten resources, all of which already exist in the stack.
     member.apply(part(request(102), 0, old, setting(ten())));
-    let delete = Change::Delete { base: None };
+    let delete = Change::Delete {
+        base: None,
+        is_planned: false,
+    };
     member.apply(CommandKind::ChangeStack(change(3, delete)));
     advance_until_idle(&mut member);
     assert_eq!(member.machine.stack_named("default", "large"), None);
-    let difference = Difference::default();
+    let difference = Difference::new(Consent::Submission);
     let commit = CommitStaged {
         stage: request(102),
         parts: 1,
@@ -553,7 +562,7 @@ fn full_stack_can_swap_resources_while_change_is_pending() {
     let exchange = Difference {
         set: new.collect(),
         remove: all.into_iter().map(|(name, _)| name).collect(),
-        ..Difference::default()
+        ..Difference::new(Consent::Submission)
     };
     let outcome = commit(&mut member, 4, exchange, Some(3));
     assert!(matches!(outcome, Outcome::Stack(_)), "{outcome:?}");
@@ -586,7 +595,7 @@ fn staged_rollback_cannot_empty_protected_stack() {
     let rollback = Change::Rollback {
         base: Revision(1),
         to: Revision(0),
-        difference: Difference::default(),
+        difference: Difference::new(Consent::Submission),
         failed: None,
     };
     let last = CommitStaged {
@@ -613,7 +622,7 @@ fn full_stack_can_be_updated_before_and_after_restart() {
     let committed = |member: &mut Member, number: u8| {
         let update = Change::Update {
             base: Revision(1),
-            difference: Difference::default(),
+            difference: Difference::new(Consent::Submission),
         };
         let commit = CommitStaged {
             stage: request(number + 100),
@@ -690,7 +699,10 @@ fn dependency_edges_reduce_batch_size() {
     let set = below.into_iter().chain(above).collect();
     commit(&mut member, 1, setting(set), None);
     assert_eq!(advance_until_idle(&mut member), 2, "4 and 1, 2, 1");
-    let delete = Change::Delete { base: None };
+    let delete = Change::Delete {
+        base: None,
+        is_planned: false,
+    };
     member.apply(CommandKind::ChangeStack(change(2, delete)));
     let cleared_and_forgotten = advance_until_idle(&mut member);
     assert_eq!(
@@ -720,7 +732,10 @@ fn deleted_stack_is_removed_after_history_expires_in_batches() {
         commit(&mut member, number, setting(set), Some(revision));
         advance_until_idle(&mut member);
     }
-    let delete = Change::Delete { base: None };
+    let delete = Change::Delete {
+        base: None,
+        is_planned: false,
+    };
     member.apply(CommandKind::ChangeStack(change(9, delete)));
     let mut entries = 0;
     while member.machine.wants_advance() {
@@ -746,7 +761,7 @@ fn expired_stage_cannot_be_committed() {
         .collect();
     member.apply(part(stage, 0, None, setting(set)));
     member.apply(CommandKind::FireDeadlines);
-    let difference = Difference::default();
+    let difference = Difference::new(Consent::Submission);
     let commit = CommitStaged {
         stage,
         parts: 1,

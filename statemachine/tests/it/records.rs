@@ -2,7 +2,7 @@
 
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{
-    Change, ChangeStack, Command, CommandKind, Difference, StackOptions, Stamp,
+    Change, ChangeStack, Command, CommandKind, Consent, Difference, StackOptions, Stamp,
 };
 use anneal_statemachine::id::RequestId;
 use anneal_statemachine::outcome::{Outcome, Rejection};
@@ -103,7 +103,7 @@ fn deleted_stack_remains_until_its_publication_record_is_removed() {
             publishes_state: true,
             ..StackOptions::default()
         }),
-        ..Difference::default()
+        ..Difference::new(Consent::Submission)
     };
     let mut member = Member::new();
     member.apply(change(1, Change::Create { difference }));
@@ -111,7 +111,13 @@ fn deleted_stack_remains_until_its_publication_record_is_removed() {
     let created = member.machine.publication(id).unwrap().version;
     let converged = member.machine.objects_version(id).unwrap();
 
-    member.apply(change(2, Change::Delete { base: None }));
+    member.apply(change(
+        2,
+        Change::Delete {
+            base: None,
+            is_planned: false,
+        },
+    ));
     let mut member = member.restarted();
     assert!(member.machine.stack(id).unwrap().can_progress);
     assert_ne!(member.machine.objects_version(id).unwrap(), converged);

@@ -281,10 +281,16 @@ fn with_long_queues(seed: u64) -> Config {
     }
 }
 
+/// Runs each seed at feature level 3, where it once failed, and at the newest level.
 fn assert_seeds_pass(seeds: &[u64], make_config: fn(u64) -> Config) {
     for &seed in seeds {
-        if let Err(trace) = harness::check_seed(seed, &make_config(seed), random_leader) {
-            panic!("{trace}");
+        for config in [
+            make_config(seed).before_whole_templates(),
+            make_config(seed),
+        ] {
+            if let Err(trace) = harness::check_seed(seed, &config, random_leader) {
+                panic!("{trace}");
+            }
         }
     }
 }
@@ -389,6 +395,27 @@ fn nothing_changes_without_a_permit() {
     let make_config = |seed| {
         Config::from_seed(seed)
             .up_to_newest_level()
+            .with_consent(seed)
+    };
+    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 4, make_config, random_leader);
+    let required = [
+        "a held deletion is approved",
+        "a held replacement is approved",
+        "a permit destroys a stateful object",
+        "a rollback destroys a new object",
+        "a successor replaces a missing object",
+        "a whole template replaces a hold",
+        "an unproven leftover is deleted as shown",
+    ];
+    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+}
+
+#[test]
+fn nothing_changes_without_a_permit_at_level_3() {
+    let make_config = |seed| {
+        Config::from_seed(seed)
+            .up_to_newest_level()
+            .before_whole_templates()
             .with_consent(seed)
     };
     let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 4, make_config, random_leader);

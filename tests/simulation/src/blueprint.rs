@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_statemachine::command::{
-    Blob, Definition, DeletionPolicy, Difference, DriftPolicy, Hook, Policy,
+    Blob, Consent, Definition, DeletionPolicy, Difference, DriftPolicy, Hook, Policy,
     Reference as StateReference, ReplacementPolicy, SetResource, TypeTraits,
 };
 use anneal_statemachine::digest::{blob_digest, definition_digest};
@@ -438,7 +438,7 @@ pub fn difference(old: &Blueprint, new: &Blueprint, kinds: &[ProviderCapabilitie
     Difference {
         set,
         remove,
-        ..Difference::default()
+        ..Difference::new(Consent::TEMPLATE)
     }
 }
 

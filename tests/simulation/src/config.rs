@@ -41,7 +41,7 @@ pub struct Config {
     /// The cluster's initial feature level.
     pub level: u32,
     /// The newest feature level that the cluster may reach. A quarter of the seeds stay at the
-    /// last level without permits, whose rules must keep working.
+    /// last level without permits, and a few at the next one, because their rules must keep working.
     pub last_level: u32,
     /// The step at which the cluster is upgraded to `last_level`.
     pub upgrade_at_step: Option<usize>,
@@ -298,7 +298,8 @@ impl Config {
         self.faults.false_replace = *rng.pick(&[0, 30, 100]).expect("the list is not empty");
         self.faults.false_not_found = rng.below(2) * 15;
         // The upgrade must cross a level that changes the rules of consent.
-        let first_level = self.last_level.min(Feature::Permits.since()) - 1;
+        let crossed = [Feature::Permits, Feature::WholeTemplates][(seed / 5 % 2) as usize];
+        let first_level = self.last_level.min(crossed.since()) - 1;
         (self.level, self.upgrade_at_step) = match seed % 5 {
             1 => (first_level, Some((seed / 5 % self.steps) as usize)),
             _ => (self.last_level, None),
@@ -351,6 +352,8 @@ impl Config {
         self.faults.final_error = rng.below(2) * 30;
         if rng.percent(25) {
             self = self.before_permits();
+        } else if rng.percent(20) {
+            self = self.before_whole_templates();
         }
         match seed % 5 {
             0 => {}
@@ -366,6 +369,13 @@ impl Config {
         self.last_level = Feature::Permits.since() - 1;
         self.level = self.level.min(self.last_level);
         self.faults.final_error = 0;
+        self.before_whole_templates()
+    }
+
+    /// Keeps the cluster below the feature level at which a whole template replaces holds.
+    pub fn before_whole_templates(mut self) -> Self {
+        self.last_level = self.last_level.min(Feature::WholeTemplates.since() - 1);
+        self.level = self.level.min(self.last_level);
         self
     }
 

@@ -8,6 +8,7 @@ use anneal_statemachine::command::{AssignWork, Command};
 use anneal_statemachine::id::{InstanceId, StackId};
 use anneal_statemachine::outcome::{Applied, WaitReason};
 use anneal_statemachine::row::Action;
+use anneal_statemachine::view::UpdateAccess;
 use anneal_statemachine::view::{Phase as StatePhase, Status, Work};
 
 use super::invariants::{Violation, violated};
@@ -268,7 +269,9 @@ fn compare_instances(machine: &StateMachine, model: &ReferenceModel) -> Result<(
         let assignment = machine.assignment(*id);
         let respects_permits = assignment.as_ref().is_none_or(|view| match view.action {
             Action::Create => view.revoked || model.may_create(row.resource),
-            Action::Update => view.verify_only != model.may_modify(row.resource),
+            Action::Update => {
+                (view.update == Some(UpdateAccess::Modify)) == model.may_modify(row.resource)
+            }
             Action::Delete | Action::Probe => true,
         });
         if assignment.is_some() != model.in_flight(*id) || !respects_permits {

@@ -242,6 +242,10 @@ impl InstanceCheck<'_> {
                 Ok(())
             };
         }
+        if is_deleted && holds_data && self.is_in_use && !new.consent.failed_create {
+            self.ledger
+                .begin_deletion(self.id, new.resource, self.entry);
+        }
         // One entry can put a deposed instance back into use and replace it again.
         let is_replaced = matches!(new.role, Role::Deposed { since, .. } if since == self.index);
         // One entry can also undo a declined deletion, and then replace the instance.
@@ -250,7 +254,8 @@ impl InstanceCheck<'_> {
             return Ok(());
         }
         let is_removed = !after.is_desired(new.resource) && !after.is_configuration(new.resource);
-        if is_deleted && is_removed && holds_data && self.is_in_use {
+        if is_deleted && is_removed && holds_data && self.is_in_use && !after.has_whole_templates()
+        {
             self.ledger.begin_removal(self.id);
         }
         let is_shielded = |model: &ReferenceModel, id| {

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use anneal_statemachine::command::{
-    Change, ChangeStack, CommandKind, CommitStaged, Difference, DriftPolicy, OnFailure,
+    Change, ChangeStack, CommandKind, CommitStaged, Consent, Difference, DriftPolicy, OnFailure,
     StackOptions, StagePart,
 };
 use anneal_statemachine::id::{RequestId, Revision, StackId, Text};
@@ -98,10 +98,15 @@ impl Users {
         let automatic = to.is_none();
         let to = to.unwrap_or(row.undo_target());
         let target = self.blueprint_at(stack, to);
+        let mut difference = self.difference(&self.newest(stack, reference), &target, kinds);
+        // A user who wants the last settled revision need not name it.
+        if automatic || to == row.settled_revision {
+            difference.consent = Consent::Rollback;
+        }
         let change = Change::Rollback {
             base: row.revision,
             to,
-            difference: self.difference(&self.newest(stack, reference), &target, kinds),
+            difference,
             failed: automatic.then_some(row.revision),
         };
         let declaration = ExpectedDeclaration {
@@ -239,12 +244,12 @@ fn take_parts(difference: &mut Difference, rng: &mut SimRng) -> Vec<Difference> 
         Difference {
             set,
             remove,
-            ..Difference::default()
+            ..Difference::new(Consent::TEMPLATE)
         },
         Difference {
             set: rest,
             remove: more,
-            ..Difference::default()
+            ..Difference::new(Consent::TEMPLATE)
         },
     ]
 }

@@ -89,14 +89,13 @@ impl Api {
             Some((resource.clone(), stack.row.is_configuration()))
         });
         pending.map_or(Ok(()), |(resource, is_configuration)| {
-            // A template's plan replaces an object whose deletion may have begun.
+            // A plan or a named revision would finish a deletion that may have begun.
             let remedy = if is_configuration {
                 "apply a version that declares it".to_owned()
             } else {
                 format!(
-                    "run `anneal stack rollback {name} --to REVISION` with a revision that declares \
-                     it, and then, if the rollback is held, `anneal resource mark {name} {resource} \
-                     --healthy`"
+                    "run `anneal stack rollback {name}`, and then, if the rollback is held, `anneal \
+                     resource mark {name} {resource} --healthy`"
                 )
             };
             Err(to_status(SubmitError::Argument(format!(

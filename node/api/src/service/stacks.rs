@@ -2,7 +2,7 @@
 
 use std::pin::Pin;
 
-use anneal_planner::submitter::ChangeContext;
+use anneal_planner::submitter::{ChangeContext, RollbackTarget};
 use anneal_proto::v1::{self, stacks_client::StacksClient, stacks_server::Stacks};
 use anneal_statemachine::{
     command::Change,
@@ -205,7 +205,11 @@ impl Stacks for Api {
         let mut target = with_author(&message.by, target)?;
         target.credentials = credentials;
         self.check_unplanned(&target, Unplanned::Delete).await?;
-        operations::remove_stack(self, &target, Change::Delete { base: target.base }).await
+        let delete = Change::Delete {
+            base: target.base,
+            is_planned: false,
+        };
+        operations::remove_stack(self, &target, delete).await
     }
 
     async fn pause(
@@ -248,10 +252,11 @@ impl Stacks for Api {
         if message.rollback {
             // The Heat API sets both flags. As in Heat, only the cancelled update is then undone.
             let current = self.replica.stack(&target.namespace, &target.name);
-            let to = current
-                .filter(|_| message.lets_finish)
-                .map(|current| current.undo_target);
-            let rollback = Unplanned::Rollback(to.map(|to| to.0));
+            let to = match current.filter(|_| message.lets_finish) {
+                Some(current) => RollbackTarget::BeforeHeatUpdate(current.undo_target),
+                None => RollbackTarget::Settled,
+            };
+            let rollback = Unplanned::Rollback(to.revision().map(|to| to.0));
             self.check_unplanned(&target, rollback).await?;
             return self.start_undo(&target, self.submitter.rollback(&target, to).await);
         }
@@ -280,7 +285,8 @@ impl Stacks for Api {
         let target = with_author(&message.by, target)?;
         let rollback = Unplanned::Rollback(message.to_revision);
         self.check_unplanned(&target, rollback).await?;
-        let to = message.to_revision.map(Revision);
+        let named = message.to_revision.map(Revision);
+        let to = named.map_or(RollbackTarget::Settled, RollbackTarget::Named);
         let outcome = self.submitter.rollback(&target, to).await;
         self.start_undo(&target, outcome)
     }

@@ -98,6 +98,7 @@ pub(super) fn to_plan(
         items,
         configuration,
         template_order: Vec::new(),
+        is_from_heat: false,
     }
 }
 

@@ -93,6 +93,7 @@ impl Submitter {
             items,
             configuration: None,
             template_order: effects.order,
+            is_from_heat: difference.consent.is_from_heat(),
         }));
         self.commit_observations(&before).await?;
         let outcome = self.propose(context, kind, difference).await?;

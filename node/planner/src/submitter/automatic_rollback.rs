@@ -5,7 +5,7 @@
 //! rollback that is no longer needed.
 
 use anneal_statemachine::{
-    command::{Change, StackAction},
+    command::{Change, Consent, StackAction},
     id::{RequestId, Revision, StackId},
     outcome::Rejection,
 };
@@ -60,8 +60,14 @@ impl Submitter {
             let base = Some(failed);
             self.change(&change_context, Change::Abandon { base }).await
         } else {
-            self.propose_rollback(&change_context, now, to, changing, None)
-                .await
+            self.propose_rollback(
+                &change_context,
+                now,
+                to,
+                changing,
+                (None, Consent::Rollback),
+            )
+            .await
         };
         match gone_back {
             // Another change was committed first and supersedes the rollback.

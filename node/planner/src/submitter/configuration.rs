@@ -165,7 +165,9 @@ impl Submitter {
         };
         // Do not check the stored `prevent_destroy` settings here. The plan has already checked the
         // settings of the submitted configuration, which may be newer.
-        self.commit_change(&context, Change::Delete { base }).await
+        let is_planned = true;
+        self.commit_change(&context, Change::Delete { base, is_planned })
+            .await
     }
 
     /// Runs `plan` on a blocking thread.

@@ -184,7 +184,7 @@ fn next_expansion(
         ) => {
             let difference = Difference {
                 parameters: Some(encode_parameters(&accepted.processed)),
-                ..Difference::default()
+                ..Difference::new(Consent::Submission)
             };
             let cause = format!("{cause}, which changes nothing: {}", first_problem(&error));
             Ok(Some((difference, cause)))

@@ -5,6 +5,7 @@ mod admission;
 mod apply_plan;
 mod automatic_rollback;
 mod configuration;
+mod consent;
 mod delegation;
 mod expansion;
 mod inquiry;
@@ -36,8 +37,11 @@ use anneal_submission::{
 };
 use tokio::time::timeout;
 
-pub use self::previews::{find_leftovers, preview};
-use self::{inquiry::INQUIRY_BASE, lanes::Lanes, propose::ChangeKind};
+use self::{consent::unplanned_consent, inquiry::INQUIRY_BASE, lanes::Lanes, propose::ChangeKind};
+pub use self::{
+    previews::{find_leftovers, preview},
+    rollback::RollbackTarget,
+};
 use crate::{
     configuration::{ConfigurationPlanner, IncrementalPlans, KeptPreviews, publication},
     preview::DriftMonitor,
@@ -246,8 +250,11 @@ impl Submitter {
         let change = match (&prepared.base, header.verb()) {
             (None, _) => ChangeKind::Create,
             (Some(current), v1::Verb::Delete) => {
-                let base = Some(current.revision);
-                let mut outcome = self.change(context, Change::Delete { base }).await?;
+                let delete = Change::Delete {
+                    base: Some(current.revision),
+                    is_planned: header.plan_id.is_some(),
+                };
+                let mut outcome = self.change(context, delete).await?;
                 outcome.warnings = prepared.warnings;
                 return Ok(outcome);
             }
@@ -267,6 +274,7 @@ impl Submitter {
         if header.restores && level >= Feature::StackOperations.since() {
             prepared.difference.action = Some(StackAction::Restore);
         }
+        prepared.difference.consent = unplanned_consent(&self.replica, header, &prepared);
         self.check_level(&prepared.difference)?;
         self.check_imports(&prepared.difference.imports)?;
         if let Some(current) = &prepared.base {
@@ -283,7 +291,9 @@ impl Submitter {
         );
         let state_growth = prepared.difference.set.len() * STATE_BYTES_PER_RESOURCE;
         received.memory.reserve_additional(state_growth).await?;
-        let limits_consent = header.plan_id.is_some() || !header.replace.is_empty();
+        let limits_consent = header.plan_id.is_some()
+            || !header.replace.is_empty()
+            || anneal_submission::is_converge(header);
         let (change, effects) = ((change, prepared.difference), effects.unwrap_or_default());
         let proposed = self.propose_planned(context, change, effects, limits_consent);
         let mut outcome = proposed.await?;

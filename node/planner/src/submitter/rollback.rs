@@ -1,17 +1,50 @@
 //! Handles requests to roll back or restore a stack to an earlier revision.
 
-use anneal_statemachine::command::{Consent, Difference, StackAction};
+use anneal_statemachine::command::{Consent, Difference, Sender, StackAction};
 use anneal_statemachine::id::{RequestId, Revision};
 use anneal_store::replica::Replica;
-use anneal_submission::{Compiler, CurrentStack, StackReader as _, SubmitError, rollback_target};
+use anneal_submission::{
+    Compiler, ConstraintChecks, CurrentStack, PreparedChange, StackReader as _, SubmitError,
+    rollback_target,
+};
 
 use super::propose::ChangeKind;
 use super::{ChangeContext, MAX_ATTEMPTS, NO_SNAPSHOT, SubmitOutcome, Submitter};
-use crate::preview::{check_automatic_rollback, check_removals};
+use crate::preview::{
+    affects_protected_stack, check_automatic_rollback, check_protected, check_removals,
+};
+
+/// Where a requested rollback returns to, which also decides what the rollback may destroy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RollbackTarget {
+    /// The last settled revision. Permits only undoing the unfinished change.
+    Settled,
+    /// A revision that the user has named. Permits whatever is needed to reach it.
+    Named(Revision),
+    /// The revision before an update that a client of the Heat API has cancelled.
+    BeforeHeatUpdate(Revision),
+}
+
+impl RollbackTarget {
+    /// Returns the requested revision, or `None` for the last settled one.
+    pub fn revision(self) -> Option<Revision> {
+        match self {
+            Self::Settled => None,
+            Self::Named(to) | Self::BeforeHeatUpdate(to) => Some(to),
+        }
+    }
+
+    fn consent(self) -> Consent {
+        match self {
+            Self::Settled => Consent::Rollback,
+            Self::Named(_) => Consent::TEMPLATE,
+            Self::BeforeHeatUpdate(_) => Consent::Template(Sender::Heat),
+        }
+    }
+}
 
 impl Submitter {
-    /// Rolls back to revision `to`, or by default to the last settled revision. Must be called on
-    /// the leader.
+    /// Rolls a stack back. Must be called on the leader.
     ///
     /// # Errors
     ///
@@ -20,15 +53,15 @@ impl Submitter {
     pub async fn rollback(
         &self,
         context: &ChangeContext,
-        to: Option<Revision>,
+        to: RollbackTarget,
     ) -> Result<SubmitOutcome, SubmitError> {
         self.linearize().await?;
         self.deduplicated(context.request, self.rollback_as(context, to, None))
             .await
     }
 
-    /// Restores the revision that `snapshot` refers to, but holds the deletions and replacements of
-    /// stateful objects, which no plan has shown. Must be called on the leader.
+    /// Restores the revision that `snapshot` refers to, like a rollback to that revision. Must be
+    /// called on the leader.
     ///
     /// # Errors
     /// Returns an error if the snapshot does not exist. See also [`SubmitError`].
@@ -54,14 +87,18 @@ impl Submitter {
             Some(known.revision)
         });
         let revision = revision.ok_or_else(|| SubmitError::Argument(NO_SNAPSHOT.to_owned()))?;
-        self.rollback_as(context, Some(revision), Some(StackAction::Restore))
-            .await
+        self.rollback_as(
+            context,
+            RollbackTarget::Named(revision),
+            Some(StackAction::Restore),
+        )
+        .await
     }
 
     async fn rollback_as(
         &self,
         context: &ChangeContext,
-        to: Option<Revision>,
+        target: RollbackTarget,
         action: Option<StackAction>,
     ) -> Result<SubmitOutcome, SubmitError> {
         for _ in 0..MAX_ATTEMPTS {
@@ -71,18 +108,19 @@ impl Submitter {
             if current.has_pending_changes {
                 continue;
             }
-            let to = rollback_target(&self.replica, &current, to)?;
+            let to = rollback_target(&self.replica, &current, target.revision())?;
             let base = current.revision;
             let failed = None;
             let change_kind = ChangeKind::Rollback { base, to, failed };
+            let consent = target.consent();
             let result = if to == current.revision && !current.deleting {
                 let difference = Difference {
                     action,
-                    ..Difference::default()
+                    ..Difference::new(consent)
                 };
                 self.propose(context, change_kind, difference).await
             } else {
-                self.propose_rollback(context, current, to, change_kind, action)
+                self.propose_rollback(context, current, to, change_kind, (action, consent))
                     .await
             };
             match result {
@@ -100,7 +138,7 @@ impl Submitter {
         current: CurrentStack,
         to: Revision,
         change_kind: ChangeKind,
-        action: Option<StackAction>,
+        (action, consent): (Option<StackAction>, Consent),
     ) -> Result<SubmitOutcome, SubmitError> {
         let has_failed = matches!(
             change_kind,
@@ -117,8 +155,9 @@ impl Submitter {
             let mut difference = compiler.revert_to(replica, &current, to, has_failed)?;
             difference.action = action;
             difference.automatic = is_automatic;
-            if action == Some(StackAction::Restore) {
-                difference.consent = Consent::Withheld;
+            difference.consent = consent;
+            if difference.consent.covers_earlier_work() {
+                return check_as_submission(compiler, replica, current, difference, to);
             }
             let is_live = replica.read(|state| {
                 (state.stack(current.id)).is_some_and(|stack| stack.row.permits.is_live)
@@ -148,7 +187,27 @@ impl Submitter {
     }
 }
 
-/// Rejects a rollback that removes `protect` or `stateful`, because only a plan warns about that.
+/// Rejects a rollback to a named revision if submitting that revision's template would be rejected.
+fn check_as_submission(
+    compiler: &Compiler,
+    replica: &Replica,
+    current: CurrentStack,
+    difference: Difference,
+    to: Revision,
+) -> Result<Difference, SubmitError> {
+    let prepared = PreparedChange {
+        base: Some(current),
+        difference,
+        constraint_checks: ConstraintChecks::default(),
+        warnings: Vec::new(),
+    };
+    if to != Revision(0) && affects_protected_stack(replica, &prepared) {
+        check_protected(compiler, replica, &prepared)?;
+    }
+    Ok(prepared.difference)
+}
+
+/// Rejects a rollback that removes `protect` or `stateful` although no user has named its revision.
 fn check_protection_stays(
     replica: &Replica,
     current: &CurrentStack,
@@ -170,8 +229,8 @@ fn check_protection_stays(
     });
     unprotected.map_or(Ok(()), |(set, key)| {
         Err(SubmitError::Argument(format!(
-            "returning to revision {to} removes `{key}` from resource {}: review the change with \
-             `anneal stack rollback STACK --to {to} --preview`, and apply it with --plan",
+            "returning to revision {to} removes `{key}` from resource {}: to do that, run \
+             `anneal stack rollback STACK --to {to}`",
             set.name
         )))
     })

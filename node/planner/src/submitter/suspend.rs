@@ -1,9 +1,6 @@
 //! Proposes the revision that suspends or resumes a stack.
 
-use anneal_statemachine::{
-    command::{Consent, Difference},
-    level::Feature,
-};
+use anneal_statemachine::level::Feature;
 use anneal_submission::{SubmitError, suspension_difference};
 
 use super::{ChangeContext, MAX_ATTEMPTS, SubmitOutcome, Submitter, propose::ChangeKind};
@@ -49,12 +46,6 @@ impl Submitter {
                     suspension_difference(&compiler.registry, replica, &current, suspended)
                 })
                 .await?;
-            // Withhold consent to destroy objects, because suspending or resuming a server should
-            // never replace the server.
-            let difference = Difference {
-                consent: Consent::Withheld,
-                ..difference
-            };
             let proposed = self.propose(context, ChangeKind::Update(base), difference);
             match proposed.await {
                 Err(error) if context.base.is_none() && error.is_conflict() => {}

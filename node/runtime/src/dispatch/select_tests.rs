@@ -2,7 +2,7 @@
 
 use anneal_provider_core::{Capabilities, Companion, Registry};
 use anneal_statemachine::command::{
-    Blob, Change, ChangeStack, Command, CommandKind, Definition, Difference, Policy,
+    Blob, Change, ChangeStack, Command, CommandKind, Consent, Definition, Difference, Policy,
     RegisterEngine, SetResource, StackOptions, Stamp, TypeTraits,
 };
 use anneal_statemachine::digest::{blob_digest, definition_digest};
@@ -139,7 +139,7 @@ impl Fixture {
                 parallelism,
                 ..StackOptions::default()
             }),
-            ..Difference::default()
+            ..Difference::new(Consent::TEMPLATE)
         };
         let mut request = [0; 16];
         request[8..].copy_from_slice(&self.index.to_be_bytes());

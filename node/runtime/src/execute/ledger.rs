@@ -151,7 +151,7 @@ mod tests {
             physical_id: None,
             observed: ObservedState::Absent,
             revoked: false,
-            verify_only: false,
+            update: None,
             cancel: false,
             superseded: false,
         }

@@ -34,6 +34,7 @@ use anneal_resource::{
 use anneal_statemachine::command::{ActionResult, ExistingObject, ReportedObject};
 use anneal_statemachine::digest::fingerprint;
 use anneal_statemachine::row::{Action, DefinitionRow};
+use anneal_statemachine::view::UpdateAccess;
 use anneal_store::{cluster_id::id_at_creation, replica::Rows};
 use bytes::Bytes;
 use tokio::sync::watch;
@@ -389,10 +390,11 @@ impl ProviderRequest {
                             time_is_over: awaits.timed_out,
                         }),
                 };
-                if self.snapshot.no_update || self.snapshot.assignment.verify_only {
-                    ProviderOperation::ReplaceOnly(update)
-                } else {
-                    ProviderOperation::Apply(update)
+                match self.snapshot.assignment.update {
+                    Some(UpdateAccess::Modify) if !self.snapshot.no_update => {
+                        ProviderOperation::Apply(update)
+                    }
+                    _ => ProviderOperation::ReplaceOnly(update),
                 }
             }
             Action::Delete => ProviderOperation::Apply(ApplyRequest::Delete {

@@ -30,7 +30,8 @@ pub(super) fn change_stack(change: &ChangeStack) -> proto::ChangeStack {
             difference: Some(from_difference(difference)),
             failed: failed.map(|revision| revision.0),
         }),
-        Change::Delete { base } => To::Delete(proto::DeleteStack {
+        Change::Delete { base, is_planned } => To::Delete(proto::DeleteStack {
+            is_planned: *is_planned,
             base: base.map(|revision| revision.0),
         }),
         Change::Pause => To::Pause(proto::Nothing {}),
@@ -40,6 +41,7 @@ pub(super) fn change_stack(change: &ChangeStack) -> proto::ChangeStack {
         } => To::Cancel(proto::Nothing {}),
         Change::Cancel { allow_finish: true } => To::CancelTheRest(proto::Nothing {}),
         Change::Abandon { base } => To::Abandon(proto::DeleteStack {
+            is_planned: false,
             base: base.map(|revision| revision.0),
         }),
         Change::BeginCheck => To::BeginCheck(proto::Nothing {}),
@@ -89,6 +91,7 @@ pub(super) fn read_change_stack(change: proto::ChangeStack) -> Result<ChangeStac
         },
         From::Delete(delete) => Change::Delete {
             base: delete.base.map(Revision),
+            is_planned: delete.is_planned,
         },
         From::Pause(proto::Nothing {}) => Change::Pause,
         From::Resume(proto::Nothing {}) => Change::Resume,
@@ -180,6 +183,7 @@ fn from_difference(difference: &Difference) -> proto::Difference {
         action: operation::action(difference.action),
         goes_on: difference.automatic,
         consent: consent::scope(difference.consent.scope()),
+        sender: consent::sender(&difference.consent),
         approval,
         replace,
         actions: difference.consent.actions().map(consent::actions),
@@ -212,6 +216,7 @@ fn read_difference(difference: Option<proto::Difference>) -> Result<Difference, 
             Some(plan) => Consent::Permits(Box::new(permit::read_plan(plan)?)),
             None => consent::read_consent(
                 difference.consent,
+                difference.sender,
                 difference.approval,
                 difference.replace,
                 difference.actions,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anneal_proto::log::v1::{self as proto, instance_row};
 use anneal_statemachine::{
-    command::{Approval, Consent, ConsentScope, PlannedActions, PlannedStep, StepActions},
+    command::{Approval, Consent, ConsentScope, PlannedActions, PlannedStep, Sender, StepActions},
     row::{AppliedPlan, Cause, Hold, Origin, RepairStreak, VanishCount},
 };
 
@@ -33,6 +33,32 @@ pub(super) fn read_scope(value: i32) -> Result<ConsentScope, DecodeError> {
     })
 }
 
+pub(super) fn sender(consent: &Consent) -> i32 {
+    let sender = match consent.sender() {
+        None => proto::TemplateSender::None,
+        Some(Sender::User) => proto::TemplateSender::User,
+        Some(Sender::Heat) => proto::TemplateSender::Heat,
+        Some(Sender::OpenFlow) => proto::TemplateSender::OpenFlow,
+        Some(Sender::FlowMap) => proto::TemplateSender::FlowMap,
+    };
+    sender.into()
+}
+
+fn read_submission(sender: i32) -> Result<Consent, DecodeError> {
+    let field = "template sender";
+    Ok(Consent::Template(match parts::read_enum(sender, field)? {
+        proto::TemplateSender::None => return Ok(Consent::Submission),
+        proto::TemplateSender::User => Sender::User,
+        proto::TemplateSender::Heat => Sender::Heat,
+        proto::TemplateSender::OpenFlow => Sender::OpenFlow,
+        proto::TemplateSender::FlowMap => Sender::FlowMap,
+        _ => {
+            let value = sender.to_string();
+            return Err(DecodeError::Unknown { field, value });
+        }
+    }))
+}
+
 /// Encodes the two fields of `Consent::Plan`: the approved actions, and the ids of the instances to
 /// replace. Returns empty values for the other variants.
 pub(super) fn plan_lists(consent: &Consent) -> (Option<proto::Approval>, Vec<u64>) {
@@ -47,12 +73,13 @@ pub(super) fn plan_lists(consent: &Consent) -> (Option<proto::Approval>, Vec<u64
 
 pub(super) fn read_consent(
     scope: i32,
+    sender: i32,
     approval: Option<proto::Approval>,
     replace: Vec<u64>,
     actions: Option<proto::PlannedActions>,
 ) -> Result<Consent, DecodeError> {
     Ok(match read_scope(scope)? {
-        ConsentScope::Submission => Consent::Submission,
+        ConsentScope::Submission => read_submission(sender)?,
         ConsentScope::Plan => match actions {
             Some(actions) => Consent::Actions(Box::new(read_actions(actions)?)),
             None => Consent::Plan {

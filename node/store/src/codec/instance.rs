@@ -59,6 +59,7 @@ pub(super) fn instance(row: &InstanceRow) -> proto::InstanceRow {
         is_replaced_by_plan: row.consent.is_replaced_by_plan,
         has_new_attributes: row.consent.has_new_attributes,
         was_marked: row.consent.was_marked,
+        is_unproven: row.consent.is_unproven,
         hold: row.consent.hold.as_deref().map(consent::hold),
     }
 }
@@ -116,6 +117,7 @@ pub(super) fn read_instance(row: proto::InstanceRow) -> Result<InstanceRow, Deco
                 is_replaced_by_plan: row.is_replaced_by_plan,
                 has_new_attributes: row.has_new_attributes,
                 was_marked: row.was_marked,
+                is_unproven: row.is_unproven,
                 hold: row.hold.map(consent::read_hold).transpose()?,
             }),
         },

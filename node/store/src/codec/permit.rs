@@ -54,6 +54,8 @@ pub(super) fn stack_permits(permits: StackPermits) -> Option<proto::StackPermits
         renews_failed: permits.renews_failed,
         is_undoing: permits.is_undoing,
         is_live: permits.is_live,
+        is_from_heat: permits.is_from_heat,
+        is_fully_permitted: permits.is_fully_permitted,
     })
 }
 
@@ -66,6 +68,8 @@ pub(super) fn read_stack_permits(permits: Option<proto::StackPermits>) -> StackP
         renews_failed: permits.renews_failed,
         is_undoing: permits.is_undoing,
         is_live: permits.is_live,
+        is_from_heat: permits.is_from_heat,
+        is_fully_permitted: permits.is_fully_permitted,
     }
 }
 
@@ -73,6 +77,7 @@ pub(super) fn plan(plan: &Plan) -> proto::Plan {
     proto::Plan {
         items: plan.items.iter().map(item).collect(),
         template_order: plan.template_order.iter().map(consent::step).collect(),
+        is_from_heat: plan.is_from_heat,
         configuration: (plan.configuration.as_ref()).map(|steps| proto::ConfigurationSteps {
             order: steps.order.iter().map(consent::step).collect(),
             skip: instance_ids(&steps.skip),
@@ -92,6 +97,7 @@ pub(super) fn read_plan(plan: proto::Plan) -> Result<Plan, DecodeError> {
     Ok(Plan {
         items: read_items(plan.items)?,
         template_order: consent::read_steps(plan.template_order)?,
+        is_from_heat: plan.is_from_heat,
         configuration: plan.configuration.map(read_steps).transpose()?,
     })
 }

@@ -107,6 +107,7 @@ fn result(result: &ActionResult) -> report::Result {
             class: parts::error_class(failure.class),
             before_effect: failure.before_effect,
             left_something: failure.partially_applied,
+            is_unproven: failure.is_unproven,
             message: parts::text(&failure.message),
             retry_after_ms: failure.retry_after_ms,
             physical_id: parts::optional_text(&failure.physical_id),
@@ -170,6 +171,7 @@ fn read_result(
             retry_after_ms: failure.retry_after_ms,
             physical_id: parts::read_optional_text(failure.physical_id),
             partial_object: failure.left.map(read_partial_object).transpose()?,
+            is_unproven: failure.is_unproven,
         }),
         From::NoVerdict(proto::NoVerdict {
             message,

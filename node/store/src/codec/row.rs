@@ -191,6 +191,7 @@ fn resource(row: &ResourceRow) -> proto::ResourceRow {
         hooks: row.hooks.as_deref().map(signal::hook_row),
         grant: row.grant.map(permit::grant),
         planned_result: row.planned_result.as_deref().cloned(),
+        replaced_in: row.replaced_in.0,
         cause: row.cause.map(consent::cause),
         repairs: row.repairs.as_deref().map(consent::streak),
         automatic_started_at: row.automatic.started_at,
@@ -229,6 +230,7 @@ fn read_resource(row: proto::ResourceRow) -> Result<ResourceRow, DecodeError> {
         extras: Sparse::new(ResourceExtras {
             repairs: row.repairs.map(consent::read_streak),
             planned_result: row.planned_result.map(Box::new),
+            replaced_in: Revision(row.replaced_in),
             automatic: AutomaticChanges {
                 started_at: row.automatic_started_at,
                 applied_through: row.automatic_applied_through,

@@ -198,6 +198,12 @@ fn pending(pending: &PendingStep) -> proto::Pending {
         } => Step::Review(proto::ReviewResources {
             revoke_before: *revoke_before,
             after: parts::optional_text(after),
+            renews: false,
+        }),
+        PendingStep::Renew { after } => Step::Review(proto::ReviewResources {
+            revoke_before: 0,
+            after: parts::optional_text(after),
+            renews: true,
         }),
         PendingStep::ResetFailures => Step::Forgive(proto::Nothing {}),
         PendingStep::Import(items) => Step::Import(proto::ImportObjects {
@@ -222,6 +228,9 @@ fn read_pending(pending: proto::Pending) -> Result<PendingStep, DecodeError> {
             Step::Clear(clear) => PendingStep::RemoveAll {
                 revision: Revision(clear.revision),
                 after: parts::read_optional_text(clear.after),
+            },
+            Step::Review(review) if review.renews => PendingStep::Renew {
+                after: parts::read_optional_text(review.after),
             },
             Step::Review(review) => PendingStep::Review {
                 revoke_before: review.revoke_before,

@@ -44,10 +44,7 @@ pub fn next_suspension_step(
     if !replica.read(|state| state.is_suspension_step_due(current.id)) {
         return Ok(None);
     }
-    Ok(Some(Difference {
-        consent: Consent::Withheld,
-        ..suspension_difference(registry, replica, current, true)?
-    }))
+    suspension_difference(registry, replica, current, true).map(Some)
 }
 
 /// Returns the change that resumes the stack or, if `suspended` is true, performs the next step of
@@ -112,7 +109,8 @@ pub fn suspension_difference(
         } else {
             StackAction::Resume
         }),
-        ..Difference::default()
+        // Suspending or resuming a server must never replace the server.
+        ..Difference::new(Consent::Withheld)
     })
 }
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use anneal_provider::Limits;
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{
-    ActionResult, AssignItem, Blob, Change, ChangeStack, Command, CommandKind, Definition,
+    ActionResult, AssignItem, Blob, Change, ChangeStack, Command, CommandKind, Consent, Definition,
     Difference, ProbeResult, RegisterEngine, ReportItem, ReportedObject, SetResource, StackOptions,
     Stamp, TypeTraits,
 };
@@ -169,7 +169,7 @@ impl FairnessSimulation {
         let difference = Difference {
             set: (0..count).map(resource).collect(),
             options: Some(StackOptions::default()),
-            ..Difference::default()
+            ..Difference::new(Consent::TEMPLATE)
         };
         let mut request = [0; 16];
         request[8..].copy_from_slice(&self.index.to_be_bytes());

@@ -68,45 +68,47 @@ async fn paused_deletion_survives_unrelated_requests_and_is_rolled_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rollback_without_a_plan_does_not_make_an_object_stateless() {
-    let mut scratch = object(json!({"zone": "a"}));
-    scratch["stateful"] = false.into();
-    let fixture = Fixture::with(&json!({"disk": scratch})).await;
-    let durable = json!({"disk": object(json!({"zone": "b"}))});
-    fixture.converge(&submission(&durable)).await;
+async fn rollback_to_a_named_revision_replaces_and_deletes_as_a_submission_does() {
+    let fixture = Fixture::with(&json!({"disk": object(json!({"zone": "a"}))})).await;
+    let newer = json!({"disk": object(json!({"zone": "b"})), "net": object(json!({}))});
+    fixture.converge(&submission(&newer)).await;
     let (client, stack) = (&fixture.server.client, StackName::new(STACK));
-    let (_, message) = rejection(client.rollback(&id(), &stack, Some(1), None).await);
-    assert!(
-        message.contains("`stateful` from resource disk"),
-        "{message}"
-    );
+    let reply = client.rollback(&id(), &stack, Some(1), None).await.unwrap();
+    assert!(matches!(outcome(&fixture, reply).await, Ended::Reached(_)));
+    let mut effects = fixture.cloud.take_effects();
+    effects.sort();
+    assert_eq!(effects, ["create disk", "delete disk", "delete net"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn return_to_a_snapshot_keeps_protection_and_newer_objects() {
-    let (net, disk) = (object(json!({})), object(json!({"size": 1})));
+async fn return_to_a_snapshot_deletes_newer_objects_but_no_protected_one() {
+    let (net, disk) = (object(json!({"zone": "a"})), object(json!({"size": 1})));
     let fixture = Fixture::with(&json!({"net": net})).await;
     let (client, stack) = (&fixture.server.client, StackName::new(STACK));
     client.take_snapshot(&id(), &stack, "first").await.unwrap();
     let snapshots = client.snapshots(&stack, Read::default()).await.unwrap();
     let snapshot = &snapshots[0].id;
 
-    let mut resources = json!({"net": net, "disk": disk});
+    // Returning would replace `net`.
+    let mut resources = json!({"net": object(json!({"zone": "b"})), "disk": disk});
+    fixture.converge(&submission(&resources)).await;
     resources["net"]["protect"] = true.into();
     fixture.converge(&submission(&resources)).await;
     for (_, message) in [
         rejection(client.rollback(&id(), &stack, Some(1), None).await),
         rejection(client.restore_snapshot(&id(), &stack, snapshot).await),
     ] {
-        assert!(message.contains("`protect` from resource net"), "{message}");
+        assert!(message.contains("net is protected"), "{message}");
     }
 
-    resources["net"] = net;
+    resources["net"]["protect"] = false.into();
     fixture.converge(&submission(&resources)).await;
     let reply = client.restore_snapshot(&id(), &stack, snapshot).await;
-    outcome(&fixture, reply.unwrap()).await;
-    assert_eq!(fixture.held(STACK).await, ["delete disk"]);
-    assert_eq!(fixture.cloud.take_effects(), [""; 0]);
+    let ended = outcome(&fixture, reply.unwrap()).await;
+    assert!(matches!(ended, Ended::Reached(_)), "{ended:?}");
+    let mut effects = fixture.cloud.take_effects();
+    effects.sort();
+    assert_eq!(effects, ["create net", "delete disk", "delete net"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -119,7 +121,7 @@ async fn rollback_keeps_protection_of_a_revision_with_unfinished_deletions() {
     client.pause_cluster(&id()).await.unwrap();
     client.submit(&submission(&resources)).await.unwrap();
 
-    let (_, message) = rejection(client.rollback(&id(), &stack, Some(1), None).await);
+    let (_, message) = rejection(client.rollback(&id(), &stack, None, None).await);
     assert!(message.contains("`protect` from resource net"), "{message}");
 }
 

@@ -3,8 +3,8 @@
 use anneal_statemachine::{
     command::{
         ActionResult, AssignItem, AssignWork, Blob, Change, ChangeStack, Command, CommandKind,
-        CommitStaged, Definition, Difference, DriftObservation, ErrorClass, Failure, Hook, Input,
-        ObserveItem, PartialObject, ProbeResult, RegisterEngine, ReportItem, ReportedObject,
+        CommitStaged, Consent, Definition, Difference, DriftObservation, ErrorClass, Failure, Hook,
+        Input, ObserveItem, PartialObject, ProbeResult, RegisterEngine, ReportItem, ReportedObject,
         SetResource, SignalWait, StackAction, StagePart, Stamp, Value,
     },
     id::{InstanceId, ResourceId, Revision, StackId, Token},
@@ -24,6 +24,7 @@ pub(crate) fn all() -> Vec<Sample<Command>> {
         .chain(super::records::commands())
         .chain(consent::commands())
         .chain(super::permits::commands())
+        .chain(super::templates::commands())
         .map(|(name, kind)| {
             let stamp = Stamp {
                 state_ms: 11,
@@ -337,7 +338,7 @@ fn changes() -> Vec<(&'static str, CommandKind)> {
             "change_update",
             Change::Update {
                 base,
-                difference: Difference::default(),
+                difference: Difference::new(Consent::Submission),
             },
         ),
         (
@@ -346,13 +347,25 @@ fn changes() -> Vec<(&'static str, CommandKind)> {
                 base,
                 difference: Difference {
                     imports: imports(),
-                    ..Difference::default()
+                    ..Difference::new(Consent::Submission)
                 },
             },
         ),
         ("change_rollback", rollback),
-        ("change_delete", Change::Delete { base: None }),
-        ("change_delete_at", Change::Delete { base: Some(base) }),
+        (
+            "change_delete",
+            Change::Delete {
+                base: None,
+                is_planned: false,
+            },
+        ),
+        (
+            "change_delete_at",
+            Change::Delete {
+                base: Some(base),
+                is_planned: false,
+            },
+        ),
         ("change_pause", Change::Pause),
         ("change_resume", Change::Resume),
         (
@@ -372,7 +385,7 @@ fn changes() -> Vec<(&'static str, CommandKind)> {
                 difference: Difference {
                     options: Some(extended_options()),
                     action: Some(StackAction::Suspend),
-                    ..Difference::default()
+                    ..Difference::new(Consent::Submission)
                 },
             },
         ),
@@ -383,7 +396,7 @@ fn changes() -> Vec<(&'static str, CommandKind)> {
                 difference: Difference {
                     parameters: Some(blob(4)),
                     automatic: true,
-                    ..Difference::default()
+                    ..Difference::new(Consent::Submission)
                 },
             },
         ),
@@ -469,7 +482,7 @@ fn difference() -> Difference {
         imports: Vec::new(),
         action: None,
         automatic: false,
-        consent: Default::default(),
+        consent: Consent::Submission,
     }
 }
 
@@ -604,6 +617,7 @@ fn tainted_report() -> ReportItem {
             retry_after_ms: None,
             physical_id: Some("i-1".into()),
             partial_object: Some(Box::new(left)),
+            is_unproven: false,
         }),
     }
 }
@@ -618,6 +632,7 @@ fn reports() -> Vec<ReportItem> {
             retry_after_ms: Some(500),
             physical_id: Some("i-1".into()),
             partial_object: None,
+            is_unproven: false,
         })
     };
     let id = || Some("i-1".into());

@@ -66,7 +66,7 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
     let with_consent = |consent| {
         update(Difference {
             consent,
-            ..Difference::default()
+            ..Difference::new(Consent::Submission)
         })
     };
     let plan = Consent::Plan {
@@ -95,7 +95,7 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
             allow_destructive_repair: true,
             ..options()
         }),
-        ..Difference::default()
+        ..Difference::new(Consent::Submission)
     };
     let approve = CommandKind::Approve {
         request: request(),

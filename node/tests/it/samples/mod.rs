@@ -10,6 +10,7 @@ pub(crate) mod events;
 mod permits;
 mod records;
 pub(crate) mod rows;
+mod templates;
 
 use anneal_statemachine::{
     command::{

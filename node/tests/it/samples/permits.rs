@@ -62,7 +62,7 @@ fn refresh_part() -> CommandKind {
     })
 }
 
-fn report(result: ActionResult) -> CommandKind {
+pub(super) fn report(result: ActionResult) -> CommandKind {
     let item = ReportItem {
         id_scope: Default::default(),
         instance: InstanceId(5),
@@ -84,7 +84,7 @@ fn ordered_template_change() -> CommandKind {
     };
     let difference = Difference {
         consent: Consent::Permits(Box::new(plan)),
-        ..Difference::default()
+        ..Difference::new(Consent::Submission)
     };
     let base = Revision(4);
     CommandKind::ChangeStack(change(Change::Update { base, difference }))
@@ -104,8 +104,9 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
             items: items(),
             configuration: Some(steps),
             template_order: Vec::new(),
+            is_from_heat: false,
         })),
-        ..Difference::default()
+        ..Difference::new(Consent::Submission)
     };
     let base = Revision(4);
     let update = CommandKind::ChangeStack(change(Change::Update { base, difference }));
@@ -125,6 +126,7 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
         retry_after_ms: None,
         physical_id: None,
         partial_object: None,
+        is_unproven: false,
     };
     let reason = "size".into();
     let observed = ObserveItem {
@@ -260,6 +262,7 @@ fn stack(is_live: bool) -> Row {
         renews_failed: true,
         is_undoing: true,
         is_live,
+        ..StackPermits::default()
     };
     (RowKey::Stack(StackId(9)), RowValue::Stack(row.into()))
 }

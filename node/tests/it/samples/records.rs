@@ -1,7 +1,7 @@
 //! Sample commands and rows for namespace records.
 
 use anneal_statemachine::{
-    command::{Change, ChangeStack, CommandKind, Difference, StackOptions},
+    command::{Change, ChangeStack, CommandKind, Consent, Difference, StackOptions},
     outcome::{Outcome, Rejection},
     record::{Record, RecordAudit, RecordKey, RecordKind, RecordWrite},
     row::{RowKey, RowValue},
@@ -53,7 +53,7 @@ pub(crate) fn commands() -> Vec<(&'static str, CommandKind)> {
             publishes_state: true,
             ..StackOptions::default()
         }),
-        ..Difference::default()
+        ..Difference::new(Consent::Submission)
     };
     let publishing = CommandKind::ChangeStack(ChangeStack {
         request: request(),

@@ -1,7 +1,7 @@
 //! Sample rows that cover every row kind and every variant of their fields.
 
 use anneal_statemachine::{
-    command::{ErrorClass, Hook, Policy, RestrictedActions, StackAction, TypeTraits},
+    command::{ConsentScope, ErrorClass, Hook, Policy, RestrictedActions, StackAction, TypeTraits},
     id::{InstanceId, ResourceId, RetrySubject, Revision, StackId, Token},
     outcome::{Outcome, Rejection, StackChangeOutcome},
     row::{
@@ -62,6 +62,7 @@ pub(crate) fn all() -> Vec<Sample<Row>> {
     all.extend(outcomes());
     all.extend(consent::rows());
     all.extend(super::permits::rows());
+    all.extend(super::templates::rows());
     all.extend(super::edges::rows());
     all.extend(super::records::rows().into_iter().map(named));
     // This exhaustive match fails to compile when a row kind is added, as a reminder to add a
@@ -419,6 +420,7 @@ pub(super) fn resource() -> ResourceRow {
             hooks: None,
             repairs: None,
             planned_result: None,
+            replaced_in: Revision(0),
             automatic: Default::default(),
         }),
     }
@@ -665,7 +667,7 @@ pub(super) fn stack(stop: Option<StopReason>, deadline: Option<Deadline>) -> Sta
             PendingStep::ApplyStage {
                 stage: request(),
                 revision: Revision(4),
-                consent: Default::default(),
+                consent: ConsentScope::Submission,
             },
             PendingStep::RemoveAll {
                 revision: Revision(5),

@@ -20,8 +20,18 @@ impl ActionSet {
     /// Like `REPLACE`, but only if the provider confirms that a user's edit requires the
     /// replacement by itself. Used when an edit and a drift repair are both pending.
     pub const REPLACE_IF_EDITED: Self = Self(16);
+    /// Keeps `REPLACE` valid if the provider reports that only drift requires the replacement. Used
+    /// when a whole template is submitted after that drift became known.
+    pub const DESPITE_DRIFT: Self = Self(32);
 
-    const NAMES: [&str; 5] = ["create", "update", "replace", "delete", "replace_if_edited"];
+    const NAMES: [&str; 6] = [
+        "create",
+        "update",
+        "replace",
+        "delete",
+        "replace_if_edited",
+        "despite_drift",
+    ];
 
     pub fn bits(self) -> u8 {
         self.0
@@ -30,6 +40,12 @@ impl ActionSet {
     /// Returns `None` if `bits` includes an action that this release does not know.
     pub fn from_bits(bits: u32) -> Option<Self> {
         (bits < 1 << Self::NAMES.len()).then_some(Self(bits as u8))
+    }
+
+    /// The `|` operator, for constants.
+    #[must_use]
+    pub const fn union(self, other: Self) -> Self {
+        Self(self.0 | other.0)
     }
 
     /// Returns whether the two sets have an action in common.
@@ -48,7 +64,7 @@ impl BitOr for ActionSet {
     type Output = Self;
 
     fn bitor(self, other: Self) -> Self {
-        Self(self.0 | other.0)
+        self.union(other)
     }
 }
 

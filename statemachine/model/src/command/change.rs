@@ -258,7 +258,7 @@ pub struct Import {
 
 /// A stack change, expressed relative to a base revision. Items are in dependency order: each
 /// dependency either appears earlier or already exists.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
     /// Resources to add or modify.
     pub set: Vec<SetResource>,
@@ -282,7 +282,29 @@ pub struct Difference {
     pub consent: Consent,
 }
 
+/// An empty change that permits no destruction. Whoever proposes a change must state its consent.
+impl Default for Difference {
+    fn default() -> Self {
+        Self::new(Consent::Withheld)
+    }
+}
+
 impl Difference {
+    /// Returns an empty change with the given consent.
+    pub fn new(consent: Consent) -> Self {
+        Self {
+            set: Vec::new(),
+            remove: Vec::new(),
+            head: None,
+            parameters: None,
+            options: None,
+            imports: Vec::new(),
+            action: None,
+            automatic: false,
+            consent,
+        }
+    }
+
     /// Returns whether a user submitted this change. Such a change re-arms hooks and updates
     /// resources that set `always_update`. Suspending or resuming a stack does not count.
     pub fn is_user_submission(&self) -> bool {
@@ -462,6 +484,8 @@ pub enum Change {
     Delete {
         /// If set, the request is rejected unless the stack is at this revision.
         base: Option<Revision>,
+        /// Set if the request applies a plan that showed the deletion of every object.
+        is_planned: bool,
     },
     /// Stops new actions from starting.
     Pause,

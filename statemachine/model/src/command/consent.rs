@@ -12,15 +12,18 @@ pub const MAX_APPROVALS_PER_ENTRY: usize = 1_000;
 pub const MAX_PLANNED_ACTIONS: usize = 5_000;
 
 /// The actions that a stack change permits.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Consent {
-    /// Permits every action that the change causes. Used for a submission without a plan.
-    #[default]
+    /// Permits the actions that the change itself causes. Used for a patch and, below feature level
+    /// 4, for every submission without a plan.
     Submission,
+    /// Permits every action that is needed to reach a whole template, including the work that
+    /// earlier changes left unfinished or held. Used for a submission without a plan.
+    Template(Sender),
     /// Permits exactly the actions that a plan lists.
     Permits(Box<Plan>),
     /// Permits in-place updates, and undoing the creates and deletes of the stack's unfinished
-    /// change. The state machine substitutes this variant for `Submission` in a rollback.
+    /// change. Used for an automatic rollback, and for a rollback that names no revision.
     Rollback,
     /// A template's plan at feature level 2. Consents to deleting the resources that the change
     /// removes, and to deleting or replacing the instances listed here.
@@ -38,6 +41,22 @@ pub enum Consent {
     /// No consent is given. Deleting or replacing a stateful object needs separate approval, unless
     /// the stack or resource sets `allow_destructive_repair`.
     Withheld,
+}
+
+/// Who submitted a whole template. Decides what a rollback of the submission undoes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sender {
+    /// A user, whose submission starts a new change.
+    User,
+    /// A client of the Heat API. Such a client cannot approve a held action, so the rollback of its
+    /// change counts as a whole template too.
+    Heat,
+    /// The program of a Python flow whose run is still open. The submission belongs to that run,
+    /// unless the run has failed or was stopped.
+    OpenFlow,
+    /// A worker that expands a flow's `map` step. The submission always belongs to the current run,
+    /// and permits only its own changes.
+    FlowMap,
 }
 
 /// The actions that a reviewed plan lists explicitly, because the state machine could not derive
@@ -107,11 +126,10 @@ pub struct Approval {
 
 /// The kind of a [`Consent`], without any lists of instances. Stored with a large change while the
 /// change is applied over several log entries.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConsentScope {
     /// Consents to every deletion and replacement that the change causes. See
-    /// [`Consent::Submission`].
-    #[default]
+    /// [`Consent::Submission`] and [`Consent::Template`].
     Submission,
     /// Consents only to the deletions and replacements of an applied plan. See [`Consent::Plan`].
     Plan,
@@ -124,6 +142,31 @@ pub enum ConsentScope {
 }
 
 impl Consent {
+    /// A whole template that a user submits without a plan.
+    pub const TEMPLATE: Self = Self::Template(Sender::User);
+
+    /// Returns the sender of a whole template, and `None` for the other variants.
+    pub fn sender(&self) -> Option<Sender> {
+        match self {
+            Consent::Template(sender) => Some(*sender),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the change came through the Heat API.
+    pub fn is_from_heat(&self) -> bool {
+        match self {
+            Consent::Permits(plan) => plan.is_from_heat,
+            other => other.sender() == Some(Sender::Heat),
+        }
+    }
+
+    /// Returns whether the change also permits the work that earlier changes left over.
+    pub fn covers_earlier_work(&self) -> bool {
+        self.sender()
+            .is_some_and(|sender| sender != Sender::FlowMap)
+    }
+
     /// Returns the plan's actions for `Consent::Actions`, and `None` for the other variants.
     pub fn actions(&self) -> Option<&PlannedActions> {
         match self {
@@ -152,7 +195,7 @@ impl Consent {
     /// Returns the `ConsentScope` that corresponds to this variant.
     pub fn scope(&self) -> ConsentScope {
         match self {
-            Consent::Submission => ConsentScope::Submission,
+            Consent::Submission | Consent::Template(_) => ConsentScope::Submission,
             Consent::Permits(_) | Consent::Plan { .. } | Consent::Actions(_) => ConsentScope::Plan,
             Consent::Rollback => ConsentScope::Rollback,
             Consent::Removals => ConsentScope::Removals,

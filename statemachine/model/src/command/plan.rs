@@ -15,6 +15,8 @@ pub struct Plan {
     pub configuration: Option<ConfigurationSteps>,
     /// The order of a template's actions, beyond what their dependencies imply.
     pub template_order: Vec<PlannedStep>,
+    /// Set if the plan carries out an update from the Heat API; see `Sender::Heat`.
+    pub is_from_heat: bool,
 }
 
 /// What a plan does to one resource. Takes effect after the plan's definitions are applied.

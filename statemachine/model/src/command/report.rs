@@ -104,6 +104,9 @@ pub struct Failure {
     /// The state of the object after the action failed partway. The provider may need this state to
     /// delete the object later.
     pub partial_object: Option<Box<PartialObject>>,
+    /// Set if the object that a failed create left behind carries no proof of ownership, and so may
+    /// have existed before.
+    pub is_unproven: bool,
 }
 
 /// The known state of an object after an action failed partway.

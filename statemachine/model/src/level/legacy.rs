@@ -2,8 +2,8 @@
 //! feature level does not need this module.
 
 use crate::command::{
-    ActionResult, Change, ChangeStack, CommandKind, Definition, Difference, ErrorClass, Failure,
-    Hooks, Policy, ReplacementPolicy, ReportedObject, RestrictedActions,
+    ActionResult, Change, ChangeStack, CommandKind, Consent, Definition, Difference, ErrorClass,
+    Failure, Hooks, Policy, ReplacementPolicy, ReportedObject, RestrictedActions,
 };
 use crate::level::Feature;
 
@@ -118,6 +118,22 @@ impl CommandKind {
         {
             options.publishes_state = false;
         }
+        if level < Feature::UnprovenLeftovers.since() {
+            downgrade_unproven_leftovers(&mut self);
+        }
+        if let Some(difference) = difference_of(&mut self) {
+            if let Consent::Permits(plan) = &mut difference.consent {
+                plan.is_from_heat &= level >= Feature::WholeTemplates.since();
+            }
+            let since = match difference.consent {
+                Consent::Template(_) => Feature::WholeTemplates.since(),
+                Consent::Rollback => Feature::Permits.since(),
+                _ => 0,
+            };
+            if level < since {
+                difference.consent = Consent::Submission;
+            }
+        }
         if level < Feature::RevisionAuthors.since() {
             match &mut self {
                 CommandKind::ChangeStack(change) => change.author = None,
@@ -140,7 +156,31 @@ fn signals_unsupported() -> ActionResult {
         retry_after_ms: None,
         physical_id: None,
         partial_object: None,
+        is_unproven: false,
     })
+}
+
+/// Reports an unproven leftover as an unknown outcome, because older members would delete a tainted
+/// object without a plan.
+fn downgrade_unproven_leftovers(kind: &mut CommandKind) {
+    match kind {
+        CommandKind::Report { items } => {
+            for item in items {
+                if let ActionResult::Failed(failure) = &mut item.result
+                    && std::mem::take(&mut failure.is_unproven)
+                {
+                    failure.partially_applied = false;
+                    failure.physical_id = None;
+                    failure.partial_object = None;
+                }
+            }
+        }
+        CommandKind::ChangeStack(ChangeStack {
+            change: Change::Delete { is_planned, .. },
+            ..
+        }) => *is_planned = false,
+        _ => {}
+    }
 }
 
 /// Rewrites an action result for a cluster that does not support `Feature::FlowWaits` yet.
@@ -198,7 +238,7 @@ fn downgrade_consent(kind: &mut CommandKind) {
         }
     }
     if let Some(difference) = difference_of(kind) {
-        difference.consent = Default::default();
+        difference.consent = Consent::Submission;
         if let Some(options) = &mut difference.options {
             options.allow_destructive_repair = false;
         }

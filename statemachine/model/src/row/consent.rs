@@ -162,6 +162,9 @@ pub struct ConsentExtras {
     /// Set if a Terraform plan has scheduled the replacement of an object that an operator tainted.
     /// The replacement overwrites the mark in `drift`, and the taint must survive a failure.
     pub was_marked: bool,
+    /// Set for a tainted object that carries no proof of ownership. Only a plan or an approval that
+    /// shows the object permits its deletion.
+    pub is_unproven: bool,
     pub hold: Option<Box<Hold>>,
 }
 
@@ -180,6 +183,7 @@ impl SharedDefault for ConsentExtras {
                 is_replaced_by_plan: false,
                 has_new_attributes: false,
                 was_marked: false,
+                is_unproven: false,
                 hold: None,
             }
         }

@@ -29,21 +29,21 @@ pub struct Grant(NonZeroU64);
 impl Grant {
     /// `index` is the log entry up to which the grant accounts for changes to the resource's inputs.
     pub fn new(source: GrantSource, actions: ActionSet, index: u64) -> Grant {
-        let word = index << 8 | 1 << 7 | (source as u64) << 5 | u64::from(actions.0);
-        Grant(NonZeroU64::new(word).expect("bit 7 is set"))
+        let word = index << 9 | 1 << 8 | (source as u64) << 6 | u64::from(actions.0);
+        Grant(NonZeroU64::new(word).expect("bit 8 is set"))
     }
 
     pub fn source(self) -> GrantSource {
         use GrantSource::{Plan, Repair, Rollback, Submission};
-        [Submission, Plan, Repair, Rollback][(self.0.get() >> 5 & 3) as usize]
+        [Submission, Plan, Repair, Rollback][(self.0.get() >> 6 & 3) as usize]
     }
 
     pub fn actions(self) -> ActionSet {
-        ActionSet(self.0.get() as u8 & 31)
+        ActionSet(self.0.get() as u8 & 63)
     }
 
     pub fn index(self) -> u64 {
-        self.0.get() >> 8
+        self.0.get() >> 9
     }
 
     pub fn allows(self, action: ActionSet) -> bool {
@@ -80,14 +80,19 @@ pub struct StackPermits {
     /// The revision that preceded the user's unfinished change. An automatic rollback returns to
     /// this revision.
     pub undo_to: Revision,
-    /// The newest instance that existed before the user's unfinished change, or when that change
-    /// went live. A rollback without a plan may destroy only instances with a higher id.
+    /// The newest instance that existed before the user's unfinished change. A rollback without a
+    /// plan may destroy only instances with a higher id.
     pub last_earlier_instance: InstanceId,
-    /// Set if the latest change is a submission without a plan, which permits another attempt at
-    /// failed creates.
+    /// Set if the latest change is a whole template without a plan, which permits another attempt
+    /// at failed creates.
     pub renews_failed: bool,
     /// Set from a rollback without a plan until the user's next change.
     pub is_undoing: bool,
     /// Set once all resources of the latest revision have settled, while deletions remain.
     pub is_live: bool,
+    /// Set if the user's unfinished change came through the Heat API.
+    pub is_from_heat: bool,
+    /// Set while all unfinished work has the unused permits of a submission. The next whole template
+    /// then need not visit every resource.
+    pub is_fully_permitted: bool,
 }

@@ -276,4 +276,9 @@ pub enum PendingStep {
         /// The last resource reviewed so far, in name order.
         after: Option<Text>,
     },
+    /// Permit all unfinished work, because a whole template was submitted.
+    Renew {
+        /// The last resource visited so far, in name order.
+        after: Option<Text>,
+    },
 }

@@ -21,6 +21,8 @@ use crate::state::displacement::name_claimant;
 pub(super) enum ApplyPermit {
     Create(Permit<Create>),
     Update(Permit<Update>),
+    /// An update that needs no permit, because it may not change its object.
+    Verify(ResourceId),
 }
 
 impl ApplyContext<'_> {
@@ -34,6 +36,7 @@ impl ApplyContext<'_> {
         let (id, action) = match permit {
             ApplyPermit::Create(permit) => (permit.action().0, Action::Create),
             ApplyPermit::Update(permit) => (permit.action().0, Action::Update),
+            ApplyPermit::Verify(id) => (*id, Action::Update),
         };
         let definition = self
             .state

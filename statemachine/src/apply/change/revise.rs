@@ -92,6 +92,7 @@ impl ApplyContext<'_> {
             self.cancel_order(id);
         }
         self.accept_consent(id, &difference.consent);
+        self.renew_work(id, &difference.consent);
         self.clear_failures(id);
         if difference.is_user_submission() {
             self.resubmit_resources(id, difference.consent.scope());

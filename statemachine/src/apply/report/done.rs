@@ -9,7 +9,7 @@ use crate::hook;
 use crate::id::{InstanceId, RetrySubject, Token};
 use crate::level::Feature;
 use crate::message::Message;
-use crate::permit::{Evidence, GrantUpdate, Permit, may_modify};
+use crate::permit::{Evidence, GrantUpdate, Permit};
 use crate::row::{Action, AssignmentRow, AttributeRow, ObservedState, Output, RowKey, RowValue};
 use crate::rules::failure::FailedAttempt;
 use crate::signal;
@@ -181,11 +181,7 @@ impl ApplyContext<'_> {
             // The new object has the id of the object that seemed to be missing. It may be the
             // original, so it must not be cleaned up as the leftover of a failed create.
             self.update_grants(GrantUpdate::Imported(id, true));
-            self.forget(Permit::to_forget(
-                self.state,
-                holder,
-                Evidence::TrackedElsewhere,
-            ));
+            self.forget(Permit::proven(self.state, holder, Evidence::TrackedBy(id)));
             return false;
         }
         if self.state.instance(id).row.traits.id_is_name && !self.state.is_importing(id) {
@@ -208,11 +204,7 @@ impl ApplyContext<'_> {
         }
         self.emit_instance(id, EventKind::Forgotten, message.clone());
         self.replace_physical_id(id, None);
-        self.forget(Permit::to_forget(
-            self.state,
-            id,
-            Evidence::TrackedElsewhere,
-        ));
+        self.forget(Permit::proven(self.state, id, Evidence::TrackedBy(holder)));
         if wanted {
             self.on_name_conflict(owner, Some(holder), message);
         }
@@ -231,11 +223,7 @@ impl ApplyContext<'_> {
         if row.in_flight().is_none() && row.last_change < token.0 {
             let message = Message::NameTakenOver { instance: id.0 };
             self.emit_instance(holder, EventKind::Gone, message);
-            self.forget(Permit::to_forget(
-                self.state,
-                holder,
-                Evidence::TrackedElsewhere,
-            ));
+            self.forget(Permit::proven(self.state, holder, Evidence::TrackedBy(id)));
             return false;
         }
         let message = Message::NameDisputed { instance: holder.0 };
@@ -357,7 +345,7 @@ fn is_verification(state: &State, id: InstanceId, assignment: &AssignmentRow) ->
         && stack.is_configuration()
         && stack.consent.planned_at < assignment.token.0
         && resource.definition() == Some(assignment.definition)
-        && !may_modify(state, owner)
+        && Permit::to_update(state, owner).is_none()
 }
 
 /// Returns whether the action reread a read-only resource, such as a data source, and found no

@@ -54,7 +54,7 @@ impl ApplyContext<'_> {
         }
         match (assignment.action, failure.before_effect) {
             (Action::Create, true) => self.on_create_without_effect(id),
-            (Action::Create, false) => self.taint(id, failure.physical_id.is_some()),
+            (Action::Create, false) => self.taint(id, &failure),
             (Action::Update, true) => self.set_requires(id, assignment.requires_before.clone()),
             (Action::Update, false) => self.edit(id, |row| row.fingerprint = None),
             (Action::Delete, true) => self.on_delete_refused(id, assignment),
@@ -85,15 +85,16 @@ impl ApplyContext<'_> {
     /// Taints an instance whose create failed partway. If the physical id is unknown, a probe or an
     /// operator must find the object.
     ///
-    /// `id_reported` is `true` if the provider returned an id with this failure. Otherwise the
-    /// stored id is cleared, because it comes from an earlier attempt and may identify a different
-    /// object. Types that use a name as their id, such as a file path, keep the stored id.
-    fn taint(&mut self, id: InstanceId, id_reported: bool) {
-        if !id_reported && !self.state.instance(id).row.traits.id_is_name {
+    /// Unless the provider returned an id with this failure, the stored id is cleared, because it
+    /// comes from an earlier attempt and may identify a different object. Types that use a name as
+    /// their id, such as a file path, keep the stored id.
+    fn taint(&mut self, id: InstanceId, failure: &Failure) {
+        if failure.physical_id.is_none() && !self.state.instance(id).row.traits.id_is_name {
             self.replace_physical_id(id, None);
         }
         self.edit(id, |row| {
             row.tainted = true;
+            (row.consent.extras).edit(|extras| extras.is_unproven = failure.is_unproven);
             if row.physical_id.is_none() && !row.traits.derived_id {
                 row.observed = ObservedState::Unknown;
                 if let Some(effect) = &mut row.effect {

@@ -49,7 +49,7 @@ impl ApplyContext<'_> {
             if must_keep_missing(self.state, id) {
                 return self.on_missing(id, lost_action);
             }
-            return self.forget(Permit::to_forget(self.state, id, Evidence::Missing));
+            return self.forget(Permit::proven(self.state, id, Evidence::Missing));
         }
         if is_absence_certain(self.state, id, assignment) {
             self.emit_instance(id, EventKind::Looked, Message::RefreshedAbsent);

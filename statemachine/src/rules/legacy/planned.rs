@@ -32,7 +32,7 @@ pub(super) fn apply_planned_actions(
     context.cancel_planned_replacements(stack);
     for id in present_instances(context, stack, &actions.forget) {
         context.track_drift(id, false);
-        context.retain_instance(Permit::to_forget(context.state, id, Evidence::Requested));
+        context.retain_instance(Permit::proven(context.state, id, Evidence::Planned));
     }
     for id in present_instances(context, stack, &actions.vanished) {
         context.repair_drift(id, ReportedDrift::Vanished);

@@ -2,7 +2,7 @@
 
 use anneal_statemachine::command::{
     Approval, Change, ChangeStack, CommandKind, CommitStaged, Consent, Directive, Plan, PlanItem,
-    Refresh, StagePart,
+    Refresh, Sender, StagePart,
 };
 use anneal_statemachine::id::{InstanceId, Revision, StackId};
 use anneal_statemachine::row::ActionSet;
@@ -62,6 +62,9 @@ fn plan_item(text: &str) -> PlanItem {
 /// replacement. `scaling` allows only removals. `withheld` approves no destructive action.
 ///
 /// From feature level 3, `permits=ITEMS` is a template's plan, and `tf=ITEMS` is a Terraform plan.
+///
+/// From level 4, a change without any of these words is a patch. `template`, `heat`, `open_flow` and
+/// `flow_map` name the sender of a whole template.
 pub(crate) fn parse(word: &str) -> Option<Consent> {
     let plan = |destroy, replace| Consent::Plan {
         approval: Approval {
@@ -77,7 +80,12 @@ pub(crate) fn parse(word: &str) -> Option<Consent> {
             items: list.split_terminator(',').map(plan_item).collect(),
             configuration: (kind == "tf").then(Default::default),
             template_order: Vec::new(),
+            is_from_heat: false,
         }))),
+        ("template", _) => Some(Consent::TEMPLATE),
+        ("heat", _) => Some(Consent::Template(Sender::Heat)),
+        ("open_flow", _) => Some(Consent::Template(Sender::OpenFlow)),
+        ("flow_map", _) => Some(Consent::Template(Sender::FlowMap)),
         ("scaling", _) => Some(Consent::Removals),
         ("withheld", _) => Some(Consent::Withheld),
         _ => None,

@@ -19,7 +19,7 @@ use anneal_statemachine::outcome::{Outcome, StackBlocker, WaitReason};
 use anneal_statemachine::row::{
     Action, ID_SUFFIX_SEPARATOR, ObservedState, RowKey, RowValue, StackActionResult,
 };
-use anneal_statemachine::view::{AssignmentView, InstanceView, StackView, Work};
+use anneal_statemachine::view::{AssignmentView, InstanceView, StackView, UpdateAccess, Work};
 use std::collections::BTreeMap;
 
 pub(crate) struct ScenarioRunner {
@@ -153,8 +153,13 @@ impl ScenarioRunner {
                 let base = words
                     .get(1)
                     .map(|base| Revision(base.parse().expect("the revision should be a number")));
-                self.change(Change::Delete { base })
+                let is_planned = false;
+                self.change(Change::Delete { base, is_planned })
             }
+            "destroy" => self.change(Change::Delete {
+                base: None,
+                is_planned: true,
+            }),
             "abandon" => self.change(Change::Abandon { base: None }),
             "mark" => self.mark(words[1], true, &words[2..].join(" "), false),
             "mark_for_later" => self.mark(words[1], true, &words[2..].join(" "), true),
@@ -481,6 +486,7 @@ impl ScenarioRunner {
                 retry_after_ms: None,
                 physical_id: None,
                 partial_object: None,
+                is_unproven: false,
             })
         };
         match words[0] {
@@ -506,9 +512,9 @@ impl ScenarioRunner {
                 ..self.reported_object(view, id)
             }),
             "gone" => ActionResult::Gone,
-            "needs_replace" => ActionResult::NeedsReplace {
+            "needs_replace" | "drift_needs_replace" => ActionResult::NeedsReplace {
                 reason: words[1..].join(" ").into(),
-                is_repair: false,
+                is_repair: words[0] == "drift_needs_replace",
                 is_requested: false,
                 may_share_name: false,
                 cascade: Vec::new(),
@@ -561,7 +567,7 @@ impl ScenarioRunner {
             "transient" => failure(ErrorClass::Transient, true, false),
             "pending" => failure(ErrorClass::Pending, true, false),
             "permanent" => failure(ErrorClass::Permanent, true, false),
-            "half_way" => match failure(ErrorClass::Permanent, false, true) {
+            "half_way" | "unproven" => match failure(ErrorClass::Permanent, false, true) {
                 ActionResult::Failed(failure) => ActionResult::Failed(Failure {
                     message: words[2..].join(" ").into(),
                     partial_object: id.as_ref().map(|id| {
@@ -571,6 +577,7 @@ impl ScenarioRunner {
                         })
                     }),
                     physical_id: id,
+                    is_unproven: words[0] == "unproven",
                     ..failure
                 }),
                 other => other,
@@ -757,7 +764,7 @@ impl ScenarioRunner {
         let line = |view: AssignmentView| {
             let end = match view.revoked {
                 true => "revoked unless already started",
-                false if view.verify_only => "must not change the object",
+                false if view.update == Some(UpdateAccess::Verify) => "must not change the object",
                 false => "active",
             };
             format!("{} {}: {end}", view.action, view.name)

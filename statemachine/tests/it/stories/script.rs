@@ -11,9 +11,9 @@
 //!   `!opt_in` (allows destructive repairs), and `!off` (the condition is false).
 
 use anneal_statemachine::command::{
-    Blob, Definition, DeletionPolicy, Difference, DriftPolicy, ExistingObject, Hook, Import,
-    OnFailure, Policy, Reference, ReplacementPolicy, SetResource, StackAction, StackOptions,
-    TypeTraits,
+    Blob, Consent, Definition, DeletionPolicy, Difference, DriftPolicy, ExistingObject, Hook,
+    Import, OnFailure, Policy, Reference, ReplacementPolicy, SetResource, StackAction,
+    StackOptions, TypeTraits,
 };
 use anneal_statemachine::digest::{blob_digest, definition_digest};
 use bytes::Bytes;
@@ -193,7 +193,7 @@ fn resource(text: &str) -> SetResource {
 /// revision of suspending a stack, and `suspended` marks the last. `opt_in` allows destructive
 /// repairs. See [`consent::parse`] for the kinds of consent.
 pub(crate) fn difference(words: &[&str]) -> Difference {
-    let mut difference = Difference::default();
+    let mut difference = Difference::new(Consent::Submission);
     for word in words {
         if let Some(name) = word.strip_prefix('-') {
             difference.remove.push(name.into());

@@ -250,7 +250,7 @@ impl Ledger {
             }
             Consent::Plan { .. } | Consent::Actions(_) => drop(self.disturbed.insert(name.clone())),
             Consent::Removals | Consent::Withheld => self.record_automatic_change(name),
-            Consent::Permits(_) | Consent::Rollback => {
+            Consent::Permits(_) | Consent::Rollback | Consent::Template(_) => {
                 unreachable!("`PermitOracle` checks permits")
             }
         }

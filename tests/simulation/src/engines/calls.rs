@@ -175,6 +175,7 @@ impl Engine {
         };
         let mut failed = env.failure(rng, env.faults.permanent, false);
         failed.partially_applied = true;
+        failed.is_unproven = call.instance.is_multiple_of(3);
         failed.physical_id = rng.percent(80).then(|| Text::from(id.as_str()));
         let trace_line = format!("create of i{} fails partway, leaving {id}", call.instance);
         self.finish_with(instance, ActionResult::Failed(failed), Some(trace_line))
@@ -392,6 +393,7 @@ pub fn random_failure(
         retry_after_ms: retry_after_ms.or_else(|| rng.percent(20).then(|| rng.below(3_000))),
         physical_id: None,
         partial_object: None,
+        is_unproven: false,
     }
 }
 

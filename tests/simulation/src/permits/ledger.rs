@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_statemachine::command::{
     ActionResult, Approval, Change, CommandKind, Consent, Difference, Directive, DriftObservation,
-    DriftPolicy, PlanItem, ProbeResult,
+    DriftPolicy, PlanItem, ProbeResult, Sender,
 };
 use anneal_statemachine::digest::Digest;
-use anneal_statemachine::id::{InstanceId, RequestId, StackId, Text};
+use anneal_statemachine::id::{InstanceId, RequestId, ResourceId, RetrySubject, StackId, Text};
 use anneal_statemachine::outcome::Outcome;
 use anneal_statemachine::row::{ActionSet, ObservedState, ReportedDrift, Role};
 
@@ -55,13 +55,21 @@ pub(super) struct Ledger {
     missing: BTreeSet<InstanceId>,
     /// Instances that a plan forgets.
     forgotten: BTreeSet<InstanceId>,
-    /// Instances that a rollback must spare: imports, those from before the user's last change, and
-    /// those of a revision that has gone live.
+    /// Instances that a rollback must spare: imports, those from before the user's last change and,
+    /// at feature level 3, those of a revision that has gone live.
     spared: BTreeSet<InstanceId>,
     /// Instances that a rollback may destroy.
     undoable: BTreeSet<InstanceId>,
-    /// Set once the user's last change has begun to delete the data of a removed resource.
+    /// Set once the user's last change has begun to delete the data of a removed resource. Only
+    /// feature level 3 then spares every object.
     has_removed_data: bool,
+    /// Resources whose older object the user's last change has begun to delete.
+    replaced_data: BTreeSet<ResourceId>,
+    /// Instances that existed when a plan or an approval permitted their destruction.
+    shown: BTreeSet<InstanceId>,
+    /// Set from a whole template until the stack's queued changes are applied.
+    is_renewing: bool,
+    is_from_heat: bool,
     is_undoing: bool,
     is_abandoned: bool,
 }
@@ -123,7 +131,12 @@ impl Ledger {
             |holds: &dyn Fn(&ReferenceModel) -> bool| holds(entry.before) || holds(entry.after);
         let is_removed = either(&|model| !model.is_desired(resource));
         let is_desired = either(&|model| model.is_desired(resource));
-        if self.allows(
+        let is_unproven = |model: &ReferenceModel| {
+            (model.instances.get(&id)).is_some_and(|row| row.consent.is_unproven)
+        };
+        if either(&is_unproven) {
+            (self.shown.contains(&id)).then_some("an unproven leftover is deleted as shown")
+        } else if self.allows(
             name,
             REPLACE.when(is_desired) | DELETE.when(is_removed || !is_in_use),
         ) {
@@ -143,6 +156,29 @@ impl Ledger {
     /// Records that the deletion of a removed resource's stateful object begins.
     pub(super) fn begin_removal(&mut self, id: InstanceId) {
         self.has_removed_data |= !self.is_undoing && self.spared.contains(&id);
+    }
+
+    /// Records that the deletion of a stateful object of `resource` begins.
+    pub(super) fn begin_deletion(&mut self, id: InstanceId, resource: ResourceId, entry: &Entry) {
+        let is_replaced =
+            entry.after.is_desired(resource) && !entry.after.is_configuration(resource);
+        if entry.after.has_whole_templates()
+            && is_replaced
+            && !self.is_undoing
+            && self.spared.contains(&id)
+        {
+            self.replaced_data.insert(resource);
+        }
+    }
+
+    /// Returns whether the instance has succeeded an older object that is gone or being deleted.
+    fn may_hold_only_copy(&self, id: InstanceId, model: &ReferenceModel) -> bool {
+        let row = model.instances[&id];
+        let mut deposed = model.deposed.get(&row.resource).into_iter().flatten();
+        self.replaced_data.contains(&row.resource)
+            && row.seen_present
+            && !(row.tainted || row.consent.failed_create)
+            && deposed.all(|old| !model.instances[old].is_restorable())
     }
 
     pub(super) fn is_forgotten_on_request(&self, id: InstanceId) -> bool {
@@ -225,6 +261,9 @@ impl Ledger {
             self.record_upgrade(index, entry);
         }
         self.record_findings(index, entry);
+        if self.is_renewing {
+            self.record_renewal(index, entry);
+        }
         for id in entry.after.resources_of(self.stack) {
             let name = &entry.after.resources[&id].name;
             let is_new =
@@ -247,15 +286,39 @@ impl Ledger {
                     .contains(&model.resources[&model.instances[id].resource].name)
             };
             let affected = model.instances_of_stack(self.stack).filter(is_affected);
-            self.undoable
-                .extend(affected.filter(|id| !self.spared.contains(id)));
+            let is_undoable =
+                |id: &InstanceId| !self.spared.contains(id) && !self.may_hold_only_copy(*id, model);
+            let undoable: Vec<InstanceId> = affected.filter(is_undoable).collect();
+            self.undoable.extend(undoable);
         }
         let is_live = |model: &ReferenceModel| {
             (model.stacks.get(&self.stack)).is_some_and(|row| row.permits.is_live)
         };
-        if is_live(entry.after) && !is_live(entry.before) {
+        if is_live(entry.after) && !is_live(entry.before) && !entry.after.has_whole_templates() {
             self.spared.extend(entry.after.instances.keys());
         }
+    }
+
+    /// Permits all work that is unfinished or held when a whole template takes effect.
+    fn record_renewal(&mut self, index: u64, entry: &Entry) {
+        let mut unfinished = BTreeSet::new();
+        for model in [entry.before, entry.after] {
+            let is_unsettled = |name: &Text| !is_settled(self.stack, model, name);
+            unfinished.extend(names(self.stack, model).filter(is_unsettled));
+            for id in model.instances_of_stack(self.stack) {
+                let row = model.instances[&id];
+                let is_missing = self.is_from_heat && row.drift == Some(ReportedDrift::Vanished);
+                if model.is_held(id) || model.is_repair_held(id) || is_missing {
+                    unfinished.insert(model.resources[&row.resource].name.clone());
+                }
+            }
+        }
+        // A queued change may have removed the resource in the meantime.
+        for name in &unfinished {
+            self.permit(name, DELETE, index);
+        }
+        self.disturbed.extend(&unfinished - &self.submitted);
+        self.submit(unfinished, entry.after, index);
     }
 
     /// Permits the work that is pending when the cluster enables permits.
@@ -276,7 +339,7 @@ impl Ledger {
         change: &Change,
         mut contents: Contents,
     ) {
-        let deletion = Difference::default();
+        let deletion = Difference::new(Consent::Submission);
         let (difference, is_rollback) = match change {
             Change::Create { difference } | Change::Update { difference, .. } => {
                 (difference, false)
@@ -284,6 +347,15 @@ impl Ledger {
             Change::Rollback { difference, .. } => (difference, true),
             Change::Delete { .. } | Change::Abandon { .. } => {
                 self.is_abandoned |= matches!(change, Change::Abandon { .. });
+                if matches!(
+                    change,
+                    Change::Delete {
+                        is_planned: true,
+                        ..
+                    }
+                ) {
+                    self.shown.extend(entry.before.instances.keys());
+                }
                 let all = names(self.stack, entry.before)
                     .chain(std::mem::take(&mut self.declared).into_keys());
                 self.submit(all.collect(), entry.after, index);
@@ -305,12 +377,38 @@ impl Ledger {
             };
             changed.extend((previous != definition).then_some(name));
         }
-        if !is_rollback && !difference.automatic {
+        let is_automatic_rollback = matches!(
+            change,
+            Change::Rollback {
+                failed: Some(_),
+                ..
+            }
+        );
+        let is_heat_rollback = is_automatic_rollback && self.is_from_heat;
+        let is_whole = difference.consent.covers_earlier_work() || is_heat_rollback;
+        // A rollback to a named revision is a new change.
+        let is_rollback = is_rollback && !is_whole;
+        if is_heat_rollback {
+            self.is_undoing = true;
+        } else if !is_rollback && !difference.automatic {
             (self.is_undoing, self.has_removed_data) = (false, false);
+            self.replaced_data.clear();
+            self.is_from_heat = difference.consent.sender() == Some(Sender::Heat);
             self.spared.extend(entry.before.instances.keys());
         }
+        self.is_renewing |= is_whole;
         match &difference.consent {
+            _ if is_whole => self.record_submission(index, entry, changed),
             _ if is_rollback => self.record_rollback(index, entry, &changed),
+            Consent::Submission if entry.after.has_whole_templates() => {
+                // A patch clears the other failures, but permits no further attempt.
+                let resources = entry.before.resources_of(self.stack);
+                let failed =
+                    resources.filter(|id| entry.before.has_ended(RetrySubject::Resource(*id)));
+                self.disturbed
+                    .extend(failed.map(|id| entry.before.resources[&id].name.clone()));
+                self.submit(changed, entry.after, index);
+            }
             Consent::Permits(_) => return self.record_plan(index, entry, &contents.plan),
             Consent::Submission => self.record_submission(index, entry, changed),
             consent => {
@@ -333,7 +431,7 @@ impl Ledger {
             let name = &entry.before.resources[&row.resource].name;
             if row.drift == Some(ReportedDrift::Marked) {
                 self.repair(name, CREATE | REPLACE, index);
-                if difference.consent == Consent::Submission {
+                if is_whole || difference.consent == Consent::Submission {
                     self.submit([name.clone()].into(), entry.after, index);
                 }
             }
@@ -382,6 +480,9 @@ impl Ledger {
         for item in plan {
             self.permit(&item.name, item.actions, index);
             self.planned.insert(item.name.clone());
+            if item.actions.intersects(REPLACE | DELETE) {
+                self.shown.extend(entry.before.instances.keys());
+            }
             match item.directive {
                 Some((id, Directive::Forget)) => drop(self.forgotten.insert(id)),
                 Some((id, Directive::Recreate)) => {
@@ -435,6 +536,7 @@ impl Ledger {
     }
 
     fn record_approval(&mut self, index: u64, model: &ReferenceModel, approval: &Approval) {
+        self.shown.extend(&approval.destroy);
         let destroy = approval
             .destroy
             .iter()
@@ -531,6 +633,7 @@ impl Ledger {
             return;
         }
         self.replaced.clear();
+        self.is_renewing = false;
         self.submitted
             .retain(|name| !is_settled(stack, model, name));
         self.repaired.retain(|name| !is_settled(stack, model, name));

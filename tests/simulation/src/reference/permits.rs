@@ -14,6 +14,10 @@ impl ReferenceModel<'_> {
         self.level >= Feature::Permits.since()
     }
 
+    pub fn has_whole_templates(&self) -> bool {
+        self.level >= Feature::WholeTemplates.since()
+    }
+
     /// Returns whether the resource belongs to a Terraform configuration.
     pub fn is_configuration(&self, resource: ResourceId) -> bool {
         let plan = self
@@ -103,13 +107,17 @@ impl ReferenceModel<'_> {
         if self.is_shielded(instance) {
             return false;
         }
+        let row = self.instances[&instance];
+        if holds_data && row.consent.is_unproven {
+            let is_planned = (self.grant(id)).is_some_and(|it| it.source() == GrantSource::Plan);
+            return row.consent.approved_at > 0 || (is_planned && self.allows(id, actions));
+        }
         let is_repairing = self.grant(id).is_some_and(|grant| {
             grant.source() == GrantSource::Repair
                 && grant.actions() - ActionSet::DELETE != ActionSet::NONE
         });
         let mut deposed = self.deposed.get(&id).into_iter().flatten();
         let is_recreating = deposed.any(|old| self.instances[old].consent.is_missing);
-        let row = self.instances[&instance];
         let is_undone_import = row.consent.is_imported
             && !row.traits.derived_id
             && !self.is_desired(id)

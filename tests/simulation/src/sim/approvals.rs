@@ -4,7 +4,7 @@
 //! This module must not depend on how the state machine decides about consent.
 
 use anneal_statemachine::command::{
-    Approval, Change, CommandKind, Consent, DriftObservation, ObserveItem,
+    ActionResult, Approval, Change, CommandKind, Consent, DriftObservation, ObserveItem, Sender,
 };
 use anneal_statemachine::id::{InstanceId, StackId};
 use anneal_statemachine::level::Feature;
@@ -17,7 +17,7 @@ use crate::sim::plans::random_actions;
 use crate::users::stack_named;
 
 impl Sim {
-    /// Randomly marks a change as a direct submission, an applied plan, a scaling signal or an
+    /// Randomly marks a change as a whole template, a patch, an applied plan, a scaling signal or an
     /// automatic revision. Each kind has different permissions to destroy objects.
     ///
     /// A plan approves random instances, so it may approve more or fewer replacements than the
@@ -51,7 +51,9 @@ impl Sim {
             0..=2 => plan,
             3 => Consent::Removals,
             4 | 5 => Consent::Withheld,
-            _ => Consent::Submission,
+            6 => Consent::Submission,
+            7 => Consent::Template(Sender::Heat),
+            _ => Consent::TEMPLATE,
         };
         if self.dictates_actions()
             && let Some(stack) = stack_named(&model, name)
@@ -129,14 +131,23 @@ impl Sim {
 
     /// Strips the consent fields, such as approvals, from the command `kind` if the cluster's
     /// feature level is too old for them. A real member does the same before proposing a command.
-    pub fn downgrade(&self, kind: CommandKind) -> CommandKind {
+    pub fn downgrade(&self, mut kind: CommandKind) -> CommandKind {
         let level = self.machine.state().feature_level();
+        if let CommandKind::Report { items } = &mut kind {
+            // The downgraded report relies on a probe that asks the operator, which no simulated
+            // provider does.
+            for item in items {
+                if let ActionResult::Failed(failure) = &mut item.result {
+                    failure.is_unproven &= level >= Feature::UnprovenLeftovers.since();
+                }
+            }
+        }
         match self.config.consent && level < Feature::ConsentRequired.since() {
             true => kind.at_level(level),
             false if level < Feature::Permits.since() => {
                 kind.at_level(Feature::Permits.since() - 1)
             }
-            false => kind,
+            false => kind.at_level(level),
         }
     }
 }

@@ -5,11 +5,12 @@
 //! simulated objects must then match the users' declarations. The objects are inspected directly,
 //! because the state machine's records could be wrong.
 
+mod holds;
 mod world_comparison;
 
 use std::collections::BTreeSet;
 
-use anneal_statemachine::command::{Change, CommandKind, Difference};
+use anneal_statemachine::command::{Change, CommandKind, Consent, Difference};
 use anneal_statemachine::id::{InstanceId, ResourceId, RetrySubject, StackId};
 use anneal_statemachine::row::{ObservedState, Role};
 
@@ -58,9 +59,14 @@ impl Sim {
         // In half of the runs, the simulated operator does not retry failed resources. The stacks
         // must then converge through Anneal's automatic retries alone.
         let rely_on_retries = self.reference().level > 0 && SimRng::new(seed ^ 0x9a71).percent(50);
-        let mut attempts = 0;
+        // In half of the runs, the operator submits each template again instead of approving.
+        let resubmits = SimRng::new(seed ^ 0x7e3b).percent(50);
+        let (mut attempts, mut released) = (0, Vec::new());
         loop {
             self.run_until_quiescent(&mut rng, &mut rounds)?;
+            if resubmits && self.resubmit_held_stacks(&mut released)? {
+                continue;
+            }
             if self.approve_held(&mut rng, 100)? {
                 continue;
             }
@@ -71,6 +77,7 @@ impl Sim {
                 continue;
             }
             if self.observe_all()? {
+                released.clear();
                 continue;
             }
             break;
@@ -301,28 +308,19 @@ impl Sim {
             .collect();
         let done = !failing.is_empty() || !deleting.is_empty();
         for (id, name) in failing {
-            let model = self.reference();
-            let (base, wall_ms) = (model.stacks[&id].revision, self.wall_ms());
-            let mut difference = Difference::default();
-            if model.has_permits() && model.stacks[&id].is_configuration() {
-                difference.consent = complete_plan(&model, &name);
-            }
-            let change = Change::Update { base, difference };
-            let entry = self.users.change(&name, change, wall_ms);
-            let declaration = ExpectedDeclaration {
-                blueprint: Some(self.users.blueprint_at(id, base)),
-                stack: name,
-            };
-            if self.submit(vec![entry], &declaration)?.is_none() {
-                return violated("an unchanged update is accepted", declaration.stack);
-            }
+            self.resubmit(id, name)?;
             self.coverage.record("failures are reset by a resubmission");
         }
         for name in deleting {
             let wall_ms = self.wall_ms();
-            let entry = self
-                .users
-                .change(&name, Change::Delete { base: None }, wall_ms);
+            let entry = self.users.change(
+                &name,
+                Change::Delete {
+                    base: None,
+                    is_planned: false,
+                },
+                wall_ms,
+            );
             let declaration = ExpectedDeclaration {
                 stack: name,
                 blueprint: Some(Blueprint::new()),
@@ -330,6 +328,26 @@ impl Sim {
             self.submit(vec![entry], &declaration)?;
         }
         Ok(done)
+    }
+
+    /// Submits the stack's unchanged template, or a complete plan of its configuration.
+    fn resubmit(&mut self, id: StackId, name: String) -> Result<(), Violation> {
+        let model = self.reference();
+        let (base, wall_ms) = (model.stacks[&id].revision, self.wall_ms());
+        let mut difference = Difference::new(Consent::TEMPLATE);
+        if model.has_permits() && model.stacks[&id].is_configuration() {
+            difference.consent = complete_plan(&model, &name);
+        }
+        let change = Change::Update { base, difference };
+        let entry = self.users.change(&name, change, wall_ms);
+        let declaration = ExpectedDeclaration {
+            blueprint: Some(self.users.blueprint_at(id, base)),
+            stack: name,
+        };
+        match self.submit(vec![entry], &declaration)? {
+            Some(_) => Ok(()),
+            None => violated("an unchanged update is accepted", declaration.stack),
+        }
     }
 
     /// Returns whether any resource of the stack has fallen back to its previous definition after a

@@ -37,6 +37,7 @@ pub(super) fn complete_plan(model: &ReferenceModel, stack: &str) -> Consent {
         items: names(stack, model).map(item).collect(),
         configuration: Some(ConfigurationSteps::default()),
         template_order: Vec::new(),
+        is_from_heat: false,
     }))
 }
 
@@ -131,6 +132,7 @@ impl Sim {
             items,
             configuration,
             template_order,
+            is_from_heat: false,
         }));
     }
 

@@ -136,7 +136,7 @@ impl Sim {
             } else {
                 Consent::Actions(Box::default())
             },
-            ..Difference::default()
+            ..Difference::new(Consent::TEMPLATE)
         };
         let (change, wall_ms) = (Change::Update { base, difference }, self.wall_ms());
         let entry = self.users.change(&stack, change, wall_ms);

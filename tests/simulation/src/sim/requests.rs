@@ -172,7 +172,10 @@ impl Sim {
         let wall_ms = self.wall_ms();
         let (change, label, blueprint) = match rng.below(10) {
             0 | 1 => (
-                Change::Delete { base: None },
+                Change::Delete {
+                    base: None,
+                    is_planned: wall_ms.is_multiple_of(2),
+                },
                 "a stack is deleted",
                 Some(Default::default()),
             ),

@@ -5,6 +5,7 @@ use anneal_definition::body::TERRAFORM_PROPERTY;
 use anneal_provider_core::{Applied, Failure, ObjectState};
 use anneal_resource::planned_result;
 use anneal_statemachine::row::Action;
+use anneal_statemachine::view::UpdateAccess;
 use bytes::Bytes;
 
 use super::{PreparedAction, ProviderRequest};
@@ -27,8 +28,8 @@ impl ProviderRequest {
     /// with the state that the plan used. The next plan finds any difference.
     pub(super) fn keep_planned_state(&self, applied: Applied) -> Result<Applied, Failure> {
         let snapshot = &self.snapshot;
-        let is_verified =
-            snapshot.assignment.verify_only && self.properties.contains_key(TERRAFORM_PROPERTY);
+        let is_verified = snapshot.assignment.update == Some(UpdateAccess::Verify)
+            && self.properties.contains_key(TERRAFORM_PROPERTY);
         let read = match applied {
             Applied::Done(read) if is_verified => read,
             other => return Ok(other),
