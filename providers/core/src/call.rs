@@ -91,6 +91,11 @@ pub trait Progress: Send + Sync {
     #[doc(hidden)]
     fn may_be_adopted(&self) {}
 
+    /// Reports that the object which this create returns as left behind may have existed before
+    /// the create. Anneal then deletes the object only if a user agrees.
+    #[doc(hidden)]
+    fn leftover_is_unproven(&self) {}
+
     /// Returns whether the resource or its stack has `protect` set.
     #[doc(hidden)]
     fn is_protected(&self) -> bool {
@@ -267,7 +272,8 @@ impl CallContext {
         !self.cancel.is_cancelled() && !self.ends_at().has_passed()
     }
 
-    /// Returns the earlier of the call's deadline and the current lease expiry.
+    /// Returns the earlier of the call's deadline and the current lease expiry. Every renewal moves
+    /// this time, so it limits when an effect may start, and is no timeout for a request.
     pub fn ends_at(&self) -> BootTime {
         self.not_after.min(*self.lease.borrow())
     }

@@ -23,17 +23,28 @@ pub async fn wait_seconds(ctx: &CallContext, seconds: f64) -> Result<(), Failure
         Err(_) => BootTime::NEVER,
     };
     while !until.has_passed() {
-        let remaining = until
-            .remaining()
-            .min(ctx.ends_at().remaining())
-            .min(POLL_INTERVAL);
-        tokio::select! {
-            () = tokio::time::sleep(remaining) => {}
-            () = ctx.cancel.cancelled() => {}
-        }
-        ensure_active(ctx)?;
+        pause(ctx, until).await?;
     }
     Ok(())
+}
+
+/// Waits until the call is cancelled, its deadline passes or its lease lapses without a renewal.
+/// Returns the failure for work that was still running then, whose outcome is unknown.
+pub async fn interruption(ctx: &CallContext) -> Failure {
+    loop {
+        if let Err(failure) = pause(ctx, BootTime::NEVER).await {
+            return Failure::unknown_outcome(failure.class, failure.message);
+        }
+    }
+}
+
+async fn pause(ctx: &CallContext, until: BootTime) -> Result<(), Failure> {
+    let remaining = until.min(ctx.ends_at()).remaining().min(POLL_INTERVAL);
+    tokio::select! {
+        () = tokio::time::sleep(remaining) => {}
+        () = ctx.cancel.cancelled() => {}
+    }
+    ensure_active(ctx)
 }
 
 /// Returns a failure if the call was cancelled, or if the lease or the deadline has expired.

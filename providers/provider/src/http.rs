@@ -40,7 +40,7 @@ use anneal_provider_core::identity::{
 use anneal_provider_core::ignore::{AcceptRequest, Accepted};
 use anneal_provider_core::path::PropertyPath;
 use anneal_provider_core::provider::Provider;
-use anneal_provider_core::read_values::{from_private, given, to_private};
+use anneal_provider_core::read_values::{given, to_private};
 use anneal_provider_core::request::{
     ActionKind, Applied, ApplyRequest, Diagnostic, Found, ImportRequest, LookUpRequest,
     ObjectState, Observed, PartialProperties, Plan, PlanRequest, Prior, ReadRequest, Values,
@@ -68,7 +68,7 @@ impl Default for HttpProvider {
 
 impl HttpSpec {
     fn from_prior(prior: Prior<'_>) -> Option<Self> {
-        from_private(prior.private).or_else(|| Self::parse(prior.properties?).ok())
+        Self::from_stored(prior.private).or_else(|| Self::parse(prior.properties?).ok())
     }
 
     /// Builds an `HttpSpec` from properties whose values are not all known. Returns `None` if any
@@ -228,13 +228,6 @@ fn unknown_spec_error() -> Failure {
     )
 }
 
-fn unconfirmed_update() -> Failure {
-    Failure::cannot_tell(
-        "no read shows whether the interrupted update had an effect, and the request is not \
-         idempotent; to send it again, run `anneal resource resolve --present` with the object's id",
-    )
-}
-
 /// Marks a failure as having no side effects. Used for reads, which never modify the object.
 fn without_effect(failure: Failure) -> Failure {
     Failure {
@@ -361,14 +354,7 @@ impl Provider for HttpProvider {
                 differences: Vec::new(),
             }))
         };
-        let applied = HttpSpec::from_prior(prior)
-            .filter(|_| is_probe_of(&request, ActionKind::Update) && spec.update.is_some());
         let Some(action) = &spec.read else {
-            if applied.is_some_and(|applied| applied.desired() != spec.desired())
-                && !spec.has_idempotent_update()
-            {
-                return Err(unconfirmed_update());
-            }
             return Ok(assume_present(id));
         };
         let response = self
@@ -382,8 +368,7 @@ impl Provider for HttpProvider {
                 return Ok(assume_present(id));
             }
             if request.aim.is_none() || is_probe_of(&request, ActionKind::Update) {
-                self.confirm_missing(ctx, (&spec, action), &id, &response)
-                    .await?;
+                self.confirm_missing(ctx, &spec, &id).await?;
             }
             return Ok(Observed::absent());
         }
@@ -401,6 +386,8 @@ impl Provider for HttpProvider {
         } else {
             Vec::new()
         };
+        let applied = HttpSpec::from_prior(prior)
+            .filter(|_| is_probe_of(&request, ActionKind::Update) && spec.update.is_some());
         let unconfirmed = applied.filter(|applied| {
             (applied.desired().zip(spec.desired())).is_some_and(|(before, after)| {
                 !has_changed_as_declared(before, after, &response.json(), &applied.seen_fields)
@@ -412,12 +399,7 @@ impl Provider for HttpProvider {
         let spec = match unconfirmed {
             None => spec,
             Some(mut applied) => {
-                let is_unchanged = drifted_fields(&applied, &response).is_empty();
-                let had_no_effect = is_unchanged && !differences.is_empty();
-                if !had_no_effect && !spec.has_idempotent_update() {
-                    return Err(unconfirmed_update());
-                }
-                if is_unchanged && applied.url == spec.url {
+                if drifted_fields(&applied, &response).is_empty() && applied.url == spec.url {
                     applied.headers = spec.headers;
                 }
                 applied

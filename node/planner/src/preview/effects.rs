@@ -12,7 +12,10 @@ use anneal_statemachine::{
     view::InstanceView,
 };
 
-use super::{planned_change::PlannedChange, planner::Planner};
+use super::{
+    planned_change::{PlannedChange, UNPROVEN_LEFTOVER},
+    planner::Planner,
+};
 
 /// The approvals, forced replacements and drift observations that are committed along with a change
 /// when its plan is applied.
@@ -56,6 +59,8 @@ struct ExistingInstance {
     /// Whether the instance may be deleted without approval because it is left over from a failed
     /// create.
     is_exempt: bool,
+    /// Whether such a leftover may have existed before its create, so that the plan must show it.
+    is_unproven: bool,
     is_held: bool,
     is_being_deleted: bool,
     /// Whether `deletion_policy: retain` keeps the object.
@@ -92,7 +97,10 @@ impl Planner<'_> {
             let is_displaced = change.restored.is_some() || instance.is_being_deleted;
             let is_kept = is_retained && instance.can_be_retained;
             if change.action != "delete" && (!is_current || is_displaced) && !is_kept {
-                change.delete_replaced += u64::from(!instance.is_exempt);
+                change.delete_replaced += u64::from(!instance.is_exempt || instance.is_unproven);
+            }
+            if change.action == "delete" && is_current && instance.is_unproven {
+                UNPROVEN_LEFTOVER.clone_into(&mut change.reason);
             }
             let is_destroyed = !is_current
                 || change.restored.is_some()
@@ -161,6 +169,7 @@ impl Planner<'_> {
                     id: instance.id,
                     is_stateful: is_stateful(state, instance, self.declared(name)),
                     is_exempt: instance.row.tainted || instance.row.consent.failed_create,
+                    is_unproven: instance.row.consent.is_unproven,
                     is_held: state.hold_reason(instance.id).is_some(),
                     is_being_deleted: instance.row.delete_begun,
                     can_be_retained: keeps_tainted || !instance.row.tainted,

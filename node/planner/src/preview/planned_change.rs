@@ -14,6 +14,10 @@ use anneal_statemachine::{
 };
 use bytes::Bytes;
 
+/// The reason for deleting the leftover of a failed create that carries no proof of ownership.
+pub(super) const UNPROVEN_LEFTOVER: &str =
+    "a failed create returned this object, which may have existed before";
+
 /// The planned change to a resource.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct PlannedChange {
@@ -170,21 +174,22 @@ impl PlannedChange {
         }
     }
 
-    /// Turns a create into a replacement if a plugin's failed create left an object that only a
-    /// user may delete. A retained object needs an approval instead.
+    /// Turns a create into a replacement if a failed create left an object that only a user may
+    /// delete. A plugin's retained object needs an approval instead.
     pub(super) fn note_held_leftover(
         &mut self,
         definition: &Definition,
         instances: &ResourceInstances,
     ) {
-        let mut current = instances.current.iter();
-        if current.any(|(_, row, type_name)| row.tainted && is_hosted(type_name))
+        let Some((_, row, type_name)) = &instances.current else {
+            return;
+        };
+        let is_held_for_plugin = is_hosted(type_name)
             && matches!(instances.hold, Some(HoldReason::Replacement { .. }))
-            && definition.policy.deletion == DeletionPolicy::Delete
-        {
+            && definition.policy.deletion == DeletionPolicy::Delete;
+        if row.tainted && (row.consent.is_unproven || is_held_for_plugin) {
             self.action = "replace";
-            "a failed create returned this object, which may have existed before"
-                .clone_into(&mut self.reason);
+            UNPROVEN_LEFTOVER.clone_into(&mut self.reason);
         }
     }
 

@@ -212,7 +212,7 @@ impl Executor {
         let started_at = Instant::now();
         let instance = request.snapshot.assignment.instance;
         let delayed =
-            super::removed_command::check(&self.replica, instance, scopes.own(), operation);
+            super::removed_command::check(&self.replica, &ctx, instance, scopes.own(), operation);
         let response = match (delayed, request.continued_delete()) {
             (Some(response), _) => response,
             (None, Some(delete)) => servers::continue_delete(self, &ctx, &request, delete).await,
@@ -242,6 +242,9 @@ impl Executor {
         adjust_result(&mut result);
         if may_adopt || progress.is_adopted() {
             super::import::mark_as_adopted(&mut result);
+        }
+        if let ActionResult::Failed(failure) = &mut result {
+            failure.is_unproven = failure.partially_applied && progress.has_unproven_leftover();
         }
         if let ActionResult::NeedsReplace {
             is_repair,

@@ -22,6 +22,7 @@ pub(crate) fn result_from_read(
                 class: ErrorClass::Permanent,
                 before_effect: true,
                 partially_applied: false,
+                is_unproven: false,
                 message: format!(
                     "no {} exists with the external_id {id}{}",
                     schema.name,

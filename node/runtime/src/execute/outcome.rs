@@ -169,6 +169,7 @@ pub(crate) fn too_large(result: ActionResult, bytes: usize) -> ActionResult {
         class: ErrorClass::Permanent,
         before_effect: false,
         partially_applied: true,
+        is_unproven: false,
         message: format!(
             "the provider's result is {} MiB, which is too large to store",
             bytes >> 20
@@ -232,6 +233,7 @@ fn failure_before_effect(class: ErrorClass, message: String) -> ActionResult {
         class,
         before_effect: true,
         partially_applied: false,
+        is_unproven: false,
         message: message.into(),
         retry_after_ms: None,
         physical_id: None,
@@ -298,6 +300,7 @@ fn from_failure(schema: &TypeSchema, secrets: &Secrets, failure: Failure) -> Act
         },
         before_effect,
         partially_applied: left.is_some(),
+        is_unproven: false,
         message: failure.message.into(),
         retry_after_ms,
         partial_object: left.as_ref().map(|object| {

@@ -58,6 +58,7 @@ pub(super) struct CallProgress {
     reported_id: Mutex<Option<String>>,
     remarks: Mutex<Vec<String>>,
     is_adopted: AtomicBool,
+    has_unproven_leftover: AtomicBool,
     wait_tracker: Arc<WaitTracker>,
     scopes: Scopes,
     tagged: TaggedObjects,
@@ -77,6 +78,7 @@ impl CallProgress {
             reported_id: Mutex::default(),
             remarks: Mutex::default(),
             is_adopted: AtomicBool::default(),
+            has_unproven_leftover: AtomicBool::default(),
             wait_tracker,
             scopes,
             tagged,
@@ -85,6 +87,10 @@ impl CallProgress {
 
     pub(super) fn is_adopted(&self) -> bool {
         self.is_adopted.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn has_unproven_leftover(&self) -> bool {
+        self.has_unproven_leftover.load(Ordering::Relaxed)
     }
 
     pub(super) fn take_physical_id(&self) -> Option<String> {
@@ -121,6 +127,10 @@ impl Progress for CallProgress {
 
     fn may_be_adopted(&self) {
         self.is_adopted.store(true, Ordering::Relaxed);
+    }
+
+    fn leftover_is_unproven(&self) {
+        self.has_unproven_leftover.store(true, Ordering::Relaxed);
     }
 
     fn is_rollback(&self) -> bool {

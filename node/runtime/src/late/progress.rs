@@ -40,6 +40,10 @@ impl Progress for MaskingProgress {
         self.inner.may_be_adopted();
     }
 
+    fn leftover_is_unproven(&self) {
+        self.inner.leftover_is_unproven();
+    }
+
     fn is_rollback(&self) -> bool {
         self.inner.is_rollback()
     }

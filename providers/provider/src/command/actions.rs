@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::ownership::{
-    CreateCheck, OLD_ENVIRONMENT, ReadOutcome, confirm_absence, found_after_failed_create,
+    Before, CreateCheck, OLD_ENVIRONMENT, ReadOutcome, confirm_absence, found_after_failed_create,
     lock_for_create, record_owner, release_ownership,
 };
 use super::schema::{ENDED_ATTRIBUTE, on_change};
@@ -97,13 +97,13 @@ impl CommandProvider {
         spec: CommandSpec,
     ) -> Result<Applied, Failure> {
         let _lock = lock_for_create(ctx, &spec).await?;
-        let ours = match self.check_before_create(ctx, &spec).await? {
-            CreateCheck::Run { ours } => ours,
+        let before = match self.check_before_create(ctx, &spec).await? {
+            CreateCheck::Run(before) => before,
             CreateCheck::Skip(applied) => return Ok(applied),
             CreateCheck::Adopt(printed) => return self.adopt(ctx, spec, printed).await,
         };
         let spec = CommandSpec {
-            ours: Some(ours),
+            ours: Some(before == Before::Absent),
             ..spec
         };
         FAILURE_MARKERS.remove(ctx);
@@ -128,9 +128,9 @@ impl CommandProvider {
             }
         })?;
         if ended.termination != Termination::Exited(0) {
-            return Err(self.create_failed(ctx, &spec, &ended).await);
+            return Err(self.create_failed(ctx, &spec, before, &ended).await);
         }
-        let object = created_object(ctx, &spec, &ended);
+        let object = created_object(ctx, &spec, attributes_of(&ended), &ended);
         record_owner(ctx, &spec, &object.physical_id);
         Ok(Applied::Done(object))
     }
@@ -171,6 +171,7 @@ impl CommandProvider {
         &self,
         ctx: &CallContext,
         spec: &CommandSpec,
+        before: Before,
         ended: &CommandExit,
     ) -> Failure {
         let failure = command_failure("create", spec, ended, None);
@@ -185,8 +186,17 @@ impl CommandProvider {
                     return failure;
                 }
                 Ok(ReadOutcome::Exists(printed)) => {
-                    let object = created_object(ctx, spec, ended);
-                    return found_after_failed_create(ctx, spec, &printed, object, failure);
+                    // `delete` may need an id that `create` did not get to print.
+                    let mut attributes = printed.clone();
+                    attributes.extend(attributes_of(ended));
+                    let object = created_object(ctx, spec, attributes, ended);
+                    return found_after_failed_create(
+                        ctx,
+                        (spec, before),
+                        &printed,
+                        object,
+                        failure,
+                    );
                 }
                 Ok(ReadOutcome::Inconclusive(reason)) | Err(reason) => {
                     format!("`read` could not determine whether an object was created ({reason})")
@@ -195,19 +205,14 @@ impl CommandProvider {
         };
         // The failed create may or may not have left an object. If none existed beforehand, keep
         // the record of this attempt, so that the retry can account for an object that it finds.
-        if spec.ours != Some(true) {
+        if before != Before::Absent {
             RECORDS.remove(ctx);
         }
         if spec.delete.is_none() {
             return failure;
         }
-        // A `delete` command shows that `create` makes an object, which a retry could duplicate.
-        let message = format!(
-            "{}\nNothing was deleted: {reason}. Remove anything that `create` left behind before \
-             you try again",
-            failure.message
-        );
-        Failure::nothing_done(failure.class, message).without_retry()
+        let message = format!("{}\nNothing was deleted: {reason}", failure.message);
+        Failure::nothing_done(failure.class, message)
     }
 
     pub(super) async fn update(
@@ -449,8 +454,13 @@ fn with_background_warning(mut attributes: Values, action: &str, ended: &Command
     attributes
 }
 
-fn created_object(ctx: &CallContext, spec: &CommandSpec, ended: &CommandExit) -> ObjectState {
-    let attributes = with_background_warning(attributes_of(ended), "create", ended);
+fn created_object(
+    ctx: &CallContext,
+    spec: &CommandSpec,
+    attributes: Values,
+    ended: &CommandExit,
+) -> ObjectState {
+    let attributes = with_background_warning(attributes, "create", ended);
     let physical_id = physical_id_of(&attributes).unwrap_or_else(|| ctx.idempotency_key.clone());
     spec.to_object(physical_id, attributes)
 }

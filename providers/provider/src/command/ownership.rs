@@ -5,8 +5,9 @@
 //! The instance owns the object only if it was absent at that point. The result is recorded before
 //! `create` starts, so that a later probe can use it.
 //!
-//! A failed `create` needs stronger evidence: the ownership tag that `read` prints. `read` can miss
-//! an object during an outage, and `create` then fails precisely because the object exists.
+//! The object of a failed `create` is tainted, but only the ownership tag that `read` prints lets
+//! Anneal delete it unasked. `read` can miss an object during an outage, and `create` then fails
+//! precisely because the object exists.
 
 use std::time::Duration;
 
@@ -50,14 +51,23 @@ pub(super) enum ReadOutcome {
 /// Before running a resource's `create` command, the provider runs its `read` command to see
 /// whether the object already exists. This enum says how to proceed.
 pub(super) enum CreateCheck {
-    /// Run the `create` command. `ours` is `true` if `read` confirmed that the object does not
-    /// exist yet.
-    Run { ours: bool },
+    /// Run the `create` command.
+    Run(Before),
     /// Skip the `create` command, and return this result to the engine instead, for example a
     /// conflict with an existing object.
     Skip(Applied),
     /// The object already exists and `adopt` is set. Holds the attributes printed by `read`.
     Adopt(Values),
+}
+
+/// What `read` showed about the object just before `create` ran.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Before {
+    Absent,
+    /// The resource has no `read`, or `read` failed.
+    Unknown,
+    /// An earlier instance of the resource, which had no `delete` command, left the object.
+    Present,
 }
 
 /// Whether an object that `read` finds after an interrupted `create` belongs to this instance.
@@ -75,16 +85,16 @@ impl CommandProvider {
         spec: &CommandSpec,
     ) -> Result<CreateCheck, Failure> {
         if spec.effective_read().is_none() {
-            return Ok(CreateCheck::Run { ours: false });
+            return Ok(CreateCheck::Run(Before::Unknown));
         }
         let printed = match self.run_read(ctx, spec, Prior::default()).await {
-            Ok(ReadOutcome::Absent) => return Ok(CreateCheck::Run { ours: true }),
+            Ok(ReadOutcome::Absent) => return Ok(CreateCheck::Run(Before::Absent)),
             Ok(ReadOutcome::Exists(printed)) => printed,
             // Some `read` commands only work after `create` has run, because they depend on its
             // output.
-            Ok(ReadOutcome::Inconclusive(_)) => return Ok(CreateCheck::Run { ours: false }),
+            Ok(ReadOutcome::Inconclusive(_)) => return Ok(CreateCheck::Run(Before::Unknown)),
             Err(failure) if failure.class == FailureClass::Permanent => {
-                return Ok(CreateCheck::Run { ours: false });
+                return Ok(CreateCheck::Run(Before::Unknown));
             }
             Err(failure) => return Err(Failure::nothing_done(failure.class, failure.message)),
         };
@@ -95,14 +105,18 @@ impl CommandProvider {
             let failure = Failure::nothing_done(FailureClass::Transient, message);
             let object = attempt.to_object(id, printed.clone());
             return Err(found_after_failed_create(
-                ctx, &attempt, &printed, object, failure,
+                ctx,
+                (&attempt, Before::Absent),
+                &printed,
+                object,
+                failure,
             ));
         }
         if spec.adopt {
             return Ok(CreateCheck::Adopt(printed));
         }
         let id = match last_object(ctx, spec)? {
-            Some(LastObject { physical_id: None }) => return Ok(CreateCheck::Run { ours: false }),
+            Some(LastObject { physical_id: None }) => return Ok(CreateCheck::Run(Before::Present)),
             // The existing object belongs to this resource's previous instance, which is being
             // replaced. Report a conflict with that object's physical id, so that the engine
             // deletes the old object first.
@@ -129,24 +143,25 @@ fn is_tagged(ctx: &CallContext, printed: &Values) -> bool {
 /// Classifies the `failure` of a `create` command, after which `read` found an object and printed
 /// the attributes `printed`.
 ///
-/// The engine deletes an object that is reported as left behind. Without proof of ownership, the
-/// outcome is reported as unknown instead, and the probe that follows asks the operator.
+/// The engine taints an object that is reported as left behind. Without proof of ownership, the
+/// deletion of that object needs a user's consent.
 pub(super) fn found_after_failed_create(
     ctx: &CallContext,
-    spec: &CommandSpec,
+    (spec, before): (&CommandSpec, Before),
     printed: &Values,
     object: ObjectState,
     failure: Failure,
 ) -> Failure {
-    let was_absent = spec.ours == Some(true);
     // Without a `delete` command, the cleanup destroys nothing and only lets `create` run again.
-    if is_tagged(ctx, printed) || (was_absent && spec.delete.is_none()) {
+    if is_tagged(ctx, printed) || (before == Before::Absent && spec.delete.is_none()) {
         return Failure::left_behind(failure.class, object, failure.message);
     }
-    if spec.delete.is_none() {
+    if spec.delete.is_none() || before == Before::Present {
         RECORDS.remove(ctx);
         return failure;
     }
+    // A cluster below feature level 4 probes instead of tainting, and so does any cluster that
+    // loses this result. Such a probe must not take the object for a finished one.
     let unproven = CommandSpec {
         ours: Some(false),
         ..spec.clone()
@@ -156,11 +171,14 @@ pub(super) fn found_after_failed_create(
         RECORDS.remove(ctx);
     }
     let message = format!(
-        "{}\nNothing was deleted: cannot tell whether `create` created the object that `read` \
-         found, or the object already existed",
+        "{}\nNothing was deleted: `read` now finds an object, which may be incomplete or may have \
+         existed before",
         failure.message
     );
-    Failure::unknown_outcome(failure.class, message)
+    if let Some(progress) = &ctx.progress {
+        progress.leftover_is_unproven();
+    }
+    Failure::left_behind(failure.class, object, message)
 }
 
 /// Returns whether `errors` is the stack trace of anything but an exception that says "not found".

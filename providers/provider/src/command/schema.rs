@@ -39,8 +39,8 @@ pub(super) fn schema() -> TypeSchema {
         ),
         command(
             "delete",
-            "The command that deletes the object. Only runs for an object that is known to \
-             belong to this resource.",
+            "The command that deletes the object. Also runs for the leftover of a failed \
+             `create`, so it should cope with an incomplete object.",
         ),
         PropertySchema::new(
             "adopt",

@@ -1,7 +1,8 @@
 //! Checks a 404 or 410 response before a deletion or a drift repair relies on it.
 //!
 //! During an outage, a proxy may answer 404 for every path. A deletion that trusts such a response
-//! removes the object from the state, although the object still exists.
+//! removes the object from the state, although the object still exists. The response alone does
+//! not show who sent it, so a 404 counts unless another request shows the object or fails.
 
 use std::time::Duration;
 
@@ -41,7 +42,7 @@ impl HttpProvider {
         let absence = if delete.expects(status) {
             Ok(Absence::Unverifiable)
         } else {
-            self.check_absence(ctx, (spec, delete), id, response).await
+            self.check_absence(ctx, spec, id).await
         };
         let unconfirmed = |reason: &str| {
             format!(
@@ -70,17 +71,16 @@ impl HttpProvider {
         }
     }
 
-    /// Fails unless further requests agree with a `response` that did not find the object `id`. The
+    /// Fails unless further requests agree with a response that did not find the object `id`. The
     /// engine would otherwise create a second object.
     pub(super) async fn confirm_missing(
         &self,
         ctx: &CallContext,
-        request: (&HttpSpec, &RequestSpec),
+        spec: &HttpSpec,
         id: &str,
-        response: &ApiResponse,
     ) -> Result<(), Failure> {
         match self
-            .check_absence(ctx, request, id, response)
+            .check_absence(ctx, spec, id)
             .await
             .map_err(without_effect)?
         {
@@ -137,9 +137,8 @@ impl HttpProvider {
     async fn check_absence(
         &self,
         ctx: &CallContext,
-        (spec, action): (&HttpSpec, &RequestSpec),
+        spec: &HttpSpec,
         id: &str,
-        not_found: &ApiResponse,
     ) -> Result<Absence, Failure> {
         let age = spec
             .accepted_at
@@ -147,13 +146,6 @@ impl HttpProvider {
         if age.is_some_and(|age| age < PROVISIONING_TIME) {
             let reason = "its create was accepted with status 202 less than an hour ago";
             return Ok(Absence::Doubted(reason.to_owned()));
-        }
-        // Only an object with a server-assigned id is duplicated by a second create.
-        if spec.needs_id() && spec.find.is_none() && spec.is_page(action, not_found) {
-            return Ok(Absence::Doubted(format!(
-                "the response is an HTML page, which could be a proxy's. Add `find` or, \
-                 {ACCEPT_HTML_HINT}"
-            )));
         }
         let absence = self.check_listing(ctx, spec, id).await?;
         let (Some(read), Absence::Confirmed | Absence::Unverifiable) = (&spec.read, &absence)
@@ -192,8 +184,7 @@ impl HttpProvider {
                 Absence::Doubted("`find` still lists the object".to_owned())
             }
             Ok(Some(_)) => Absence::Confirmed,
-            Ok(None) if finder.accepts_not_found() => Absence::Unverifiable,
-            Ok(None) => Absence::Doubted(FIND_NOT_FOUND.to_owned()),
+            Ok(None) => Absence::Unverifiable,
             Err(failure) if failure.class == FailureClass::Permanent => {
                 Absence::Doubted(failure.message)
             }
@@ -201,7 +192,3 @@ impl HttpProvider {
         })
     }
 }
-
-/// Explains why status 404 or 410 in response to `find` does not count as an empty list.
-pub(super) const FIND_NOT_FOUND: &str = "find request returned 404 or 410, which may be an outage \
-     (if the service reports an empty result that way, add the status to `find.expected`)";

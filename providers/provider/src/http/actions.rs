@@ -32,7 +32,7 @@ const NAME_CONFLICT: u16 = 409;
 
 /// Starts the message about a refused update that clears fields.
 const CLEARING_UPDATE: &str =
-    "removed fields are sent as null, unless `ignore_changes` lists them; the update";
+    "removed fields are sent as null, unless you set `clear_removed_fields: false`; the update";
 
 impl HttpProvider {
     pub(super) async fn send_unchecked(
@@ -199,8 +199,7 @@ impl HttpProvider {
                 .await?;
             return match () {
                 () if response.is_not_found() => {
-                    self.confirm_missing(ctx, (&spec, action), &id, &response)
-                        .await?;
+                    self.confirm_missing(ctx, &spec, &id).await?;
                     Ok(Applied::Gone)
                 }
                 () if !action.expects(response.status) => {
@@ -247,8 +246,7 @@ impl HttpProvider {
         spec.check_owner(ctx, prior, &response.json())?;
         match () {
             () if response.is_not_found() && !action.expects(response.status) => {
-                self.confirm_missing(ctx, (&spec, action), &id, &response)
-                    .await?;
+                self.confirm_missing(ctx, &spec, &id).await?;
                 Ok(Applied::Gone)
             }
             () if !action.expects(response.status) => Err(without_effect(response.failure("read"))),

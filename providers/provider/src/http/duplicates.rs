@@ -5,7 +5,6 @@ use super::spec::{HttpSpec, RequestSpec};
 use anneal_provider_core::call::CallContext;
 use anneal_provider_core::failure::Failure;
 use anneal_provider_core::identity::Duplicate;
-use anneal_provider_core::read_values::from_private;
 use anneal_provider_core::request::Prior;
 
 /// Returns whether `placeholder` occurs in the path, the headers or the body of `request`.
@@ -34,16 +33,18 @@ impl HttpSpec {
         Self { create_key, ..self }
     }
 
-    /// Takes the create's idempotency key and the format of the last response from `prior`.
+    /// Takes the fields that do not come from the template, such as the create's idempotency key,
+    /// from `prior`.
     pub(super) fn succeeding(self, prior: Prior<'_>) -> Self {
-        let (create_key, readable_fields) = from_private::<Self>(prior.private)
-            .map(|stored| (stored.create_key, stored.readable_fields))
+        let (create_key, readable_fields, inherited) = Self::from_stored(prior.private)
+            .map(|it| (it.create_key, it.readable_fields, it.clears_by_default))
             .unwrap_or_default();
         let has_returned_json = self.create.is_some() && super::last_body(prior).is_object();
         let text = super::last_body(prior).as_str().unwrap_or_default();
         Self {
             create_key,
             readable_fields,
+            clears_by_default: inherited.or(self.clears_by_default),
             has_returned_json,
             has_returned_markup: text.trim_start().starts_with('<'),
             ..self

@@ -12,7 +12,7 @@ use anneal_provider_core::failure::{Failure, FailureClass};
 use anneal_provider_core::http_client::untrusted_certificate_hint;
 use anneal_provider_core::sandbox::Sandbox;
 use anneal_provider_core::truncate;
-use anneal_provider_core::wait::ensure_active;
+use anneal_provider_core::wait::{ensure_active, interruption};
 
 /// Maximum size of a response body. A larger response fails the request.
 const RESPONSE_MAX_BYTES: usize = 4 * 1024 * 1024;
@@ -117,7 +117,7 @@ pub(super) async fn exchange(
     };
     let url = format!("{}{}", spec.url, placeholders.expand_path(&action.path));
     let method = Method::from_bytes(action.method.as_bytes()).map_err(|error| refused(&error))?;
-    let timeout = spec.timeout.min(ctx.ends_at().remaining());
+    let timeout = spec.timeout.min(ctx.not_after.remaining());
     let mut request = client.request(method.clone(), url).timeout(timeout);
     for (name, value) in spec.headers.iter().chain(&action.headers) {
         request = request.header(name, placeholders.expand_text(value));
@@ -149,8 +149,10 @@ pub(super) async fn exchange(
         .map_err(|error| refused(&error_chain(&error)))?;
     Sandbox::current().mark_request(request.headers_mut());
     tokio::select! {
+        // A process that was suspended past its lease must not go on to send the request.
+        biased;
+        failure = interruption(ctx) => Err(failure),
         response = execute_request(client, request) => response,
-        () = ctx.cancel.cancelled() => Err(Failure::unknown_outcome(FailureClass::Aborted, "cancelled")),
     }
 }
 

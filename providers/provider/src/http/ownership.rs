@@ -165,12 +165,6 @@ impl HttpSpec {
 }
 
 impl Finder {
-    /// Returns whether status 404 or 410 means that no object matches. A list exists even if it is
-    /// empty, so a `find` request must opt in through `expected`.
-    pub(super) fn accepts_not_found(&self) -> bool {
-        !self.lists || self.action.expects(404) || self.action.expects(410)
-    }
-
     fn at(action: RequestSpec) -> Self {
         Self {
             by_tag: contains_tag_placeholder(&action.path),

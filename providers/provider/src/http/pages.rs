@@ -19,7 +19,7 @@ impl HttpSpec {
     }
 
     /// Returns whether `response` is HTML that `action` did not ask for.
-    pub(super) fn is_page(&self, action: &RequestSpec, response: &ApiResponse) -> bool {
+    fn is_page(&self, action: &RequestSpec, response: &ApiResponse) -> bool {
         response.is_html && !self.accepts(action, "html")
     }
 

@@ -6,7 +6,6 @@
 
 use serde_json::Value;
 
-use super::absence::FIND_NOT_FOUND;
 use super::exchange::ApiResponse;
 use super::ownership::{Candidate, Finder, filter_owned, with_original_token};
 use super::spec::{HttpSpec, RequestSpec};
@@ -77,20 +76,16 @@ impl HttpProvider {
         }))
     }
 
-    /// Sends the search request in `finder` and returns all objects in the response.
+    /// Sends the search request in `finder` and returns all objects in the response. Many services
+    /// answer a search without a match with status 404.
     pub(super) async fn search(
         &self,
         ctx: &CallContext,
         spec: &HttpSpec,
         finder: &Finder,
     ) -> Result<Vec<Candidate>, Failure> {
-        match self.try_search(ctx, spec, finder).await? {
-            Some(found) => Ok(found),
-            None if finder.accepts_not_found() => Ok(Vec::new()),
-            None => Err(Failure::cannot_tell(format!(
-                "cannot tell whether the object exists: {FIND_NOT_FOUND}"
-            ))),
-        }
+        let found = self.try_search(ctx, spec, finder).await?;
+        Ok(found.unwrap_or_default())
     }
 
     /// Like [`Self::search`], but returns `None` if the response has status 404 or 410.

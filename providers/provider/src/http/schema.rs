@@ -133,6 +133,14 @@ pub(super) fn schema() -> TypeSchema {
             "Overwrite an existing object if `create` uses PUT.",
         )
         .default(false),
+        // No default in the schema: an object that release 0.3.0 stored has the default `true`, and
+        // setting the property to `false` must then count as a change.
+        PropertySchema::new(
+            "clear_removed_fields",
+            &[Kind::Boolean],
+            "Send null for each field that was removed from the body, if `update` uses PATCH. Off \
+             for a new object.",
+        ),
         text(
             "ca_file",
             "CA certificates (PEM) to trust in addition to the system's. Either a path on \

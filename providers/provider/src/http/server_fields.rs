@@ -20,7 +20,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Only a warning, because the old value may be the service's default. Names no field, because an
 /// old key may be a secret that the engine no longer masks.
 const KEPT_FIELD: &str = "warning: the service still returns the old value of a field that this \
-    update removed; if that lasts, declare the field with its new value";
+    update removed; if that lasts, declare the field with its new value, or set \
+    `clear_removed_fields: true` to send null in a PATCH";
 
 impl HttpSpec {
     fn undeclared_fields(&self, body: &Value) -> Vec<String> {

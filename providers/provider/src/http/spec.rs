@@ -11,7 +11,7 @@ use anneal_provider_core::call::CallContext;
 use anneal_provider_core::compare::PropertyDigests;
 use anneal_provider_core::failure::Failure;
 use anneal_provider_core::read_values::{
-    boolean, given, optional_seconds, optional_text, text, text_map,
+    boolean, from_private, given, optional_seconds, optional_text, text, text_map,
 };
 use anneal_provider_core::request::Values;
 use anneal_provider_core::value::as_integer;
@@ -41,6 +41,13 @@ pub(super) struct HttpSpec {
     pub(super) timeout: Duration,
     #[serde(default)]
     pub(super) adopt: bool,
+    /// The property `clear_removed_fields`, if it is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) clear_removed_fields: Option<bool>,
+    /// The value of `clear_removed_fields` while the property is unset. `None` only in the data of
+    /// releases that lacked the property; see [`Self::from_stored`].
+    #[serde(default)]
+    pub(super) clears_by_default: Option<bool>,
     /// Additional CA certificates, as a file path or inline PEM data.
     #[serde(default)]
     pub(super) ca_file: Option<String>,
@@ -116,6 +123,10 @@ impl HttpSpec {
             fencing_header: optional_text(properties, "fencing_header")?,
             timeout: optional_seconds(properties, "timeout_seconds")?.unwrap_or(DEFAULT_TIMEOUT),
             adopt: boolean(properties, "adopt", false)?,
+            clear_removed_fields: given(properties, "clear_removed_fields")
+                .map(|_| boolean(properties, "clear_removed_fields", false))
+                .transpose()?,
+            clears_by_default: Some(false),
             ca_file: optional_text(properties, "ca_file")?,
             made_of: Some(PropertyDigests::of(properties)),
             seen_fields: Vec::new(),
@@ -132,6 +143,20 @@ impl HttpSpec {
             ));
         }
         Ok(spec)
+    }
+
+    /// Decodes an instance's private data.
+    ///
+    /// Release 0.3.0 always cleared removed fields, and earlier releases never did. The data names
+    /// no release, but only 0.3.0 wrote the three fields below. Without any of them, the release is
+    /// unknown, and the choice that erases nothing applies.
+    pub(super) fn from_stored(private: &[u8]) -> Option<Self> {
+        let mut spec: Self = from_private(private)?;
+        let is_from_0_3 = !spec.readable_fields.is_empty()
+            || spec.create_key.is_some()
+            || spec.accepted_at.is_some();
+        spec.clears_by_default.get_or_insert(is_from_0_3);
+        Some(spec)
     }
 
     /// Returns `true` if requests address the object by a server-assigned id.
@@ -154,19 +179,8 @@ impl HttpSpec {
         Ok(())
     }
 
-    /// Returns whether sending `update` twice has the effect of sending it once. A PATCH with a map
-    /// sets values, whereas a list holds operations such as "append".
-    pub(super) fn has_idempotent_update(&self) -> bool {
-        self.update
-            .as_ref()
-            .is_none_or(|update| match update.method.as_str() {
-                "POST" => false,
-                "PATCH" => self.desired().is_some_and(Value::is_object),
-                _ => true,
-            })
-    }
-
-    /// Returns the request `update`. In a PATCH, the fields that only `previous` declares are null.
+    /// Returns the request `update`. With `clear_removed_fields`, a PATCH has null for the fields
+    /// that only `previous` declares.
     pub(super) fn clearing_removed_fields(
         &self,
         update: &RequestSpec,
@@ -174,6 +188,7 @@ impl HttpSpec {
     ) -> RequestSpec {
         let mut update = update.clone();
         if update.method == "PATCH"
+            && self.clear_removed_fields.or(self.clears_by_default) == Some(true)
             && let Some(before) = self.previous_body(previous)
         {
             update.body = update.body.or_else(|| self.body.clone());

@@ -255,7 +255,10 @@ async fn failed_create_with_read_reports_leftovers() {
     )
     .await
     .unwrap_err();
-    assert_eq!(partial.verdict, FailureEffect::Unknown, "{partial}");
+    assert!(
+        matches!(partial.verdict, FailureEffect::LeftBehind(_)),
+        "{partial}"
+    );
 
     // Delete the object that the failed create left behind, passing only its physical id. The
     // engine has no other state if an operator resolved the object as present.

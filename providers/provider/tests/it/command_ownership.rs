@@ -115,8 +115,8 @@ async fn failed_create_without_usable_read_reports_no_leftover() {
         unclear.message.contains("`read` ended with exit code 2"),
         "{unclear}"
     );
-    assert!(blind.is_final() && unclear.is_final());
     for failure in [blind, yes, unclear] {
+        assert!(!failure.is_final(), "{failure}");
         assert!(failure.message.contains("File exists"), "{failure}");
         assert_eq!(failure.verdict, FailureEffect::NothingDone);
     }
@@ -131,18 +131,71 @@ fn read_owner(path: &str) -> String {
     format!(r#"test -d {path} && echo "{{\"anneal_instance_id\": \"$(cat {path}/owner)\"}}""#)
 }
 
+/// Runs a create that must fail with a leftover. Also returns whether the leftover is unproven.
+async fn expect_leftover(mut call: Call, wanted: &Values) -> (ObjectState, bool) {
+    let remarks = Remarks::of(&mut call);
+    let failure = create(&provider(), &call, COMMAND, wanted)
+        .await
+        .unwrap_err();
+    let FailureEffect::LeftBehind(left) = failure.verdict else {
+        panic!("expected a leftover: {failure:?}");
+    };
+    (*left, remarks.has_unproven_leftover())
+}
+
+#[tokio::test]
+async fn untagged_leftover_is_unproven_and_can_be_deleted() {
+    let (host, provider) = (Host::new(), provider());
+    let path = host.path("made");
+    // `ls` exits with 2 for a missing file, which is not a clear "absent".
+    for (instance, read) in [("1", "test -d"), ("2", "ls")] {
+        let more =
+            json!({"create": format!("mkdir {path}; exit 1"), "read": format!("{read} {path}")});
+        let (left, is_unproven) =
+            expect_leftover(host.call(instance, 1), &directory(&path, more)).await;
+        assert!(is_unproven);
+        assert_eq!(
+            delete_tainted(&provider, &host.call(instance, 2), &left).await,
+            Ok(Applied::Deleted)
+        );
+        assert!(!fs::exists(&path).unwrap());
+    }
+    expect_done(
+        create(
+            &provider,
+            &host.call("3", 1),
+            COMMAND,
+            &directory(&path, json!({})),
+        )
+        .await,
+    );
+}
+
+#[tokio::test]
+async fn object_that_read_found_before_the_create_is_no_leftover() {
+    let (host, provider) = (Host::new(), provider());
+    let (call, path) = (host.call("1", 1), host.path("made"));
+    let kept = directory(&path, json!({"delete": null}));
+    let created = expect_done(create(&provider, &call, COMMAND, &kept).await);
+    delete(&provider, &call, COMMAND, &created).await.unwrap();
+    let again = create(
+        &provider,
+        &host.call("2", 1),
+        COMMAND,
+        &directory(&path, json!({})),
+    )
+    .await;
+    assert_eq!(again.unwrap_err().verdict, FailureEffect::NothingDone);
+}
+
 #[tokio::test]
 async fn leftover_is_deleted_if_read_shows_its_owner() {
     let (host, provider) = (Host::new(), provider());
     let path = host.path("made");
     let partial = format!("mkdir {path}; echo $ANNEAL_INSTANCE_ID > {path}/owner; exit 1");
     let wanted = directory(&path, json!({"create": partial, "read": read_owner(&path)}));
-    let failure = create(&provider, &host.call("1", 1), COMMAND, &wanted)
-        .await
-        .unwrap_err();
-    let FailureEffect::LeftBehind(left) = failure.verdict else {
-        panic!("expected a leftover directory: {failure:?}");
-    };
+    let (left, is_unproven) = expect_leftover(host.call("1", 1), &wanted).await;
+    assert!(!is_unproven);
     assert_eq!(
         delete_tainted(&provider, &host.call("1", 2), &left).await,
         Ok(Applied::Deleted)
@@ -151,7 +204,7 @@ async fn leftover_is_deleted_if_read_shows_its_owner() {
 }
 
 #[tokio::test]
-async fn existing_object_that_read_missed_is_not_a_leftover() {
+async fn existing_object_that_read_missed_is_unproven_and_no_probe_claims_it() {
     let (host, provider) = (Host::new(), provider());
     let path = foreign_directory(&host);
     // The first `read` reports that the object is absent (1), or fails (2).
@@ -162,11 +215,9 @@ async fn existing_object_that_read_missed_is_not_a_leftover() {
             &path,
             json!({"read": format!("{outage}; {}", read_owner(&path))}),
         );
-        let failure = create(&provider, &host.call(instance, 1), COMMAND, &wanted)
-            .await
-            .unwrap_err();
-        assert_eq!(failure.verdict, FailureEffect::Unknown, "{failure}");
-        assert!(failure.message.contains("File exists"), "{failure}");
+        let (_, is_unproven) = expect_leftover(host.call(instance, 1), &wanted).await;
+        assert!(is_unproven);
+        // Below feature level 4, the cluster probes instead of tainting the object.
         let aim = Aim::new(ActionKind::Create, Some(&wanted));
         let failure = failed_probe(&provider, &host.call(instance, 2), COMMAND, aim).await;
         assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
@@ -284,10 +335,8 @@ async fn unreadable_leftover_is_reported_by_next_attempt() {
         .unwrap_err();
     assert_eq!(failure.verdict, FailureEffect::NothingDone, "{failure}");
     fs::remove_file(format!("{path}.broken")).unwrap();
-    let failure = create(&provider, &host.call("1", 2), COMMAND, &wanted)
-        .await
-        .unwrap_err();
-    assert_eq!(failure.verdict, FailureEffect::Unknown, "{failure}");
+    let (_, is_unproven) = expect_leftover(host.call("1", 2), &wanted).await;
+    assert!(is_unproven);
 }
 
 #[tokio::test]

@@ -404,7 +404,12 @@ async fn create_is_not_sent_if_the_lease_expires_while_connecting() {
     let expire = async { call.lease.send_replace(BootTime::now()) };
     let (result, _) = tokio::join!(biased; create(&provider, &call, HTTP, &wanted), expire);
     let failure = result.unwrap_err();
-    assert!(failure.message.contains("before it was sent"), "{failure}");
+    // On a busy machine, the call notices the lapse before the connection is ready.
+    let reasons = ["before it was sent", "lease ended"];
+    assert!(
+        reasons.iter().any(|it| failure.message.contains(it)),
+        "{failure}"
+    );
     assert!(api.lock().unwrap().objects.is_empty());
 }
 
@@ -708,27 +713,31 @@ async fn plain_text_confirms_a_deletion_unless_every_request_gets_it() {
 }
 
 #[tokio::test]
-async fn html_404_proves_absence_only_with_find_or_on_request() {
+async fn html_404_counts_unless_read_finds_the_object() {
     let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
-    for (instance, has_find, accept, is_gone) in [
-        ("1", false, "*/*", false),
-        ("2", true, "*/*", true),
-        ("3", false, "text/html", true),
-    ] {
+    for (instance, has_find, is_gone) in
+        [("1", false, true), ("2", true, true), ("3", false, false)]
+    {
         let (call, mut properties) = (host.call(instance, 1), untagged_properties(&url));
         properties.retain(|name, _| has_find || name != "find");
-        properties.insert("headers".to_owned(), json!({"Accept": accept}));
         let created = expect_done(create(&provider, &call, HTTP, &properties).await);
-        api.lock().unwrap().objects.clear();
+        api.lock().unwrap().objects.retain(|_, _| !is_gone);
         let answer = || {
             api.lock().unwrap().fail_before =
                 Some((StatusCode::NOT_FOUND, "<html>").into_response())
         };
         answer();
         let updated = update(&provider, &call, HTTP, &created, &properties).await;
+        assert_eq!(updated == Ok(Applied::Gone), is_gone, "{updated:?}");
         answer();
-        for result in [updated, delete(&provider, &call, HTTP, &created).await] {
-            assert_eq!(result.is_ok(), is_gone, "{instance}: {result:?}");
+        let deleted = delete(&provider, &call, HTTP, &created).await;
+        assert_eq!(deleted.is_ok(), is_gone, "{instance}: {deleted:?}");
+        if is_gone {
+            answer();
+            assert_eq!(
+                read(&provider, &call, HTTP, &created).await,
+                Observed::absent()
+            );
         }
     }
 }

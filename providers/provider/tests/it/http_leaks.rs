@@ -2,8 +2,8 @@
 //! repeated create.
 
 use anneal_provider::{
-    ActionKind, Aim, Applied, FailureClass, FailureEffect, HttpProvider, ObjectState, Observed,
-    Provider, ReadRequest,
+    ActionKind, Aim, Applied, FailureEffect, HttpProvider, ObjectState, Observed, Provider,
+    ReadRequest,
 };
 use serde_json::json;
 
@@ -40,21 +40,15 @@ async fn duplicates(host: &Host, object: &ObjectState) -> Vec<(String, bool)> {
 }
 
 #[tokio::test]
-async fn delete_trusts_not_found_only_if_find_answers() {
+async fn find_confirms_a_deletion_or_casts_doubt_on_it() {
     let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
     let call = host.call("1", 1);
     let object = expect_done(create(&provider, &call, HTTP, &named(&url, json!({}))).await);
     let lost_delete = read_request(&object, Some(Aim::new(ActionKind::Delete, None)));
 
-    site.lock().unwrap().is_down = true;
-    let failure = delete(&provider, &call, HTTP, &object).await.unwrap_err();
-    assert_eq!(
-        (failure.class, failure.verdict),
-        (FailureClass::Transient, FailureEffect::NothingDone)
-    );
+    site.lock().unwrap().false_not_found = 1;
     assert!(!expect_present(provider.look(&call.ctx, lost_delete).await.unwrap()).as_aimed);
 
-    site.lock().unwrap().is_down = false;
     site.lock().unwrap().objects.clear();
     let deleted = delete(&provider, &call, HTTP, &object).await;
     assert_eq!(deleted, Ok(Applied::Gone));
@@ -87,6 +81,7 @@ async fn delete_fails_if_another_request_casts_doubt_on_not_found() {
 async fn unverifiable_not_found_ends_the_delete_with_a_remark() {
     let (host, provider) = (Host::new(), HttpProvider::default());
     for more in [
+        json!({}),
         json!({"find": null}),
         json!({"find": {"path": "?name=web", "expected": [200, 404]}}),
         json!({"delete": {"path": "/{id}", "expected": [204, 404]}}),
@@ -105,13 +100,12 @@ async fn unverifiable_not_found_ends_the_delete_with_a_remark() {
 }
 
 #[tokio::test]
-async fn not_found_from_find_is_absence_only_if_expected() {
+async fn not_found_from_find_is_an_empty_result() {
     let (host, provider, (url, _site)) = (Host::new(), HttpProvider::default(), serve().await);
     let call = host.call("1", 1);
     let mut wanted = named(&url, json!({"find": {"path": "/by-name/web"}}));
-    let failure = failed_probe(&provider, &call, HTTP, lost_create(&wanted)).await;
-    assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
-    // The failing search does not affect a create and a delete that get their responses.
+    let observed = probe(&provider, &call, HTTP, lost_create(&wanted)).await;
+    assert_eq!(observed, Observed::absent());
     let object = expect_done(create(&provider, &call, HTTP, &wanted).await);
     let deleted = delete(&provider, &call, HTTP, &object).await;
     assert_eq!(deleted, Ok(Applied::Deleted));

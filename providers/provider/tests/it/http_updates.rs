@@ -1,11 +1,11 @@
 //! Tests that an update of `Anneal::Http` reaches the right object, and loses no attribute.
 
 use anneal_provider::{ActionKind, Aim, FailureEffect, HttpProvider, Provider, ReadRequest};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::http_ownership::{lost_create, named, serve};
 use crate::support::{
-    Host, Remarks, create, delete, expect_done, expect_present, failed_probe, prior, update,
+    Host, Remarks, create, delete, expect_done, expect_present, failed_probe, prior, update, values,
 };
 
 const HTTP: &str = "Anneal::Http";
@@ -88,6 +88,7 @@ async fn removed_fields_leave_the_object_and_its_attributes() {
     let more = json!({
         "create": {"body": {"name": "web", "public": true, "link": "x"}},
         "body": {"name": "web", "public": true}, "update": {"method": "PATCH", "path": "/{id}"},
+        "clear_removed_fields": true,
     });
     let mut wanted = named(&url, more);
     let object = expect_done(create(&provider, &call, HTTP, &wanted).await);
@@ -104,6 +105,44 @@ async fn removed_fields_leave_the_object_and_its_attributes() {
 }
 
 #[tokio::test]
+async fn patch_clears_removed_fields_on_request_or_as_the_storing_release_did() {
+    // `stored` holds the fields that an earlier release added to the private data.
+    let (old, of_0_3) = (Some(json!({})), Some(json!({"readable_fields": ["etag"]})));
+    for (stored, declared, is_cleared) in [
+        (&None, None, false),
+        (&None, Some(true), true),
+        (&old, None, false),
+        (&old, Some(true), true),
+        (&of_0_3, None, true),
+        (&of_0_3, Some(false), false),
+    ] {
+        let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+        let mut call = host.call("1", 1);
+        let more = json!({
+            "body": {"name": "web", "a": 1, "b": 2}, "update": {"method": "PATCH", "path": "/{id}"},
+        });
+        let mut wanted = named(&url, more);
+        let mut object = expect_done(create(&provider, &call, HTTP, &wanted).await);
+        if let Some(stored) = stored {
+            let mut private = values(serde_json::from_slice(&object.private).unwrap());
+            private.remove("clears_by_default").unwrap();
+            private.extend(values(stored.clone()));
+            object.private = Value::from(private).to_string().into();
+        }
+        wanted.insert("clear_removed_fields".to_owned(), json!(declared));
+        // The second update starts from data that this release has stored.
+        for field in ["a", "b"] {
+            let remarks = Remarks::of(&mut call);
+            wanted["body"].as_object_mut().unwrap().remove(field);
+            object = expect_done(update(&provider, &call, HTTP, &object, &wanted).await);
+            let is_gone = site.lock().unwrap().objects["/things/1"][field].is_null();
+            assert_eq!(is_gone, is_cleared, "{stored:?} {declared:?} {field}");
+            assert_eq!(remarks.text().contains("clear_removed_fields"), !is_cleared);
+        }
+    }
+}
+
+#[tokio::test]
 async fn ignored_or_unconfirmed_removal_is_reported() {
     for (path, failed_reads, expected) in [
         ("/{id}", 0, ""),
@@ -115,7 +154,7 @@ async fn ignored_or_unconfirmed_removal_is_reported() {
         let remarks = Remarks::of(&mut call);
         let more = json!({
             "body": {"name": "web", "acl": {"public": true}},
-            "update": {"method": "PATCH", "path": path},
+            "update": {"method": "PATCH", "path": path}, "clear_removed_fields": true,
         });
         let mut wanted = named(&url, more);
         let object = expect_done(create(&provider, &call, HTTP, &wanted).await);
@@ -129,7 +168,7 @@ async fn ignored_or_unconfirmed_removal_is_reported() {
 }
 
 #[tokio::test]
-async fn unconfirmed_post_and_soft_delete_are_not_repeated() {
+async fn unconfirmed_post_is_repeated_but_soft_delete_is_not() {
     let (host, provider, (url, _site)) = (Host::new(), HttpProvider::default(), serve().await);
     let call = host.call("1", 1);
     let more = json!({"update": {"method": "POST"}, "delete": {"path": "/{id}?soft"}});
@@ -141,8 +180,7 @@ async fn unconfirmed_post_and_soft_delete_are_not_repeated() {
         prior: prior(&object),
         aim: Some(Aim::new(ActionKind::Update, Some(&wanted))),
     };
-    let failure = provider.look(&call.ctx, request).await.unwrap_err();
-    assert_eq!(failure.verdict, FailureEffect::CannotTell);
+    assert!(!expect_present(provider.look(&call.ctx, request).await.unwrap()).as_aimed);
     delete(&provider, &call, HTTP, &object).await.unwrap();
 }
 

@@ -14,6 +14,7 @@ mod http_leaks;
 mod http_ownership;
 mod http_transport;
 mod http_updates;
+mod leases;
 mod logs;
 mod lost_cluster;
 mod process;

@@ -1,5 +1,7 @@
 //! Tests that `plan` changes nothing, and that `apply` and `destroy` act only after confirmation.
 
+mod failed_commands;
+
 use std::process::Stdio;
 
 use super::project::{Project, SHOP, assert_contains, member};

@@ -1,5 +1,6 @@
 //! Shared helpers for provider tests: an isolated host, call contexts and request builders.
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -80,9 +81,12 @@ impl Host {
     }
 }
 
-/// Collects the remarks of a provider call.
+/// Collects the remarks of a provider call, and its report of an unproven leftover.
 #[derive(Default)]
-pub(crate) struct Remarks(Mutex<Vec<String>>);
+pub(crate) struct Remarks {
+    texts: Mutex<Vec<String>>,
+    is_unproven: AtomicBool,
+}
 
 impl Remarks {
     pub(crate) fn of(call: &mut Call) -> Arc<Self> {
@@ -92,7 +96,11 @@ impl Remarks {
     }
 
     pub(crate) fn text(&self) -> String {
-        self.0.lock().unwrap().join("; ")
+        self.texts.lock().unwrap().join("; ")
+    }
+
+    pub(crate) fn has_unproven_leftover(&self) -> bool {
+        self.is_unproven.load(Ordering::Relaxed)
     }
 }
 
@@ -100,7 +108,11 @@ impl Progress for Remarks {
     fn physical_id(&self, _physical_id: &str) {}
 
     fn remark(&self, remark: &str) {
-        self.0.lock().unwrap().push(remark.to_owned());
+        self.texts.lock().unwrap().push(remark.to_owned());
+    }
+
+    fn leftover_is_unproven(&self) {
+        self.is_unproven.store(true, Ordering::Relaxed);
     }
 }
 
