@@ -99,6 +99,9 @@ pub struct PlanOptions {
     /// The revision that a rollback restores. `None` selects the last settled revision, which is
     /// the last revision at which all resources matched the template.
     pub to_revision: Option<u64>,
+    /// Whether the stack reports the change as the restore of a snapshot. To plan a restore, set
+    /// this flag on a rollback to the snapshot's revision.
+    pub restores: bool,
     /// Where the template is. `None` keeps the location that the stack has recorded.
     pub template_link: Option<v1::TemplateLink>,
 }
@@ -216,7 +219,7 @@ impl Submission {
             replace: plan.replace.clone(),
             to_revision: plan.to_revision,
             nested_update: None,
-            restores: false,
+            restores: plan.restores,
             template_link: plan.template_link.clone(),
         }
     }

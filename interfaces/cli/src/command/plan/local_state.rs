@@ -1,4 +1,4 @@
-//! Keeps a cluster and the local state from both creating the objects of a template, and finds
+//! Notices if a cluster and the local state would both create the objects of a template, and finds
 //! out what became of the stack that a directory last applied.
 
 use std::path::Path;
@@ -11,7 +11,7 @@ use crate::client_error::failure;
 use crate::command::configuration::{find_stack, refused};
 use crate::command::target::default_stack_name;
 use crate::context::{CliContext, Session};
-use crate::exit::{Failure, Outcome};
+use crate::exit::Outcome;
 use crate::output;
 
 impl PlanRequest {
@@ -99,32 +99,25 @@ impl PlanRequest {
         Ok(found?.is_some())
     }
 
-    /// Fails if the request would create a stack on a cluster, although the local state has a stack
-    /// of the same name.
-    pub(super) async fn check_local_state(&self, ctx: &CliContext, cluster: &Session) -> Outcome {
+    /// Warns if the request would create a stack on a cluster, although the local state has a stack
+    /// of the same name. The request does not need the local state, so errors are ignored.
+    pub(super) async fn warn_about_local_state(&self, ctx: &CliContext, cluster: &Session) {
         let stack = self.stack();
-        if !self.may_duplicate()
-            || !ctx.has_endpoints()
-            || !CliContext::has_local_state()
-            || find_stack(&cluster.client, stack).await?.is_some()
-            || !self.is_in_local_state(ctx).await?
+        if self.may_duplicate()
+            && ctx.has_endpoints()
+            && CliContext::has_local_state()
+            && matches!(find_stack(&cluster.client, stack).await, Ok(None))
+            && matches!(self.is_in_local_state(ctx).await, Ok(true))
         {
-            return Ok(());
-        }
-        let name = &stack.name;
-        Err(Failure::with_hint(
-            format!(
-                "stack {stack} exists in the local state, so the cluster would create its objects a \
-                 second time; nothing was changed"
-            ),
-            format!(
-                "to move the stack, run these commands without endpoints:\n    \
+            let name = &stack.name;
+            output::warn(&format!(
+                "stack {stack} also exists in the local state, whose objects the cluster does not \
+                 take over\n  to move that stack instead, run these commands without endpoints:\n    \
                  anneal stack export {name} --show-secrets > {name}.json\n    \
                  anneal stack abandon {name} --wait\n  and then on the cluster:\n    \
-                 anneal stack adopt {name} -f {name}.json\n  \
-                 to create separate objects, pass --stack with another name"
-            ),
-        ))
+                 anneal stack adopt {name} -f {name}.json"
+            ));
+        }
     }
 }
 

@@ -11,6 +11,7 @@ use crate::client_error::{failure, with_sources};
 use crate::command::change::{StackOptions, check_cleared_parameters};
 use crate::command::target::{self, Target};
 use crate::command::template_link;
+use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
@@ -131,7 +132,7 @@ impl PlanRequest {
             }
             _ => ctx.open(purpose).await?,
         };
-        self.check_local_state(ctx, &session).await?;
+        self.warn_about_local_state(ctx, &session).await;
         self.check_last_apply(ctx, &session).await?;
         if let Some((file, choice)) = &self.link {
             match template_link::to_submit(&session, self.stack(), file, choice).await {
@@ -251,6 +252,26 @@ impl PlanRequest {
             }
         }
         Ok(())
+    }
+
+    /// Shows the plan, and applies exactly that plan. Asks `question` first, if the plan has changes.
+    pub(crate) async fn confirm_and_apply(
+        mut self,
+        ctx: &CliContext,
+        session: &Session,
+        confirmation: Confirmation,
+        question: &str,
+        wait_mode: WaitMode,
+    ) -> Outcome {
+        let plan = self.compute(session).await?;
+        self.warn(&plan.summary.warnings);
+        if plan.has_changes() {
+            confirmation.show(ctx, &plan.render())?;
+            confirmation.require(session, question).await?;
+        }
+        self.columns = EventColumns::for_plan(&plan.stack.name, &plan.resources);
+        let plan_id = plan.summary.plan_id;
+        self.apply(ctx, session, plan_id, wait_mode).await
     }
 
     /// Applies the plan `plan_id`, then waits as `wait_mode` specifies.

@@ -9,6 +9,7 @@ use super::verb::{StackOperation, converged};
 use crate::cli::{RequestTimeout, WaitArgs};
 use crate::command::change::{BaseRevision, Plan};
 use crate::command::plan::request::PlanRequest;
+use crate::confirm::{self, Confirmation};
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
@@ -18,7 +19,8 @@ use crate::output;
 #[derive(Debug, Args)]
 #[command(
     after_help = "Without --to, the command undoes a change that has not converged. To undo a change that \
-     has converged, pass an earlier revision from `anneal stack history`."
+     has converged, pass an earlier revision from `anneal stack history`.\n\nWith --to, the command \
+     shows the plan on a terminal and asks for confirmation. Without a terminal, it does not ask."
 )]
 pub(crate) struct Rollback {
     #[command(flatten)]
@@ -36,6 +38,9 @@ pub(crate) struct Rollback {
     plan: Plan,
 
     #[command(flatten)]
+    confirmation: Confirmation,
+
+    #[command(flatten)]
     wait: WaitArgs,
 
     #[command(flatten)]
@@ -47,7 +52,8 @@ pub(crate) struct Rollback {
 
 impl Rollback {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        if !self.preview && self.plan.plan.is_none() {
+        let asks = self.to.is_some() && confirm::is_attended();
+        if !asks && !self.preview && self.plan.plan.is_none() {
             return self.run_without_plan(ctx).await;
         }
         // Computing a plan requires reading the real objects, so choose a `Purpose` that lets an
@@ -90,6 +96,13 @@ impl Rollback {
         request.choose_refresh(session, None).await;
         if let Some(plan_id) = self.plan.plan.clone() {
             return request.apply(ctx, session, plan_id, self.wait.mode()).await;
+        }
+        if let Some(to) = self.to.filter(|_| !self.preview) {
+            let question = format!("Roll stack {} back to revision {to}?", request.stack());
+            let (confirmation, wait_mode) = (self.confirmation, self.wait.mode());
+            return request
+                .confirm_and_apply(ctx, session, confirmation, &question, wait_mode)
+                .await;
         }
         let summary = preview(ctx, session, &request).await?;
         if !summary.has_changes && self.to.is_none() {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anneal_client::{Client, Error, Read, RequestId, StackName, v1};
+use anneal_client::{Client, Error, Read, RequestId, StackName, Submission, SubmitOptions, v1};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
@@ -10,9 +10,11 @@ use super::verb::{StackOperation, converged};
 use super::{ReadArgs, StackArgs};
 use crate::cli::{OutputFormat, RequestTimeout, WaitArgs};
 use crate::client_error::failure;
-use crate::context::CliContext;
+use crate::command::plan::request::PlanRequest;
+use crate::confirm::{self, Confirmation};
+use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
-use crate::exit::Outcome;
+use crate::exit::{Failure, Outcome};
 use crate::output::listing::Listing;
 use crate::output::{self, Out, json, text};
 
@@ -59,12 +61,19 @@ pub(crate) struct List {
 
 /// Arguments of `anneal stack snapshot restore`.
 #[derive(Debug, Args)]
+#[command(
+    after_help = "On a terminal, the command shows the plan and asks for confirmation. Without a \
+     terminal, it does not ask."
+)]
 pub(crate) struct Restore {
     #[command(flatten)]
     target: StackArgs,
 
     /// Snapshot ID, as shown by `anneal stack snapshot list`
     id: String,
+
+    #[command(flatten)]
+    confirmation: Confirmation,
 
     #[command(flatten)]
     wait: WaitArgs,
@@ -213,6 +222,40 @@ pub(crate) async fn warn_of_kept_data(
 
 impl Restore {
     async fn run(self, ctx: &CliContext) -> Outcome {
+        if !confirm::is_attended() {
+            return self.run_without_plan(ctx).await;
+        }
+        let session = ctx.open(Purpose::ChangeThenExecute).await?;
+        let outcome = self.run_with_plan(ctx, &session).await;
+        session.close().await;
+        outcome
+    }
+
+    async fn run_with_plan(&self, ctx: &CliContext, session: &Session) -> Outcome {
+        let (stack, id) = (ctx.stack(&self.target.stack), &self.id);
+        let snapshots = session.client.snapshots(&stack, Read::default()).await;
+        let mut snapshots = snapshots.map_err(failure)?.into_iter();
+        let Some(snapshot) = snapshots.find(|known| known.id.eq_ignore_ascii_case(id)) else {
+            return Err(Failure::with_hint(
+                format!("stack {stack} has no snapshot {id}"),
+                format!(
+                    "to list the IDs, run: anneal stack snapshot list {}",
+                    stack.name
+                ),
+            ));
+        };
+        let revision = snapshot.revision;
+        let question = format!("Restore stack {stack} to revision {revision}?");
+        let mut request = PlanRequest::new(Submission::rollback(stack), SubmitOptions::default());
+        request.options.to_revision = Some(revision);
+        request.options.restores = true;
+        request.choose_refresh(session, None).await;
+        request
+            .confirm_and_apply(ctx, session, self.confirmation, &question, self.wait.mode())
+            .await
+    }
+
+    async fn run_without_plan(&self, ctx: &CliContext) -> Outcome {
         StackOperation {
             stack: &self.target.stack,
             wait: &self.wait,

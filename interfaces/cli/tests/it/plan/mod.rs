@@ -7,4 +7,5 @@ mod guesses;
 mod project;
 mod protection;
 mod rendering;
+mod rollback;
 mod saved;
