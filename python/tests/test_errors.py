@@ -28,7 +28,6 @@ def test_step_that_hides_a_step_of_another_class_warns(sandbox: Sandbox) -> None
     assert "calls of Billing.process will run Shipping.process" in warning
 
 
-def test_misspelt_endpoints_do_not_select_local_state(sandbox: Sandbox) -> None:
-    program = sandbox.run(sandbox.write("app.py", "import anneal; anneal.connect()"), check=False, ANNEAL_ENDPOINT="127.0.0.1:1")
-    assert "rename it to ANNEAL_ENDPOINTS" in program.stderr
-    assert not sandbox.flows.exists()
+def test_misspelt_endpoints_cause_a_warning(sandbox: Sandbox) -> None:
+    program = sandbox.run(sandbox.write("app.py", "import anneal; anneal.connect()"), ANNEAL_ENDPOINT="127.0.0.1:1")
+    assert "did you mean ANNEAL_ENDPOINTS?" in program.stderr

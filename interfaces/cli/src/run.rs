@@ -305,7 +305,7 @@ fn change_directory(directory: &Path, command: &Command) -> Outcome<PathBuf> {
 
 /// Runs the command of `cli`, or else `compatible` with the options of `cli`.
 fn execute(mut cli: Cli, compatible: Option<Invocation>) -> Outcome {
-    misspelling::check_selectors(&Vec::from_iter(std::env::args_os())).map_err(Failure::Usage)?;
+    misspelling::warn_about_selectors(&Vec::from_iter(std::env::args_os()));
     if cli.common.output == OutputChoice::TerraformJson {
         if !cli.command.has_terraform_json() {
             return Err(exit::unsupported_terraform_json());

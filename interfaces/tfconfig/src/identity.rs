@@ -36,7 +36,7 @@ pub(crate) use self::stack::RECORDS;
 pub(crate) use self::stack::Request;
 pub use self::stack::StackIdentity;
 pub use self::storage::{Storage, state_directory, state_directory_problem};
-pub use self::template::TemplateIdentity;
+pub use self::template::{TemplateIdentity, TemplateMatch};
 use crate::install;
 
 /// The advice for a backend that names no state.

@@ -168,7 +168,6 @@ impl<'a> Layout<'a> {
             parents: parents.display().to_string(),
             entries: entries.collect(),
         });
-        configuration.inherited_variables = crate::usage::required_variables(config);
         let read = |(name, metadata): (PathBuf, fs::Metadata)| {
             let path = top.join(&name);
             let data = fs::read(&path).map_err(|error| unreadable(&path, &error))?;

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use anneal_hcl_config::address::{ConfigResource, ResourceMode};
-use anneal_hcl_config::{Config, ProvisionerWhen};
+use anneal_hcl_config::Config;
+use anneal_hcl_config::address::ResourceMode;
 use anneal_hcl_syntax::Body;
-use anneal_proto::v1;
 
 /// Variables with which common providers select an account, a region or a server.
 const PROVIDER_VARIABLES: &[&str] = &[
@@ -139,8 +138,6 @@ impl Usage {
 
 /// A `local-exec` command or an `external` program.
 struct Command {
-    resource: ConfigResource,
-    is_destroy: bool,
     /// The source text of the command line, followed by its [`scripts`].
     text: String,
     /// The source text of `environment`.
@@ -150,20 +147,13 @@ struct Command {
 fn commands(config: &Config) -> Vec<Command> {
     let mut commands = Vec::new();
     for node in config.modules() {
-        for (resource, block) in &node.module.resources {
-            let provisioners = block.provisioners.iter().map(|provisioner| {
-                (
-                    source_texts(&provisioner.body, "command"),
-                    provisioner.when == ProvisionerWhen::Destroy,
-                )
-            });
+        for block in node.module.resources.values() {
+            let provisioners = (block.provisioners.iter())
+                .map(|provisioner| source_texts(&provisioner.body, "command"));
             let program = (&*block.address.type_name == "external")
-                .then(|| (source_texts(&block.body, "program"), false));
-            for ([line, environment], is_destroy) in provisioners.chain(program) {
-                let (module, resource) = (node.path.clone(), resource.clone());
+                .then(|| source_texts(&block.body, "program"));
+            for [line, environment] in provisioners.chain(program) {
                 commands.push(Command {
-                    resource: ConfigResource { module, resource },
-                    is_destroy,
                     text: format!("{line}\n{}", scripts(&line, &node.directory)),
                     environment,
                 });
@@ -171,25 +161,6 @@ fn commands(config: &Config) -> Vec<Command> {
         }
     }
     commands
-}
-
-/// Returns the variables of this process for which a command has no other source.
-pub(crate) fn required_variables(config: &Config) -> Vec<v1::InheritedVariable> {
-    let mut required = Vec::new();
-    for command in commands(config) {
-        let mut names =
-            BTreeSet::from_iter(inherited_variables(&command.text, &command.environment));
-        names.retain(|name| {
-            std::env::var_os(name).is_some_and(|value| !value.is_empty())
-                && !may_set(&command.text, &command.environment, name)
-        });
-        required.extend(names.into_iter().map(|name| v1::InheritedVariable {
-            name,
-            resource: command.resource.to_string(),
-            is_destroy: command.is_destroy,
-        }));
-    }
-    required
 }
 
 /// Returns the text of the shell scripts that `command` names, with `${NAME}` escaped as in HCL.
@@ -214,35 +185,6 @@ fn source_texts(body: &Body, command: &str) -> [String; 2] {
         let expr = content.expr(name);
         expr.map_or_else(String::new, |expr| expr.span().text().to_owned())
     })
-}
-
-/// Returns whether the keys of `environment` are computed, or `command` assigns, tests or sources
-/// the variable `name`. Only an empty default counts; another would replace the user's value.
-fn may_set(command: &str, environment: &str, name: &str) -> bool {
-    let is_literal = environment.starts_with('{') && !environment.contains("=>");
-    let command = command.replace("$${", "$");
-    let before_use = command
-        .split(&format!("${name}"))
-        .next()
-        .unwrap_or_default();
-    // `NAME=$NAME` only passes the value on.
-    let before_use = before_use.trim_end_matches(['"', '\\']);
-    let before_use = before_use.trim_end_matches(&format!("{name}="));
-    let is_tested = ["[ -n ", "[ -z ", "test -n ", "test -z "]
-        .iter()
-        .any(|test| before_use.ends_with(*test));
-    let mut statements = before_use.split(['"', '\'', ';', '&', '(', '\n']);
-    let is_sourced = statements.any(|statement| {
-        matches!(
-            statement.split_whitespace().next(),
-            Some("." | "source" | "eval")
-        )
-    });
-    !(environment.is_empty() || is_literal)
-        || before_use.split(is_separator).any(|word| word == name)
-        || is_tested
-        || is_sourced
-        || command.contains(&format!("${name}:-}}"))
 }
 
 fn is_separator(c: char) -> bool {
@@ -273,21 +215,6 @@ mod tests {
     fn command_inherits_the_variables_that_its_block_does_not_set() {
         let found = inherited_variables("rm $HOME/$A/$${B}/${var.c} $D $1", "{ D = 1 }");
         assert_eq!(found, ["A", "B"]);
-    }
-
-    #[test]
-    fn variable_with_another_source_is_not_required() {
-        for command in [
-            "A=1; rm $A",
-            "for A in *; do rm $A; done",
-            ". ./env && rm $A",
-            "[ -n \"$A\" ]",
-        ] {
-            assert!(may_set(command, "", "A"), "{command}");
-        }
-        assert!(!may_set("A=$${A:-prod}; deploy $A", "", "A"));
-        assert!(may_set("rm $A", "var.environment", "A"));
-        assert!(!may_set("rm $${A}", "{ B = 1 }", "A") && !may_set("make A=$A", "", "A"));
     }
 
     #[test]

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import difflib
+import functools
+import logging
 import os
 import queue
 import re
@@ -346,12 +348,17 @@ def connect(endpoints: str | Sequence[str] | None = None, namespace: str | None 
 
 
 def _selector(name: str) -> str | None:
-    """Return a variable that selects the state. A misspelt variable is an error, because flows would run again elsewhere."""
+    """Return a variable that selects the state. Warn about a misspelt variable, because flows may run again elsewhere."""
     if name not in os.environ:
         others = [other for other in os.environ if abs(len(other) - len(name)) <= 1 and os.environ[other]]
         if similar := difflib.get_close_matches(name, others, 1, _MISSPELLING_SIMILARITY):
-            raise ClusterError(f"{similar[0]} is not a variable of Anneal: rename it to {name}, or unset it")
+            _warn_once_about_misspelling(similar[0], name)
     return os.environ.get(name)
+
+
+@functools.cache
+def _warn_once_about_misspelling(given: str, name: str) -> None:
+    logging.getLogger("anneal").warning("%s is not a variable of Anneal, and is ignored; did you mean %s?", given, name)
 
 
 def _token_from_environment() -> str | None:

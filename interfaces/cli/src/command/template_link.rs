@@ -1,26 +1,34 @@
-//! Keeps a template from selecting the stack of another template that has the same file name.
+//! Notices if a template selects the stack of another template that has the same file name.
 
 use std::path::{Path, PathBuf};
 
 use anneal_client::{Client, StackName, v1};
-use anneal_tfconfig::identity::{Choice, TemplateIdentity};
+use anneal_tfconfig::identity::{Choice, TemplateIdentity, TemplateMatch};
 
 use super::configuration::refused;
 use super::stack_name::default_stack_name;
 use crate::client_error::failure;
 use crate::context::Session;
 use crate::exit::{Failure, Outcome};
+use crate::output;
 
-/// Fails if `stack` belongs to another template than `file`.
+/// Fails if `stack` belongs to another template than `file`, and warns if that is possible.
 pub(super) async fn check(client: &Client, stack: &StackName, file: &Path) -> Outcome {
     match linked(client, stack).await? {
-        Some(linked) => identify(file)?.check(&stack.name, &linked).map_err(refused),
+        Some(linked) => check_link(&identify(file)?, stack, &linked),
         None => Ok(()),
     }
 }
 
+fn check_link(identity: &TemplateIdentity, stack: &StackName, linked: &str) -> Outcome {
+    if let Some(warning) = identity.check(&stack.name, linked).map_err(refused)? {
+        output::warn(&warning);
+    }
+    Ok(())
+}
+
 /// Returns the link from `stack` to `file`, or `None` if the stack keeps its link. Unless `choice`
-/// names the stack, fails as [`check`] does.
+/// names the stack, fails or warns as [`check`] does.
 pub(super) async fn to_submit(
     session: &Session,
     stack: &StackName,
@@ -32,11 +40,14 @@ pub(super) async fn to_submit(
         identity.make_relative();
     }
     if !is_move && let Some(linked) = linked(&session.client, stack).await? {
-        match identity.check(&stack.name, &linked) {
-            Err(refusal) if choice.name().is_none() => return Err(refused(refusal)),
-            // A link to a path follows its template.
-            Ok(()) if !linked.starts_with("git:") && linked != identity.location => {}
-            _ => return Ok(None),
+        let is_named = choice.name().is_some();
+        if !is_named {
+            check_link(&identity, stack, &linked)?;
+        }
+        // A link to a path follows the template that selects the stack.
+        let selects = !is_named || identity.compare(&linked) == TemplateMatch::Same;
+        if !selects || linked.starts_with("git:") || linked == identity.location {
+            return Ok(None);
         }
     }
     let location = identity.location;
@@ -44,7 +55,7 @@ pub(super) async fn to_submit(
 }
 
 /// Returns the templates that select `stack`: those among `candidates`, and the file at the linked
-/// path. Each comes with whether the stack is linked to a file of that name.
+/// path. Each comes with whether the stack is linked to that file.
 pub(super) async fn find_files(
     client: &Client,
     stack: &StackName,
@@ -59,8 +70,11 @@ pub(super) async fn find_files(
             continue;
         }
         let is_linked = match &link {
-            Some(link) if identify(&file)?.check(&stack.name, link).is_err() => continue,
-            Some(link) => Path::new(link).file_name() == file.file_name(),
+            Some(link) => match identify(&file)?.compare(link) {
+                TemplateMatch::Same => Path::new(link).file_name() == file.file_name(),
+                TemplateMatch::Unknown => false,
+                TemplateMatch::Different => continue,
+            },
             None => false,
         };
         found.push((file, is_linked));

@@ -1,4 +1,4 @@
-//! Tests that a mistake in selecting the state does not create a stack's objects a second time.
+//! Tests the warnings and refusals for a possible mistake in selecting the state.
 
 use std::fs;
 
@@ -17,29 +17,29 @@ fn project() -> TempDir {
 }
 
 #[test]
-fn cluster_and_local_state_refuse_each_others_templates() {
+fn cluster_warns_about_a_local_trial_and_then_applies_the_template() {
     let (project, host) = (project(), project());
     let member = Member::start(host.path(), &[]);
     let local = |arguments: &[&str]| anneal_in(project.path(), arguments);
     let remote =
         |arguments: &[&str]| local(&[&["--endpoints", &member.address], arguments].concat());
-    assert_eq!(local(&["apply", "shop.yaml", "--yes"]).code, 0);
+    let apply = ["apply", "shop.yaml", "--yes"];
+    assert_eq!(local(&apply).code, 0);
 
-    let refused = remote(&["apply", "shop.yaml", "--yes"]);
-    assert_eq!(refused.code, 1);
-    assert!(
-        refused.stderr.contains("exists in the local state"),
-        "{}",
-        refused.stderr
-    );
-    assert_eq!(
-        remote(&["stack", "create", "shop", "-f", "shop.yaml"]).code,
-        1
-    );
-    assert_ne!(remote(&["stack", "show", "shop"]).code, 0);
+    let first = remote(&apply);
+    assert_eq!(first.code, 0, "{}", first.stderr);
+    let warning = "warning: stack shop also exists in the local state";
+    assert!(first.stderr.contains(warning), "{}", first.stderr);
+    assert_eq!(remote(&["stack", "show", "shop"]).code, 0);
+    assert_eq!(remote(&apply).stderr, "");
+    assert_eq!(local(&["destroy", "shop.yaml", "--yes"]).code, 0);
+}
 
-    assert_eq!(remote(&["plan", "shop.yaml", "--stack", "other"]).code, 0);
-    assert_eq!(local(&["stack", "abandon", "shop", "--wait"]).code, 0);
+#[test]
+fn local_state_refuses_a_template_that_was_applied_on_a_cluster() {
+    let (project, host) = (project(), project());
+    let member = Member::start(host.path(), &[]);
+    let local = |arguments: &[&str]| anneal_in(project.path(), arguments);
     let other = project.path().join("ci");
     fs::create_dir(&other).expect("a directory");
     let remote = |arguments: &[&str]| {
@@ -57,8 +57,9 @@ fn cluster_and_local_state_refuse_each_others_templates() {
 }
 
 #[test]
-fn misspelt_variable_is_refused_unless_its_setting_is_given() {
+fn misspelt_variable_causes_a_warning_unless_its_setting_is_given() {
     let project = project();
+    fs::write(project.path().join("anneal.toml"), "data-dir = 'data'").expect("a file");
     let run = |variable: &str, arguments: &[&str]| {
         let mut command = command();
         let command = command
@@ -66,27 +67,26 @@ fn misspelt_variable_is_refused_unless_its_setting_is_given() {
             .env(variable, "127.0.0.1:1");
         CliOutput::from(command.args(arguments).output().expect("the binary starts"))
     };
-    let serve = ["serve", "--data-dir", "data", "--listen", "127.0.0.1:0"];
     for (variable, arguments, correct) in [
         (
             "ANNEAL_ENDPOINT",
             &["apply", "shop.yaml", "--yes"][..],
             "ANNEAL_ENDPOINTS",
         ),
-        ("ANNEAL_INITIAL_MEMBERS", &serve, "ANNEAL_INITIAL_MEMBER"),
+        (
+            "ANNEAL_INITIAL_MEMBERS",
+            &["config", "check", "anneal.toml"],
+            "ANNEAL_INITIAL_MEMBER",
+        ),
     ] {
-        let refused = run(variable, arguments);
-        assert_ne!(refused.code, 0);
-        let advice = format!("rename it to {correct},");
-        assert!(refused.stderr.contains(&advice), "{}", refused.stderr);
+        let result = run(variable, arguments);
+        assert_eq!(result.code, 0, "{}", result.stderr);
+        let advice = format!("is ignored; did you mean {correct}?");
+        assert!(result.stderr.contains(&advice), "{}", result.stderr);
     }
-    assert_eq!(
-        fs::read_dir(project.path()).expect("a directory").count(),
-        1
-    );
     let overridden = run(
         "ANNEAL_NAMESPACES",
         &["--namespace", "a", "validate", "shop.yaml"],
     );
-    assert_eq!(overridden.code, 0, "{}", overridden.stderr);
+    assert_eq!((overridden.code, &*overridden.stderr), (0, ""));
 }

@@ -51,13 +51,13 @@ impl StackIdentity {
             if stack.tags.iter().any(|tag| history.contains(tag))
                 && identity_of(stack).is_some_and(|tag| !self.owns(&stack.name, tag))
             {
-                relate(stack, "has the same Git history", selection);
+                relate(stack, selection);
             }
         }
     }
 
     /// Returns the `stacks` of other repositories that have this path and state, if the checkout is
-    /// too shallow to compare the histories. Pass each to [`Self::relate_by_resources`].
+    /// too shallow to compare the histories. Pass each to [`Self::similarity_warning`].
     pub fn uncompared<'a>(&self, stacks: &'a [Stack], selection: &Selection) -> Vec<&'a Stack> {
         let place = |stack: &Stack| {
             let source = value(stack, SOURCE_TAG)?;
@@ -76,13 +76,8 @@ impl StackIdentity {
         stacks.iter().filter(|stack| place(stack) == own).collect()
     }
 
-    /// Adds `stack` to `selection.related` if this configuration declares most of its `resources`.
-    pub fn relate_by_resources(
-        &self,
-        stack: &Stack,
-        resources: &[Resource],
-        selection: &mut Selection,
-    ) {
+    /// Returns a warning if this configuration declares most of the `resources` of `stack`.
+    pub fn similarity_warning(&self, stack: &Stack, resources: &[Resource]) -> Option<String> {
         let blocks = resources.iter().filter_map(|resource| {
             let address = InstanceAddress::from_resource_name(&resource.name)?;
             Some(match address.module.steps().first() {
@@ -91,11 +86,15 @@ impl StackIdentity {
             })
         });
         let blocks = BTreeSet::from_iter(blocks);
-        if blocks.intersection(&self.blocks).count() * 2 > blocks.len() {
-            let reason =
-                "has similar resources; to compare the Git histories, run `git fetch --unshallow`";
-            relate(stack, reason, selection);
-        }
+        (blocks.intersection(&self.blocks).count() * 2 > blocks.len()).then(|| {
+            format!(
+                "this configuration has no stack, but stack {name} of {} has similar resources\n  \
+                 only if that repository has moved here, pass --stack {name} --move-identity to \
+                 `anneal apply`",
+                describe(stack),
+                name = stack.name
+            )
+        })
     }
 
     /// Adds the `stacks` whose directory is gone to `selection.related`, the most similar first.
@@ -201,11 +200,11 @@ impl StackIdentity {
 }
 
 /// Adds `stack`, whose repository may have been renamed, to `selection.related`.
-fn relate(stack: &Stack, reason: &str, selection: &mut Selection) {
+fn relate(stack: &Stack, selection: &mut Selection) {
     selection.related.retain(|other| other.name != stack.name);
     selection.related.push(Related {
         name: stack.name.clone(),
-        origin: format!("{}, which {reason}", describe(stack)),
+        origin: format!("{}, which has the same Git history", describe(stack)),
         is_selectable: false,
         is_other_environment: false,
         is_distinct: false,

@@ -1,8 +1,8 @@
 //! Tells apart the templates that would give their stacks the same name.
 //!
 //! As for `.tf` files without a backend, a template is identified by its Git remote and its path.
-//! Outside a repository, the path may differ for every job, so another path is a conflict only if
-//! the stack's own template can be found from here.
+//! Outside a repository, the path may differ for every job. Another location therefore proves that
+//! a stack has another template only if both files are in one checkout.
 
 use std::io;
 use std::path::{self, Path, PathBuf};
@@ -20,6 +20,17 @@ pub struct TemplateIdentity {
     /// The canonical directory. The file itself may be a link that several environments share.
     directory: PathBuf,
     file: PathBuf,
+}
+
+/// How a template relates to the template that a stack is linked to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TemplateMatch {
+    /// Both templates are in the same directory.
+    Same,
+    /// The locations differ. The template may have been moved or copied, or be another project's.
+    Unknown,
+    /// The linked template exists in another directory of the same Git checkout.
+    Different,
 }
 
 impl TemplateIdentity {
@@ -52,62 +63,65 @@ impl TemplateIdentity {
         self.location = location.replace(char::is_control, "_");
     }
 
-    /// Checks that this template may select the stack `name`, whose template is at `linked`.
+    /// Checks that this template may select the stack `name`, whose template is at `linked`. Returns
+    /// a warning if the stack may belong to another template.
     ///
     /// # Errors
     ///
-    /// Refuses a stack that belongs to a template in another directory.
-    pub fn check(&self, name: &str, linked: &str) -> Result<(), Refusal> {
-        if !self.conflicts_with(linked) {
-            return Ok(());
+    /// Refuses a stack that belongs to another template of this checkout.
+    pub fn check(&self, name: &str, linked: &str) -> Result<Option<String>, Refusal> {
+        let location = &self.location;
+        let separate = "to use a separate stack, pass --stack with another name to `anneal apply` \
+                        or `anneal destroy`";
+        let moved = format!(
+            "if the template has moved here, run: anneal apply FILE --stack {name} --move-identity"
+        );
+        match self.compare(linked) {
+            TemplateMatch::Same => Ok(None),
+            TemplateMatch::Unknown => Ok(Some(format!(
+                "stack {name} was applied from {linked}, but this template is {location}\n  \
+                 {separate}\n  {moved}"
+            ))),
+            TemplateMatch::Different => Err(Refusal {
+                message: format!(
+                    "stack {name} belongs to the template {linked}, but this template is \
+                     {location}; nothing was changed"
+                ),
+                hint: format!(
+                    "{separate}\n  to use stack {name} anyway, pass --stack {name} to those \
+                     commands, or its name to others\n  {moved}"
+                ),
+            }),
         }
-        Err(Refusal {
-            message: format!(
-                "stack {name} belongs to the template {linked}, but this template is {}; nothing \
-                 was changed",
-                self.location
-            ),
-            hint: format!(
-                "to use a separate stack, pass --stack with another name to `anneal apply` or \
-                 `anneal destroy`\n  to use stack {name} anyway, pass --stack {name} to those \
-                 commands, or its name to others\n  if the \
-                 template has moved here, run: anneal apply FILE --stack {name} --move-identity"
-            ),
-        })
     }
 
-    fn conflicts_with(&self, linked: &str) -> bool {
-        if linked.starts_with("./") {
-            // A missing directory may exist on another branch.
-            return directory_of(Path::new(linked)).as_ref() != Some(&self.directory);
-        }
+    /// Compares this template with the template at the location `linked`.
+    pub fn compare(&self, linked: &str) -> TemplateMatch {
         // Paths ignore the doubled slash, so the clone of a local repository equals its origin.
         let [ours, theirs] = [self.location.as_str(), linked]
             .map(|location| Path::new(location.trim_start_matches("git:")).parent());
-        if ours == theirs {
-            return false;
+        let file = self.locate(linked);
+        let directory = (file.as_deref()).and_then(|file| file.parent()?.canonicalize().ok());
+        if ours == theirs || directory.as_ref() == Some(&self.directory) {
+            return TemplateMatch::Same;
         }
-        match linked.rsplit_once(SEPARATOR) {
-            Some(_) if self.location.contains(SEPARATOR) => true,
-            Some((_, path)) => self.finds_other(path),
-            None => self.finds_other(linked),
+        let top = repository_root(&self.directory);
+        let is_in_checkout = top.is_some() && directory.as_deref().and_then(repository_root) == top;
+        if is_in_checkout && file.is_some_and(|file| file.is_file()) {
+            TemplateMatch::Different
+        } else {
+            TemplateMatch::Unknown
         }
     }
 
-    /// Looks for the longest end of `path` in this template's directory and its ancestors. Returns
-    /// whether the search finds a template in another directory.
-    fn finds_other(&self, path: &str) -> bool {
-        let names = Vec::from_iter(path.split('/').filter(|name| !name.is_empty()));
-        let found = (0..names.len()).find_map(|start| {
-            let end = names[start..].join("/");
-            let mut files = self.directory.ancestors().map(|base| base.join(&end));
-            files.find(|file| file.is_file())
-        });
-        let directory = found.as_deref().and_then(directory_of);
-        directory.is_some_and(|directory| directory != self.directory)
+    /// Returns the path that the location `linked` has here, unless it is in another repository.
+    fn locate(&self, linked: &str) -> Option<PathBuf> {
+        if !linked.starts_with("git:") {
+            return Some(linked.into());
+        }
+        let (repository, path) = linked.rsplit_once(SEPARATOR)?;
+        let top = repository_root(&self.directory)?;
+        let own = self.location.rsplit_once(SEPARATOR)?.0;
+        (repository == own).then(|| top.join(path))
     }
-}
-
-fn directory_of(file: &Path) -> Option<PathBuf> {
-    file.parent()?.canonicalize().ok()
 }

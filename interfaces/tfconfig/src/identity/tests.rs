@@ -472,7 +472,7 @@ fn libpq_variables_select_a_state_unless_the_connection_string_does() {
 }
 
 #[test]
-fn template_selects_only_the_stack_of_its_own_directory() {
+fn templates_differ_only_if_both_are_in_one_checkout() {
     let checkout = |remote: &str| {
         let clone = Checkout::new(remote, "");
         if remote.is_empty() {
@@ -485,22 +485,26 @@ fn template_selects_only_the_stack_of_its_own_directory() {
     let identity = |clone: &Checkout, directory: &str| {
         TemplateIdentity::of(&clone.top.path().join(directory).join("db.yaml")).unwrap()
     };
-    for first in ["h:a/infra", ""] {
-        // The first job's directory is gone when the second job runs.
-        let linked = identity(&checkout(first), "prod").location;
-        for second in ["https://ci:token@h/a/infra.git", ""] {
-            let clone = checkout(second);
-            identity(&clone, "prod").check("db", &linked).unwrap();
-            identity(&clone, "staging")
-                .check("db", &linked)
-                .unwrap_err();
-        }
+    for remote in ["h:a/infra", ""] {
+        let clone = checkout(remote);
+        let linked = identity(&clone, "prod").location;
+        let (own, staging) = (identity(&clone, "prod"), identity(&clone, "staging"));
+        assert_eq!(own.compare(&linked), TemplateMatch::Same);
+        assert_eq!(staging.compare(&linked), TemplateMatch::Different);
+        let elsewhere = identity(&checkout(""), "prod");
+        assert_eq!(elsewhere.compare(&linked), TemplateMatch::Unknown);
+
+        // The template has moved.
+        fs::remove_file(clone.top.path().join("prod/db.yaml")).unwrap();
+        assert_eq!(staging.compare(&linked), TemplateMatch::Unknown);
     }
-    let other = identity(&checkout("h:b/infra"), "prod");
-    assert_eq!(other.location, "git:h/b/infra//prod/db.yaml");
-    other
-        .check("db", "git:h/a/infra//prod/db.yaml")
-        .unwrap_err();
+    let linked = "git:h/a/infra//prod/db.yaml";
+    let clone = checkout("https://ci:token@h/a/infra.git");
+    assert_eq!(identity(&clone, "prod").check("db", linked).unwrap(), None);
+    identity(&clone, "staging").check("db", linked).unwrap_err();
+    let other = identity(&checkout("h:b/infra"), "staging");
+    assert_eq!(other.location, "git:h/b/infra//staging/db.yaml");
+    assert!(other.check("db", linked).unwrap().is_some());
 }
 
 #[test]
@@ -541,7 +545,7 @@ fn stack_of_a_renamed_repository_is_related_by_its_history() {
         assert!(identity.uncompared(&stacks, &selection).is_empty());
     }
 
-    // A shallow clone lacks the first commit, so the resources decide.
+    // A shallow clone lacks the first commit, so similar resources cause a warning.
     let clone = checkout("h:a/platform", "later");
     let top: &Path = clone.top.as_ref();
     fs::write(
@@ -551,14 +555,14 @@ fn stack_of_a_renamed_repository_is_related_by_its_history() {
     .unwrap();
     let mut identity = clone.identity().unwrap();
     identity.blocks = ["a_b.c".to_owned()].into();
-    let mut selection = identity.select(&stacks, &Choice::ByIdentity).unwrap();
+    let selection = identity.select(&stacks, &Choice::ByIdentity).unwrap();
     assert_eq!(identity.uncompared(&stacks, &selection).len(), 1);
-    for (name, expected) in [("a_b.other", 0), ("a_b.c[1]", 1)] {
+    for (name, expected) in [("a_b.other", false), ("a_b.c[1]", true)] {
         let resource = anneal_proto::v1::Resource {
             name: name.into(),
             ..Default::default()
         };
-        identity.relate_by_resources(&stacks[0], &[resource], &mut selection);
-        assert_eq!(selection.related.len(), expected, "{name}");
+        let warning = identity.similarity_warning(&stacks[0], &[resource]);
+        assert_eq!(warning.is_some(), expected, "{name}");
     }
 }

@@ -74,16 +74,13 @@ fn secret_sets_a_parameter_of_its_namespace_and_is_never_stored_in_plain_text() 
     anneal.ok(&["up", "db.yaml", "-p", "password=explicit"]);
     anneal.ok(&keep);
     assert_eq!(address(), "explicit@north");
-    let mut destroy = anneal.command(&["destroy", "db.yaml", "--yes", "-p", "password=other"]);
-    assert!(!destroy.output().unwrap().status.success());
-    fs::write(
-        cluster.dir().join("east.yaml"),
-        "parameters: {region: east}",
-    )
-    .unwrap();
-    let mut destroy = anneal.command(&["destroy", "db.yaml", "--yes", "-e", "east.yaml"]);
-    assert!(!destroy.output().unwrap().status.success());
-    anneal.ok(&["plan", "--destroy", "db.yaml", "-p", "password=explicit"]);
+    let destroy = anneal.run(&["plan", "--destroy", "db.yaml", "-p", "password=other"]);
+    assert_eq!(destroy.code, 0, "{}", destroy.err);
+    assert!(
+        destroy.err.contains("-p and -e are ignored"),
+        "{}",
+        destroy.err
+    );
     anneal.ok(&["up", "db.yaml"]);
     assert_eq!(address(), "second-value@north");
 

@@ -13,6 +13,7 @@ use super::environment::variable_with_targets;
 use crate::client_error::failure;
 use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
+use crate::output;
 
 /// Without cluster endpoints, changes into `directory`, because the local state is stored there.
 pub(crate) fn enter(ctx: &CliContext, directory: &Path) -> Outcome {
@@ -98,7 +99,11 @@ pub(crate) async fn select_stack(
             let mut pages = client.list_resources(&name, Read::default(), true);
             // The first page is a sufficient sample.
             match pages.next().await {
-                Ok(Some(page)) => identity.relate_by_resources(stack, &page, &mut selection),
+                Ok(Some(page)) => {
+                    if let Some(warning) = identity.similarity_warning(stack, &page) {
+                        output::warn(&warning);
+                    }
+                }
                 Ok(None) | Err(Error::NotFound(_)) => {}
                 Err(error) => return Err(failure(error)),
             }

@@ -2,10 +2,9 @@
 
 use std::path::PathBuf;
 
-use anneal_client::{Client, Error, Read, StackName, Submission, SubmitOptions};
+use anneal_client::{Submission, SubmitOptions};
 use anneal_tfconfig::identity::Choice;
 use clap::Args;
-use serde_json::Value;
 
 use super::protection::ProtectedResources;
 use super::request::PlanRequest;
@@ -16,7 +15,7 @@ use crate::command::target::{self, Intent, Target};
 use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
-use crate::submission::TemplateBundle;
+use crate::output;
 
 /// Flags that select the stack and its template.
 #[derive(Debug, Args)]
@@ -121,8 +120,13 @@ pub(super) async fn open_deletion(
                 "a variable needs the directory of stack {stack}, not its name; nothing was deleted"
             )));
         }
-        let is_named = !matches!(target, Target::Template { stack: None, .. });
-        refuse_other_values(&session.client, &stack, inputs, is_named).await?;
+        if !(inputs.parameters.0.is_empty() && inputs.environments.is_empty()) {
+            output::warn(&format!(
+                "-p and -e are ignored, because a deletion uses the values with which stack {stack} \
+                 was applied\n  to delete with another value, such as a new token, apply that value \
+                 first"
+            ));
+        }
         if !ctx.has_endpoints() {
             Embedded::refuse_copy()?;
         }
@@ -144,63 +148,6 @@ pub(super) async fn open_deletion(
             Err(failure)
         }
     }
-}
-
-/// A deletion uses the applied parameters. Another value in `inputs` may be a rotated credential or,
-/// unless the stack `is_named` explicitly, may belong to another stack.
-async fn refuse_other_values(
-    client: &Client,
-    stack: &StackName,
-    inputs: &TemplateInputs,
-    is_named: bool,
-) -> Outcome {
-    if inputs.parameters.0.is_empty() && inputs.environments.is_empty() {
-        return Ok(());
-    }
-    let bundle = TemplateBundle::without_template(inputs)?;
-    let environments = bundle.environments.iter().filter_map(|text| {
-        let json = anneal_template::as_json(str::from_utf8(&text.data).ok()?).ok()?;
-        json.parse::<Value>().ok()?["parameters"]
-            .as_object()
-            .cloned()
-    });
-    let mut given: serde_json::Map<String, Value> = environments.flatten().collect();
-    given.extend(
-        bundle
-            .parameters
-            .into_iter()
-            .map(|(name, text)| (name, Value::from(text))),
-    );
-    let read = Read {
-        show_secrets: true,
-        ..Read::default()
-    };
-    // The plan reports a missing stack, and needs no permission to read secrets.
-    let shown = match client.show_stack(stack, read).await {
-        Err(Error::NotFound(_)) => return Ok(()),
-        Err(Error::Refused(refusal)) if refusal.code == tonic::Code::PermissionDenied => {
-            let masked = client.show_stack(stack, Read::default()).await;
-            masked.map(|mut shown| {
-                shown.parameters.retain(|parameter| !parameter.hidden);
-                shown
-            })
-        }
-        shown => shown,
-    };
-    for stored in shown.map_err(crate::client_error::failure)?.parameters {
-        let name = &stored.name;
-        if (stored.hidden || !is_named)
-            && let Some(Value::String(value)) = given.get(name)
-            && serde_json::from_str::<String>(&stored.json).is_ok_and(|applied| applied != *value)
-        {
-            return Err(Failure::Usage(format!(
-                "stack {stack} was applied with another value of {name}, and a deletion uses the \
-                 applied values; nothing was deleted\n  select another stack with --stack, apply \
-                 the new value first, or omit -p and -e"
-            )));
-        }
-    }
-    Ok(())
 }
 
 pub(super) fn nothing_to_move() -> Failure {

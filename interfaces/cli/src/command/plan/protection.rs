@@ -1,4 +1,5 @@
-//! Refuses to destroy a stack if its local files protect or retain a resource.
+//! Refuses to destroy a stack if its local files protect or retain a resource, and warns if they
+//! have a `delete` script that the deletion will not run.
 //!
 //! The check runs in the CLI, because the file may contain a setting that was never
 //! submitted to the cluster.
@@ -9,6 +10,7 @@ use std::path::{Path, PathBuf};
 use anneal_client::{Client, Error, StackName, Submission, SubmitOptions};
 use anneal_template::Limits;
 use anneal_tfconfig::run::{self, ProtectedBlocks};
+use serde_json::Value;
 
 use super::request::{ComputedPlan, PlanRequest};
 use crate::client_error::failure;
@@ -29,8 +31,8 @@ enum Guard {
     Retain,
     /// A directory without `force`, whose contents must not be deleted.
     KeepContents,
-    /// A command's `delete` script, which may take a final backup.
-    DeleteWith(String),
+    /// A command's `delete` script. An edit only causes a warning.
+    DeleteWith(Value),
 }
 
 #[derive(Debug, Default)]
@@ -142,9 +144,10 @@ impl ProtectedResources {
                 self.guards
                     .insert(name, (Guard::KeepContents, file.clone()));
             } else if resource["type"] == "Anneal::Command"
-                && let Some(script) = resource["properties"]["delete"].as_str()
+                && let script = &resource["properties"]["delete"]
+                && is_literal(script)
             {
-                let guard = Guard::DeleteWith(script.to_owned());
+                let guard = Guard::DeleteWith(script.clone());
                 self.guards.insert(name, (guard, file.clone()));
             }
         }
@@ -153,7 +156,7 @@ impl ProtectedResources {
     }
 
     /// Also guards the old names of renamed resources, which the stack may still use.
-    fn follow_moves(&mut self, template: &serde_json::Value, prefix: &str) {
+    fn follow_moves(&mut self, template: &Value, prefix: &str) {
         let Some(moved) = template["moved"].as_object() else {
             return;
         };
@@ -227,7 +230,17 @@ impl ProtectedResources {
     }
 }
 
-/// Fails if the deletion of `name` would use an applied property that `file` has changed since.
+/// Returns whether `script` is written out, so that it can be compared with the applied
+/// script. Only a member can evaluate a function.
+fn is_literal(script: &Value) -> bool {
+    match script {
+        Value::Array(words) => words.iter().all(Value::is_string),
+        _ => script.is_string(),
+    }
+}
+
+/// Reports that the deletion of `name` uses an applied property that `file` has changed since. Fails
+/// only if that property is `force`.
 async fn check_applied(
     client: &Client,
     stack: &StackName,
@@ -241,25 +254,27 @@ async fn check_applied(
         // A partly deleted stack may lack the resource, or the values that its properties need.
         Err(_) => return Ok(()),
     };
-    let setting = match guard {
-        Guard::KeepContents if applied["force"] == true => "`force: true`",
-        Guard::DeleteWith(script)
-            if applied["delete"].as_str().is_some_and(|old| old != script) =>
-        {
-            "an earlier `delete` command"
-        }
-        _ => return Ok(()),
-    };
     let name = text::one_line(name);
-    Err(Failure::with_hint(
-        format!(
-            "resource {name} has {setting} in the stack, but not in {file}; nothing was changed"
-        ),
-        format!(
-            "a deletion uses the applied settings; apply {file} first, or undo the edit\n  \
-             if a deletion has failed, delete the object by hand, and run: anneal resource resolve \
-             {} {name} --absent",
-            stack.name
-        ),
-    ))
+    match guard {
+        Guard::KeepContents if applied["force"] == true => Err(Failure::with_hint(
+            format!(
+                "resource {name} has `force: true` in the stack, but not in {file}; nothing was \
+                 changed"
+            ),
+            format!(
+                "a deletion uses the applied settings; apply {file} first, or undo the edit\n  \
+                 if a deletion has failed, delete the object by hand, and run: anneal resource \
+                 resolve {} {name} --absent",
+                stack.name
+            ),
+        )),
+        Guard::DeleteWith(script) if applied.is_object() && applied["delete"] != *script => {
+            output::warn(&format!(
+                "the `delete` command of resource {name} has changed in {file}, but a deletion runs \
+                 the command that was applied\n  to run the new command, apply {file} first"
+            ));
+            Ok(())
+        }
+        _ => Ok(()),
+    }
 }

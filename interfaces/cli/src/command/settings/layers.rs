@@ -88,7 +88,7 @@ impl Settings {
                 (_, Ok(Some(values)), _) => Some((values, Origin::Variable(key.variable()))),
                 (_, _, Some(entry)) => Some((entry.values.clone(), Origin::File(entry.line))),
                 _ => {
-                    problems.extend(misspelling::check_unset(&key.variable()).err());
+                    misspelling::warn_about_unset(&key.variable());
                     None
                 }
             };

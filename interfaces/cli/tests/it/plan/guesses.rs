@@ -46,8 +46,6 @@ fn template_of_another_project_asks_on_a_terminal_and_warns_in_a_script() {
     let (_directory, member) = member();
     let (first, second) = (Project::on(&member, SHOP), Project::on(&member, BLOG));
     first.run("up shop.yaml", 0);
-    // Each project is on its own machine, where the other template cannot be found.
-    std::fs::remove_file(first.path("shop.yaml")).unwrap();
     let (code, screen) = second.terminal("up shop.yaml").answer("no\n");
     assert_eq!(code, 1, "{screen}");
     assert_contains(&screen, &["may belong to another project", "2 to destroy"]);
@@ -55,11 +53,8 @@ fn template_of_another_project_asks_on_a_terminal_and_warns_in_a_script() {
     assert_eq!(second.terminal("up shop.yaml").answer("yes\n").0, 0);
     assert!(second.has("posts"));
 
-    std::fs::remove_file(second.path("shop.yaml")).unwrap();
-    first.write_template("shop.yaml", SHOP);
     let result = first.run("up shop.yaml", 0);
     assert_contains(&result.stderr, &["may belong to another project"]);
-    second.write_template("shop.yaml", BLOG);
     // No prompt appears if the operator names the stack explicitly.
     assert_eq!(second.terminal("up shop -f shop.yaml").finish().0, 0);
 }
@@ -105,7 +100,7 @@ fn ordinary_changes_ask_nothing() {
 
 #[test]
 fn plan_and_apply_warn_about_a_template_of_another_project() {
-    // A stack that is not named after its template has no link, which would refuse the plan.
+    // A stack that is not named after its template has no link, which would add a warning.
     let project = Project::new(SHOP);
     project.write_template("first.yaml", SHOP);
     project.run("up shop -f first.yaml", 0);

@@ -82,6 +82,12 @@ impl Project {
         self.write(name, format!("heat_template_version: 2021-04-16{sections}"));
     }
 
+    /// Makes the project a Git checkout without a remote.
+    pub(super) fn make_checkout(&self) {
+        fs::create_dir(self.path(".git")).unwrap();
+        self.write(".git/config", "");
+    }
+
     /// Runs a command without a terminal, and asserts its exit code.
     #[track_caller]
     pub(super) fn run(&self, arguments: &str, code: i32) -> CliOutput {

@@ -79,15 +79,37 @@ fn destroy_honours_a_removed_force() {
 }
 
 #[test]
-fn destroy_does_not_run_an_outdated_delete_command() {
-    let template =
-        "\nresources: {db: {type: Anneal::Command, properties: {create: pwd, delete: id}}}";
+fn destroy_warns_about_an_edited_delete_command_and_runs_the_applied_one() {
+    let template = "
+resources:
+  db: { type: Anneal::Command, properties: { create: pwd, delete: touch HOME/old } }";
+    let warning = "warning: the `delete` command of resource db has changed in shop.yaml";
     let project = Project::deployed(template);
-    project.write_template("shop.yaml", &template.replace("delete: id", "delete: sync"));
-    let result = project.run("destroy shop.yaml --yes", 1);
-    assert_contains(&result.stderr, &["an earlier `delete` command"]);
-    project.write_template("shop.yaml", template);
-    project.run("destroy shop.yaml --yes", 0);
+    assert_eq!(project.run("plan shop.yaml --destroy", 0).stderr, "");
+    project.write_template("shop.yaml", &template.replace("/old", "/new"));
+    let result = project.run("destroy shop.yaml --yes", 0);
+    assert_contains(&result.stderr, &[warning, "apply shop.yaml first"]);
+    assert!(project.has("old") && !project.has("new"));
+
+    // The advice works.
+    project.run("up shop.yaml", 0);
+    project.write_template("shop.yaml", &template.replace("/old", "/newest"));
+    project.run("apply shop.yaml --yes", 0);
+    assert_eq!(project.run("destroy shop.yaml --yes", 0).stderr, "");
+    assert!(project.has("newest") && !project.has("new"));
+}
+
+#[test]
+fn destroy_warns_about_other_parameters_and_uses_the_applied_ones() {
+    let project = Project::new(SHOP);
+    project.write("other.yaml", "parameters: { folder: other }");
+    std::fs::create_dir(project.path("other")).unwrap();
+    for inputs in ["-p folder=other", "-e other.yaml"] {
+        project.run("up shop.yaml", 0);
+        let result = project.run(&format!("destroy shop.yaml --yes {inputs}"), 0);
+        assert_contains(&result.stderr, &["warning: -p and -e are ignored"]);
+        assert!(!project.has("data") && project.has("other"));
+    }
 }
 
 #[test]
@@ -147,10 +169,11 @@ resources:
 }
 
 #[test]
-fn template_does_not_select_the_stack_of_another_directory() {
+fn template_does_not_select_the_stack_of_another_template_in_its_checkout() {
     const EMPTY: &str = "\nresources: { a: { type: OS::Heat::None } }";
     let (_directory, member) = member();
     let project = Project::on(&member, EMPTY);
+    project.make_checkout();
     std::fs::create_dir(project.path("staging")).unwrap();
     project.write_template("staging/shop.yaml", EMPTY);
     let tags = || project.json("stack show shop -o json")["tags"].to_string();
@@ -184,15 +207,63 @@ fn template_does_not_select_the_stack_of_another_directory() {
 }
 
 #[test]
-fn local_state_tells_templates_apart_even_if_one_is_missing() {
+fn moved_template_keeps_its_stack() {
     let project = Project::deployed(SHOP);
-    std::fs::create_dir(project.path("staging")).unwrap();
-    project.write_template("staging/shop.yaml", SHOP);
-    let result = project.run("destroy staging/shop.yaml --yes", 1);
+    project.make_checkout();
+    std::fs::create_dir(project.path("deploy")).unwrap();
+    project.write_template("deploy/shop.yaml", SHOP);
+    let result = project.run("destroy deploy/shop.yaml --yes", 1);
     assert_contains(&result.stderr, &["belongs to the template ./shop.yaml"]);
+
     std::fs::remove_file(project.path("shop.yaml")).unwrap();
-    project.run("plan staging/shop.yaml", 1);
-    project.run("plan staging/shop.yaml --stack shop --move-identity", 0);
+    let result = project.run("plan deploy/shop.yaml --detailed-exitcode", 0);
+    let warning = "warning: stack shop was applied from ./shop.yaml";
+    assert_contains(&result.stderr, &[warning]);
+    // The link follows the template with the next change.
+    project.run("apply deploy/shop.yaml -p greeting=hi --yes", 0);
+    assert_eq!(project.read("page"), "hi");
+    assert_eq!(project.run("destroy deploy/shop.yaml --yes", 0).stderr, "");
+}
+
+#[test]
+fn template_that_moves_in_a_repository_warns_until_the_link_is_moved() {
+    let (_directory, member) = member();
+    let project = Project::on(&member, SHOP);
+    project.make_checkout();
+    project.write(
+        ".git/config",
+        "[remote \"origin\"]\nurl = git@host:a/infra.git\n",
+    );
+    project.run("up shop.yaml", 0);
+    std::fs::create_dir(project.path("deploy")).unwrap();
+    std::fs::rename(project.path("shop.yaml"), project.path("deploy/shop.yaml")).unwrap();
+    let result = project.run("apply deploy/shop.yaml -p greeting=hi --yes", 0);
+    assert_contains(
+        &result.stderr,
+        &["applied from git:host/a/infra//shop.yaml"],
+    );
+    assert_eq!(project.read("page"), "hi");
+    project.run(
+        "apply deploy/shop.yaml --stack shop --move-identity --yes",
+        0,
+    );
+    assert_eq!(project.run("plan deploy/shop.yaml", 0).stderr, "");
+}
+
+#[test]
+fn second_build_directory_selects_the_stack_and_can_protect_it() {
+    const PLAIN: &str = "\nresources: { a: { type: OS::Heat::None } }";
+    let (_directory, member) = member();
+    let (first, second) = (Project::on(&member, PLAIN), Project::on(&member, PLAIN));
+    first.run("up shop.yaml", 0);
+    let result = second.run("apply shop.yaml --yes", 0);
+    assert_contains(&result.stderr, &["warning: stack shop was applied from"]);
+
+    drop(first);
+    second.write_template("shop.yaml", &PLAIN.replace("a: {", "a: { protect: true,"));
+    assert_contains(&second.run("down shop", 1).stderr, &["has `protect: true`"]);
+    second.write_template("shop.yaml", PLAIN);
+    second.run("destroy shop.yaml --yes", 0);
 }
 
 #[test]
