@@ -339,7 +339,7 @@ def step(
     at_a_time: int | None = None,
     former: str | tuple[str, ...] = (),
 ) -> StepDecorator: ...
-def step(function: Callable[..., Any] | None = None, /, *, name: str | None = None, **options: Any) -> Any:
+def step(function: Callable[..., Any] | None = None, /, *, name: str | None = None, undo_existing: bool = False, **options: Any) -> Any:
     """Define a step. Use as `@step` or `@step(option=…)`.
 
     The `undo`, `read` and `update` functions can take any of the step's arguments by name, `ctx`, and the step's result
@@ -365,6 +365,7 @@ def step(function: Callable[..., Any] | None = None, /, *, name: str | None = No
             operator's consent, for example to repair drift.
         previous_names: Earlier type names of the step, which existing flows keep using. Alias: `former`.
     """
+    options["undo_existing"] = undo_existing
     if function is not None:
         return Step(function, name, options)
     return lambda function: Step(function, name, options)
