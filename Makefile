@@ -217,6 +217,11 @@ upgrade-test: chaos-build ## Test a rolling upgrade from the last release, and a
 		--members $(MEMBERS) --learners $(LEARNERS) --only kill_leader,kill_follower,kill_all,restart,hand,one_more \
 		--report "$(CARGO_TARGET_DIR)/upgrade-$(SEED).json" --keep "$(CARGO_TARGET_DIR)/upgrade-$(SEED)"
 
+released-test: $(if $(ANNEAL),,debug-binary) ## Run the unedited Python tests and guide commands of earlier releases (RELEASE=0.2.0 ONLY=tutorial,test_worker ANNEAL=path)
+	@scripts/setup.sh git jq openssl python3 python3-venv
+	@python=$$(scripts/venv.sh test) && python3 -B scripts/released-test --anneal "$(or $(ANNEAL),$(DEBUG_BINARY))" \
+		--python "$$python" --logs "$(CARGO_TARGET_DIR)/released-test" --release "$$RELEASE" --only "$$ONLY"
+
 semver: ## Check the public Rust API against the last release with cargo-semver-checks
 	@scripts/setup.sh git python3
 	@CARGO="$(CARGO)" scripts/semver.sh
