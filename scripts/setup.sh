@@ -29,6 +29,7 @@ probe() {
     chromium) description=Chromium && has chromium chromium-browser ;;
     chromium-driver) description=chromedriver && has chromedriver ;;
     openssh-server) description="the OpenSSH server (sshd)" && has sshd ;;
+    protobuf-compiler) description=protoc && has protoc ;;
     procps) description="procps (pgrep)" && has pgrep ;;
     iproute2) description="iproute2 (ip)" && has ip ;;
     python3-venv) description="Python 3 with the venv module" && python3 -c 'import ensurepip' 2>/dev/null ;;

@@ -35,6 +35,7 @@ mod reflection;
 mod registration;
 mod renew;
 mod revisions;
+mod rich_errors;
 mod roster_exchange;
 mod scrape;
 mod sign_on;

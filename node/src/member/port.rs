@@ -29,7 +29,7 @@ use tower::{Layer, Service};
 use super::{
     auth_layer::{AuthLayer, AuthService, TrackedBody},
     browser::{self, BrowserAuth},
-    offload, web,
+    offload, rich_errors, web,
 };
 
 /// Content type prefix that identifies a gRPC request.
@@ -90,6 +90,20 @@ impl Service<Request<Body>> for PortService {
     }
 
     fn call(&mut self, request: Request<Body>) -> ResponseFuture {
+        if !is_grpc(&request) || !rich_errors::is_expected(request.headers()) {
+            return self.dispatch(request);
+        }
+        let response = self.dispatch(request);
+        Box::pin(async {
+            let response = rich_errors::convert_head(response.await?);
+            Ok(response.map(|body| body.map(rich_errors::convert_trailers)))
+        })
+    }
+}
+
+impl PortService {
+    /// Handles a request on the runtime that the request belongs to.
+    fn dispatch(&mut self, request: Request<Body>) -> ResponseFuture {
         if offload::is_control_path(request.uri().path()) {
             return self.handle(request);
         }
@@ -100,9 +114,7 @@ impl Service<Request<Body>> for PortService {
         });
         Box::pin(async { Ok(response.await) })
     }
-}
 
-impl PortService {
     fn handle(&mut self, mut request: Request<Body>) -> ResponseFuture {
         if let Some(connection) = request.extensions_mut().get_mut::<ConnectionInfo>() {
             self.auth

@@ -18,7 +18,7 @@ use axum::{
 use prost::Message as _;
 use tonic::{Code, Status};
 
-use super::{connections::Connections, misdirected, port::is_grpc, web};
+use super::{connections::Connections, misdirected, port::is_grpc, rich_errors, web};
 
 const IDENTIFY_PATH: &str = "/anneal.peer.v1.Admission/Identify";
 /// Prefixes of the calls that only a member with data sends.
@@ -74,6 +74,9 @@ impl WaitingMember {
         match request.uri().path() {
             web::LIVENESS_PATH => "ok\n".into_response(),
             IDENTIFY_PATH => self.identify(),
+            _ if is_grpc(request) && rich_errors::is_expected(request.headers()) => {
+                rich_errors::convert_head(unavailable().into_http::<Body>())
+            }
             _ if is_grpc(request) => unavailable().into_http::<Body>(),
             _ => (StatusCode::SERVICE_UNAVAILABLE, format!("{MESSAGE}\n")).into_response(),
         }

@@ -15,6 +15,7 @@ mod drift_repair;
 mod failover;
 mod failpoints;
 mod fatal;
+mod grpc;
 mod heat;
 mod hosts;
 mod identity;
