@@ -18,6 +18,7 @@ use self::{
 };
 use crate::{
     address::link,
+    advice,
     call::{ApiResult, Call, JsonObject, encode_segment, wrapped_response},
     failure::ApiError,
     formatting::{HeatState, format_time, non_empty_or, stack_reason},
@@ -307,7 +308,7 @@ fn render_event(call: &Call, stack: &HeatStack, heat_event: &HeatEvent) -> JsonO
         "logical_resource_id": name,
         "physical_resource_id": physical_id,
         "resource_status": heat_event.state.label(),
-        "resource_status_reason": heat_event.reason,
+        "resource_status_reason": advice::for_heat(&heat_event.reason),
         "links": [
             link("self", &format!("{resource}/events/{id}")),
             link("resource", &resource),

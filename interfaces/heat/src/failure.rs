@@ -13,7 +13,7 @@ use prost::Message as _;
 use serde_json::json;
 use tonic::{Code, Status};
 
-use crate::response::json_response;
+use crate::{advice, response::json_response};
 
 /// An error response of Heat's API.
 #[derive(Debug, PartialEq, Eq)]
@@ -264,7 +264,7 @@ impl IntoResponse for ApiError {
             "code": self.status.as_u16(),
             "title": title,
             "explanation": explanation,
-            "error": { "type": self.kind, "message": self.message, "traceback": null },
+            "error": { "type": self.kind, "message": advice::for_heat(&self.message), "traceback": null },
         });
         json_response(self.status, &body)
     }

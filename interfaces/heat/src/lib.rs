@@ -7,6 +7,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `call`, `failure` | request parsing and error responses |
+//! | `advice` | what a Heat client can do instead of running `anneal` |
 //! | `member` | in-process gRPC clients that act as the caller |
 //! | `address`, `uid`, `nested` | stack names, ids and redirects; nested stacks |
 //! | `stack`, `resource`, `event` | handlers for stacks, resources and events |
@@ -14,6 +15,7 @@
 //! | `validate`, `types`, `language` | template validation, resource types and functions |
 
 mod address;
+mod advice;
 mod body;
 mod call;
 mod event;

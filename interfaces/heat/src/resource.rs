@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::{
     address::link,
+    advice,
     call::{
         ApiResult, Call, JsonObject, empty_response, encode_segment, parse_bool, wrapped_response,
     },
@@ -248,12 +249,12 @@ async fn fetch_resource(
     })
 }
 
-/// Returns the full path of the resource that the request identifies by name or by physical id. A
-/// member of a scaling group can also be identified by the number in its name.
-async fn resolve_resource_path(call: &Call, stack: &HeatStack) -> Result<String, ApiError> {
+/// Returns the resource that the request identifies by name or by physical id. A member of a scaling
+/// group can also be identified by the number in its name.
+async fn find_resource(call: &Call, stack: &HeatStack) -> Result<v1::Resource, ApiError> {
     let missing = match requested_resource(call, stack).await {
         Err(missing) if missing.status == StatusCode::NOT_FOUND => missing,
-        found => return found.map(|resource| resource.name),
+        found => return found,
     };
     let id = call.path_param("resource");
     let children = call.list_children(stack, true).await?;
@@ -277,7 +278,7 @@ async fn resolve_resource_path(call: &Call, stack: &HeatStack) -> Result<String,
         })
     };
     let found = children.into_iter().find(|it| has_id(it) || has_number(it));
-    found.map(|resource| resource.name).ok_or(missing)
+    found.ok_or(missing)
 }
 
 /// Type of the placeholder resource for a nested stack.
@@ -287,7 +288,7 @@ async fn resolve_resource_path(call: &Call, stack: &HeatStack) -> Result<String,
 const NESTED_TYPE: &str = "Anneal::Nested";
 
 /// Handles `PATCH /stacks/{stack}/{id}/resources/{resource}`, which marks a resource as unhealthy
-/// or healthy.
+/// or healthy. Marking a create with an unknown outcome as unhealthy gives up on its object.
 pub(crate) async fn mark_health(call: Call) -> ApiResult {
     let body = call.body()?;
     let unhealthy = body.get("mark_unhealthy");
@@ -300,11 +301,25 @@ pub(crate) async fn mark_health(call: Call) -> ApiResult {
     })?;
     let stack = call.live_stack().await?;
     let reason = body.get("resource_status_reason").and_then(Value::as_str);
+    let resource = find_resource(&call, &stack).await?;
+    if let Some(instance) = unresolved_create(&resource).filter(|_| unhealthy) {
+        let request = v1::ResolveRequest {
+            request_id: RequestId::fresh().as_str().to_owned(),
+            namespace: stack.namespace.clone(),
+            stack: stack.root_name.clone(),
+            name: resource.name,
+            verdict: Some(v1::resolve_request::Verdict::Absent(true)),
+            instance,
+        };
+        let result = call.member.resources().resolve(request).await;
+        result.map_err(ApiError::for_stack(&stack.name))?;
+        return empty_response(StatusCode::OK);
+    }
     let request = v1::MarkHealthRequest {
         request_id: RequestId::fresh().as_str().to_owned(),
         namespace: stack.namespace.clone(),
         stack: stack.root_name.clone(),
-        name: resolve_resource_path(&call, &stack).await?,
+        name: resource.name,
         unhealthy,
         reason: reason.unwrap_or_default().to_owned(),
         with_next_change: true,
@@ -312,6 +327,23 @@ pub(crate) async fn mark_health(call: Call) -> ApiResult {
     let result = call.member.resources().mark_health(request).await;
     result.map_err(ApiError::for_stack(&stack.name))?;
     empty_response(StatusCode::OK)
+}
+
+/// Returns the instance of `resource` whose create waits for someone to state its outcome. An
+/// instance with a physical id does not count, because its object must be deleted, not forgotten.
+fn unresolved_create(resource: &v1::Resource) -> Option<u64> {
+    let deposed = resource.deposed.iter();
+    let mut instances = deposed
+        .map(|old| (old.instance, &old.physical_id, &old.reason_details))
+        .chain([(
+            resource.instance,
+            &resource.physical_id,
+            &resource.reason_details,
+        )]);
+    let is_on_hold =
+        |reason: &v1::CodedMessage| matches!(&*reason.code, "on_hold" | "resolve_required");
+    let found = instances.find(|(_, id, reasons)| id.is_empty() && reasons.iter().any(is_on_hold));
+    found.map(|(instance, ..)| instance)
 }
 
 /// Renders a resource in the format of Heat's resource list.
@@ -357,7 +389,7 @@ fn render_resource(call: &Call, stack: &HeatStack, resource: &v1::Resource) -> J
         "physical_resource_id": physical_id,
         "resource_type": non_empty_or(&resource.declared_type, &resource.r#type),
         "resource_status": state.label(),
-        "resource_status_reason": reason,
+        "resource_status_reason": advice::for_heat(&reason),
         "creation_time": format_time(created_ms),
         "updated_time": format_time(resource.updated_ms.max(created_ms)),
         "required_by": required_by,

@@ -158,6 +158,11 @@ fn invalid_name(error: anneal_request::InvalidName) -> SubmitError {
     SubmitError::Argument(error.to_string())
 }
 
+/// Returns whether the request is Heat's `converge`, which repairs drift whatever the stack's policy.
+pub fn is_converge(header: &v1::SubmitHeader) -> bool {
+    header.heat_groups && header.refresh
+}
+
 /// Returns whether the request is a delete or a rollback. Neither comes with a template.
 pub fn is_revert(header: &v1::SubmitHeader) -> bool {
     matches!(header.verb(), v1::Verb::Delete | v1::Verb::Rollback)

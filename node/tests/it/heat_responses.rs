@@ -117,6 +117,37 @@ async fn hidden_parameter_values_are_shown_to_operators_but_not_viewers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn hidden_parameter_defaults_are_masked_but_keep_their_values() {
+    let world = TestServer::new().await;
+    let template = |name: &str, resources: Value| {
+        json!({
+            "heat_template_version": "2021-04-16",
+            "parameters": { name: { "type": "string", "hidden": true }, "size": { "type": "number" } },
+            "resources": resources,
+            "outputs": { "a": { "value": { "get_param": name } } },
+        })
+    };
+    let body = json!({
+        "template": template("outer", json!({ "db": { "type": "db.yaml" } })),
+        "files": { "db.yaml": template("inner", json!({})).to_string() },
+        "environment": { "parameter_defaults": { "outer": "xyzzy", "inner": "plugh", "size": 1 } },
+    });
+    let path = create_stack(&world, "web", body, "CREATE_COMPLETE").await;
+    let masked = json!({ "outer": "******", "inner": "******", "size": 1 });
+    let (_, shown) = call(&world, &format!("GET {path}/environment"), Value::Null).await;
+    assert_eq!(shown["parameter_defaults"], masked);
+    let (_, taken) = call(&world, &format!("POST {path}/snapshots"), json!({})).await;
+    let request = format!("GET {path}/snapshots/{}", taken["id"].as_str().unwrap());
+    let (_, shown) = call(&world, &request, Value::Null).await;
+    let environment = &shown["snapshot"]["data"]["environment"];
+    assert_eq!(environment["parameter_defaults"], masked);
+
+    call(&world, &format!("PATCH {path}"), json!({})).await;
+    let stack = until_status(&world, &path, "UPDATE_COMPLETE").await;
+    assert_eq!(outputs(&stack), ["xyzzy"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn cloudformation_template_is_returned_unchanged() {
     let world = TestServer::new().await;
     let template = json!({

@@ -15,6 +15,7 @@ use super::{
     has_secret_config, spec_field, submit_standalone,
 };
 use crate::{
+    advice,
     call::{ApiResult, Call, JsonObject, wrapped_response},
     failure::ApiError,
     formatting::format_time,
@@ -315,7 +316,7 @@ impl Software {
         let reason = reason.unwrap_or_else(|| match self.status() {
             "COMPLETE" => "Outputs received".into(),
             "FAILED" if self.is_cancelled() => "Deployment cancelled.".into(),
-            "FAILED" => self.resource.reason.as_str().into(),
+            "FAILED" => advice::for_heat(&self.resource.reason).into(),
             _ => field_or(&spec, REASON, "Deploy data available".into()),
         });
         Ok(into_object(json!({

@@ -16,6 +16,7 @@ use super::{
     source::export_revision,
     submission::{
         Submission, SubmitMode, TEMPLATE, into_source, string_list, take_environments, take_files,
+        wants_converge,
     },
 };
 use crate::{
@@ -27,6 +28,7 @@ use crate::{
 /// Handles `PUT` and `PATCH /stacks/{stack}/{id}` for a nested stack.
 pub(super) async fn update(call: &Call, stack: HeatStack, mode: SubmitMode) -> ApiResult {
     let mut body = call.body()?;
+    let converges = wants_converge(&body);
     let source = body.remove(TEMPLATE).and_then(into_source);
     if source.is_none() && (mode != SubmitMode::Patch || has_value(&body, "template_url")) {
         return Err(ApiError::bad_request("No template specified"));
@@ -67,6 +69,7 @@ pub(super) async fn update(call: &Call, stack: HeatStack, mode: SubmitMode) -> A
     // root's revision `stack.revision`, so the cluster must reject the patch if the root has
     // changed since.
     submission.header.base_revision = Some(stack.revision);
+    submission.header.refresh = converges;
     submission.header.nested_update = Some(v1::NestedUpdate {
         path: stack.path.trim_end_matches('/').to_owned(),
         json: change.to_string(),

@@ -5,6 +5,7 @@ use axum::http::StatusCode;
 use serde_json::{Value, json};
 
 use crate::{
+    advice,
     call::{ApiResult, Call, wrapped_response},
     failure::ApiError,
     formatting::non_empty_or,
@@ -41,7 +42,7 @@ pub(crate) fn render_output(output: &v1::Output) -> Value {
         "description": description(output),
     });
     if !output.error.is_empty() {
-        rendered["output_error"] = output.error.as_str().into();
+        rendered["output_error"] = advice::for_heat(&output.error).into();
     }
     rendered
 }

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::{output, snapshot};
 use crate::{
     address::link,
+    advice,
     call::{ApiResult, Call, JsonObject, wrapped_response},
     failure::ApiError,
     formatting::{
@@ -121,13 +122,12 @@ async fn first_root_failure(
     call: &Call,
     stack: &HeatStack,
 ) -> Result<Option<(HeatState, String)>, ApiError> {
-    if stack.counts.is_none_or(|counts| counts.failed == 0) {
-        return Ok(None);
-    }
     // Take the name of the first failed resource from the stack's status reason, which avoids
     // listing all resources.
-    let mut details = stack.reason_details.iter();
-    let failed = details.find(|detail| detail.code == codes::RESOURCES_FAILED);
+    let find = |code: &str| stack.reason_details.iter().find(|it| it.code == code);
+    // For a held action, only the stack's own reason says how to continue.
+    let on_hold = find(codes::RESOURCES_ON_HOLD).filter(|_| stack.held == 0);
+    let failed = find(codes::RESOURCES_FAILED).or(on_hold);
     let Some(name) = failed.and_then(|failed| failed.argument("first")) else {
         return Ok(None);
     };
@@ -162,7 +162,7 @@ fn render_summary_with_reason(call: &Call, stack: &HeatStack, reason: &str) -> J
         "updated_time": updated_time(stack),
         "deletion_time": format_time(stack.deleted_ms),
         "stack_status": stack.state.label(),
-        "stack_status_reason": reason,
+        "stack_status_reason": advice::for_heat(reason),
         "stack_owner": null,
         "parent": stack.parent,
         "stack_user_project_id": stack.namespace,

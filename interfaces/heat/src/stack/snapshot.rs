@@ -12,6 +12,7 @@ use super::{
     source::export_revision,
 };
 use crate::{
+    advice,
     call::{ApiResult, Call, empty_response, json_response, wrapped_response},
     failure::ApiError,
     formatting::{HeatState, format_time, stack_reason},
@@ -206,7 +207,7 @@ fn render_snapshot(snapshot: &v1::Snapshot, state: &HeatState, reason: &str, dat
         "id": snapshot.id,
         "name": snapshot.name,
         "status": state.status,
-        "status_reason": reason,
+        "status_reason": advice::for_heat(reason),
         "creation_time": format_time(snapshot.created_ms),
         "data": data,
     })

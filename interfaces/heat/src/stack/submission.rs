@@ -79,6 +79,7 @@ impl Submission {
             clear_parameters: string_list(&body, "clear_parameters")?,
             usual_timeout_ms: DEFAULT_TIMEOUT_MS,
             heat_groups: true,
+            refresh: mode != SubmitMode::Create && wants_converge(&body),
             ..Default::default()
         };
         Ok(Self { header, texts })
@@ -183,6 +184,13 @@ pub(super) fn string_list(body: &JsonObject, key: &str) -> Result<Vec<String>, A
         }
         Some(_) => Err(invalid()),
     }
+}
+
+/// Returns whether the request asks to compare the template with the real objects, and to repair
+/// their drift.
+pub(super) fn wants_converge(body: &JsonObject) -> bool {
+    let flag = body.get("converge");
+    flag.and_then(|flag| flag.as_bool().or_else(|| parse_bool(flag.as_str()?))) == Some(true)
 }
 
 /// Returns the stack's new tags, or `None` to keep the current tags.

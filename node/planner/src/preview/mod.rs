@@ -257,8 +257,12 @@ impl PlanSources<'_> {
             (prepared.base.as_ref()).is_some_and(|base| self.replica.is_converged(base.id));
         let id = plan_id(&header.namespace, &header.name, &prepared);
         let imports = import_by_id::imported_ids(&prepared.difference);
+        let nested = header.nested_update.as_ref();
+        let converged = anneal_submission::is_converge(header)
+            .then(|| nested.map_or(String::new(), |nested| format!("{}/", nested.path)));
         let options = PlanOptions {
             refresh,
+            converged: converged.as_deref(),
             imports: &imports,
             replace: &header.replace,
             monitor: self.monitor,

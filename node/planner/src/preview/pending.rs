@@ -34,6 +34,8 @@ pub(super) struct LiveState<'a> {
     pub(super) results: ResultCache,
     /// Resources to replace even if their definitions are unchanged.
     pub(super) forced: HashSet<Text>,
+    /// The name prefix of the resources whose drift is repaired even if the stack only reports it.
+    pub(super) converged: Option<&'a str>,
 }
 
 impl Planner<'_> {
@@ -47,10 +49,13 @@ impl Planner<'_> {
     }
 
     /// Returns whether drift is repaired under the policy that applies after the change.
-    fn repairs_drift(&self, definition: &Definition) -> bool {
+    fn repairs_drift(&self, name: &str, definition: &Definition) -> bool {
         let policy = &definition.policy;
+        let converged = self.live.as_ref().and_then(|live| live.converged);
         let default = if policy.read_only {
             DriftPolicy::Report
+        } else if converged.is_some_and(|prefix| name.starts_with(prefix)) {
+            DriftPolicy::Heal
         } else {
             self.options.drift
         };
@@ -74,7 +79,7 @@ impl Planner<'_> {
             || self.stops_ignoring(name, definition)
             || (self.imported_ids.contains_key(name)
                 && self.drift(*id, row) == Some(ReportedDrift::Vanished))
-            || (self.drift(*id, row).is_some() && self.repairs_drift(definition))
+            || (self.drift(*id, row).is_some() && self.repairs_drift(name, definition))
     }
 
     /// Adds to `change` the actions that the resource needs even if its definition is unchanged,
@@ -104,13 +109,13 @@ impl Planner<'_> {
                 Some(_) if is_undone => DRIFT_UNDONE.clone_into(&mut change.reason),
                 Some(reason) => self.plan_certain_replacement(definition, reason, change)?,
                 None if change.action == "unchanged" => {}
-                None if drift.is_some() => self.plan_repair(definition, instances, change)?,
+                None if drift.is_some() => self.plan_repair(name, definition, instances, change)?,
                 None => self.plan_retry(definition, instances, change),
             }
         }
         change.is_forced = live.forced.contains(name) && change.action == "replace";
         change.drifted |= drift.is_some();
-        change.repairs_drift = drift.is_some() && self.repairs_drift(definition);
+        change.repairs_drift = drift.is_some() && self.repairs_drift(name, definition);
         if change.is_forced && (row.assignment.is_some() || row.observed == ObservedState::Unknown)
         {
             return Err(SubmitError::Argument(format!(
@@ -209,6 +214,7 @@ impl Planner<'_> {
     /// created again. An update always repairs drift, regardless of the drift policy.
     fn plan_repair(
         &self,
+        name: &str,
         definition: &Definition,
         instances: &ResourceInstances,
         change: &mut PlannedChange,
@@ -222,7 +228,7 @@ impl Planner<'_> {
         let lookup = PlannedValues::new(self);
         let mut reason = describe(drift).to_owned();
         let is_only_repaired =
-            row.definition == definition.digest && self.repairs_drift(definition);
+            row.definition == definition.digest && self.repairs_drift(name, definition);
         match drift {
             // The object is gone, so plan a create.
             //

@@ -41,6 +41,8 @@ pub(super) struct PlanOptions<'a> {
     pub(super) refresh: Refresh,
     /// Resources or groups to replace even if their definitions are unchanged.
     pub(super) replace: &'a [String],
+    /// See [`LiveState::converged`].
+    pub(super) converged: Option<&'a str>,
     pub(super) imports: &'a ImportedIds,
     pub(super) monitor: Option<&'a dyn DriftMonitor>,
 }
@@ -95,6 +97,7 @@ impl<'a> Planner<'a> {
             observations: Observations::new(options.monitor),
             results: Default::default(),
             forced,
+            converged: options.converged,
         });
         self.refresh_all(&self.order);
         self.propagate(seeds)?;

@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 /// A property value that injects a failure. As `zone`, the value makes a create fail. As `size`, it
 /// makes an update change the object and then fail.
 pub(super) const IMPOSSIBLE: &str = "impossible";
+const LOST: &str = "the response was lost; look for the object, then run `anneal resource resolve`";
 /// How often a blocked call checks whether it may continue.
 const STALL_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const PROPERTIES: [&str; 4] = ["zone", "size", "image", "is_strict"];
@@ -38,6 +39,8 @@ pub(super) struct CloudState {
     /// the plan predicted an in-place update.
     pub(super) replaces_unexpectedly: bool,
     pub(super) refuses_deletions: bool,
+    /// If set, creates have an unknown outcome, and no read can tell more.
+    pub(super) loses_creates: bool,
     /// The resource whose creates, updates and deletes block until this field is cleared.
     pub(super) stalled: Option<&'static str>,
     /// Whether a call has been blocked by `stalled`.
@@ -169,6 +172,9 @@ impl Provider for Cloud {
                 }
                 return Ok(Applied::Deleted);
             }
+            ApplyRequest::Create { .. } if state.loses_creates => {
+                return Err(Failure::cannot_tell(LOST));
+            }
             ApplyRequest::Create { properties, .. } => {
                 if properties.get("zone").is_some_and(|it| it == IMPOSSIBLE) {
                     return Err(Failure::refused("no such zone"));
@@ -207,6 +213,9 @@ impl Provider for Cloud {
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         let mut state = self.state();
         state.reads += 1;
+        if state.loses_creates {
+            return Err(Failure::cannot_tell(LOST));
+        }
         let Some(object) = state.objects.get(&ctx.instance_id) else {
             return Ok(Observed::absent());
         };

@@ -273,8 +273,6 @@ fn heat_stacks_report_drift_unless_configured_and_a_check_never_repairs() {
     anneal.ok(&["cluster", "settings", "--heat-drift", "heal"]);
     let heals = demo.created("heals", &network("heals"));
     demo.update(&reports, &(network("reports") + "description: changed\n"));
-    let (status, body) = demo.call(Method::PATCH, &reports, json!({ "converge": true }));
-    assert_eq!(status, StatusCode::BAD_REQUEST, "{body}");
 
     for (name, path) in [("reports", &reports), ("heals", &heals)] {
         let object = format!("/network/v2.0/networks/{}", networks(&cloud, name)[0].0);
@@ -300,33 +298,52 @@ fn heat_stacks_report_drift_unless_configured_and_a_check_never_repairs() {
     });
     assert!(networks(&cloud, "reports").is_empty());
 
-    // A missing object blocks the update after a check, until its resource is marked.
-    let object = format!(
-        "/network/v2.0/networks/{}",
-        networks(&cloud, "by hand")[0].0
-    );
+    let patch = |body: Value| {
+        let (status, body) = demo.call(Method::PATCH, &reports, body);
+        assert_eq!(status, StatusCode::ACCEPTED, "{body}");
+        demo.wait_for("reports", "UPDATE_COMPLETE");
+        networks(&cloud, "reports").pop().map(|(id, _)| id)
+    };
+    assert_eq!(patch(json!({})), None);
+    let repaired = patch(json!({ "converge": true })).expect("the name is repaired");
+
+    // The update after a check recreates a missing object.
+    let object = format!("/network/v2.0/networks/{repaired}");
     demo.cloud_call(&cloud, Method::DELETE, &object, Value::Null);
     assert_eq!(demo.check(&reports).0, "CHECK_FAILED");
-    let (status, body) = demo.call(Method::PATCH, &reports, json!({}));
-    assert_eq!(status, StatusCode::BAD_REQUEST, "{body}");
-    let mark = json!({ "mark_unhealthy": true });
-    demo.call(
-        Method::PATCH,
-        &format!("{reports}/resources/net"),
-        mark.clone(),
-    );
-    demo.update(&reports, &network("reports"));
+    patch(json!({})).expect("the network is recreated");
+}
 
-    let id = &networks(&cloud, "reports")[0].0;
-    let failed = json!({ "network": { "id": id, "name": "reports", "status": "ERROR" } });
-    cloud.fault(anneal_openstack_fake::Fault::on("network", "GET", id).responds(200, failed));
-    let (_, reason) = demo.check(&reports);
-    assert!(reason.contains("has status \"ERROR\""), "{reason}");
-    let (status, body) = demo.call(Method::PATCH, &reports, json!({}));
+#[test]
+fn update_after_a_check_replaces_an_object_that_still_has_an_error_status() {
+    let cloud = start_cloud();
+    let cluster = start_cluster(&cloud);
+    let demo = KeystoneUser::log_in(&cloud, "demo", cluster.members[0].address());
+    let path = demo.created("shop", &network("shop"));
+    let id = || networks(&cloud, "shop")[0].0.clone();
+    let original = id();
+    let fail_check = || {
+        let failed = json!({ "network": { "id": original, "name": "shop", "status": "ERROR" } });
+        cloud.fault(Fault::on("network", "GET", &original).responds(200, failed));
+        let (_, reason) = demo.check(&path);
+        assert!(reason.contains("has status \"ERROR\""), "{reason}");
+    };
+
+    // A rejected update must not condemn an object that recovers.
+    fail_check();
+    let (status, body) = demo.call(Method::PUT, &path, json!({ "template": "resources: 1" }));
     assert_eq!(status, StatusCode::BAD_REQUEST, "{body}");
-    demo.call(Method::PATCH, &format!("{reports}/resources/net"), mark);
-    let (status, body) = demo.call(Method::PATCH, &reports, json!({}));
+    cloud.clear_faults();
+    demo.update(&path, &network("shop"));
+    assert_eq!(id(), original);
+
+    fail_check();
+    let (status, body) = demo.call(Method::PATCH, &path, json!({}));
     assert_eq!(status, StatusCode::ACCEPTED, "{body}");
+    cloud.clear_faults();
+    demo.wait_for("shop", "UPDATE_COMPLETE");
+    assert_eq!(networks(&cloud, "shop").len(), 1);
+    assert_ne!(id(), original);
 }
 
 #[test]
