@@ -23,7 +23,10 @@ fn corrected_apply_replaces_the_leftover() {
     let project = failed_project(SITE);
     project.write_template("shop.yaml", &SITE.replace("tuoch", "touch"));
     let plan = project.run("plan shop.yaml", 0);
-    assert_contains(&plan.stdout, &["1 to replace", "may have existed before"]);
+    assert_contains(
+        &plan.stdout,
+        &["1 will be replaced", "may have existed before"],
+    );
     project.run("apply shop.yaml --yes", 0);
     assert!(project.has("site/index"));
     assert_eq!(project.read("deletions"), "\n");
@@ -63,7 +66,7 @@ resources:
 fn destroy_deletes_the_leftover() {
     let project = failed_project(SITE);
     let plan = project.run("plan shop.yaml --destroy", 0);
-    assert_contains(&plan.stdout, &["1 to delete"]);
+    assert_contains(&plan.stdout, &["1 to destroy"]);
     project.run("destroy shop.yaml --yes", 0);
     assert!(!project.has("site"));
 }
