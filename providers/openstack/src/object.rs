@@ -189,7 +189,7 @@ pub(crate) trait ResourceType: Send + Sync {
     /// Overridden by types that are suspended through an ordinary property update.
     fn apply_suspension(&self, _properties: &mut Values) {}
 
-    /// Removes the `changed` properties that have no effect. Fails if a replacement could
+    /// Removes the `changed` properties that have no effect. Fails if a replacement is certain to
     /// fail after it has destroyed data.
     fn screen_changes(
         &self,

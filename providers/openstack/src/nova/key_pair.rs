@@ -10,6 +10,8 @@
 
 use anneal_provider_core::{Failure, FailureClass, Kind, Prior, TypeSchema, Values};
 use async_trait::async_trait;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use http::StatusCode;
 use serde_json::{Value, json};
 use ssh_key::private::{Ed25519Keypair, PrivateKey};
@@ -178,6 +180,17 @@ fn text<'a>(properties: &'a Values, name: &str) -> &'a str {
         .unwrap_or_default()
 }
 
+/// Checks how the keys of all algorithms begin: with the algorithm's name, and then with the length
+/// of that name and the name again in Base64.
+fn is_ssh_key(key: &str) -> bool {
+    let mut words = key.split_whitespace();
+    let algorithm = words.next().unwrap_or_default();
+    let bytes = BASE64.decode(words.next().unwrap_or_default());
+    bytes.is_ok_and(|bytes| {
+        (bytes.get(size_of::<u32>()..)).is_some_and(|rest| rest.starts_with(algorithm.as_bytes()))
+    })
+}
+
 fn has_private_key(prior: Prior<'_>) -> bool {
     ObjectRecord::from_bytes(prior.private).is_some_and(|record| record.own.is_string())
 }
@@ -250,12 +263,19 @@ impl ResourceType for KeyPair {
         let is_ssh = |properties: &Values| text(properties, "type") != "x509";
         changed.retain(|name| name != "type" || is_ssh(previous) != is_ssh(properties));
         let is_renamed = changed.iter().any(|name| ADDRESS.contains(&name.as_str()));
-        if self.has_private_key && !changed.is_empty() && !is_renamed {
-            return Err(Failure::refused(
-                "the key pair was kept, because a replacement with the same name would delete the \
-                 saved private key before Nova accepts the new pair. Change `name` too, or apply \
-                 with `--replace RESOURCE`",
-            ));
+        let key = text(properties, "public_key").trim();
+        // Under the same name, the saved private key is deleted before Nova sees the new key.
+        let problem = if !self.has_private_key || changed.is_empty() || is_renamed {
+            None
+        } else if is_ssh(properties) {
+            (!key.is_empty() && !is_ssh_key(key)).then_some("an OpenSSH public key")
+        } else {
+            (!key.contains("CERTIFICATE-----")).then_some("a certificate, which `type: x509` needs")
+        };
+        if let Some(expected) = problem {
+            return Err(Failure::refused(format!(
+                "the key pair was kept, because `public_key` is not {expected}"
+            )));
         }
         Ok(())
     }

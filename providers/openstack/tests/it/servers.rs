@@ -233,7 +233,7 @@ async fn server_is_suspended_while_its_stack_is_suspended() {
 }
 
 #[tokio::test]
-async fn generated_key_pair_survives_its_default_type_and_an_edit_under_the_same_name() {
+async fn generated_key_pair_survives_its_default_type_and_a_malformed_key() {
     let cloud = Cloud::start().await;
     let declared = json!({ "name": "screened", "save_private_key": true });
     let mut pair = Resource::create(&cloud, "pair", "OS::Nova::KeyPair", declared).await;
@@ -243,9 +243,9 @@ async fn generated_key_pair_survives_its_default_type_and_an_edit_under_the_same
     pair.declared["type"] = "ssh".into();
     pair.update().await;
     assert_eq!(pair.attribute("private_key").await, private_key);
-    pair.declared["public_key"] = pair.attribute("public_key").await;
+    pair.declared["public_key"] = "ssh-rsa AAAA".into();
     assert!(pair.try_update().await.is_err());
-    pair.declared["name"] = "renamed".into();
+    pair.declared["public_key"] = pair.attribute("public_key").await;
     assert!(matches!(
         pair.try_update().await,
         Ok(Applied::NeedsReplace { .. })

@@ -110,7 +110,7 @@ async fn refused_rename_keeps_a_generated_key_pair() {
         )
     };
     let before = read().await;
-    let edited = pair(json!({ "name": stack.name, "public_key": "typo AAAABHR5cG8AAAADa2V5" }));
+    let edited = pair(json!({ "name": stack.name, "public_key": "~/.ssh/id_rsa.pub" }));
     let (succeeded, output) = stack.up(&edited, &["--yes"]);
     assert!(!succeeded && output.contains("was kept"), "{output}");
     let (succeeded, output) = stack.up(
