@@ -54,7 +54,7 @@ pub struct Plan {
     /// instance keys, and the root outputs that depend on them are missing from `outputs`.
     pub deferred: BTreeMap<ConfigResource, DeferralReason>,
     /// For each deferred block, the dependencies on which an unknown provider configuration depends
-    /// too, and from which neither the block nor its provider reads a value.
+    /// too, and from which the block itself reads no value.
     pub provider_prerequisites: BTreeMap<ConfigResource, BTreeSet<ConfigResource>>,
     /// The evaluated arguments and nested blocks of each planned `resource`, `data` and `ephemeral`
     /// instance, before `ignore_changes` is applied.

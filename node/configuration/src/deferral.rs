@@ -96,8 +96,7 @@ fn find_tie(plan: &Plan, config: &Config, objects: &Objects) -> Option<Tie> {
     blocks.find_map(|deferred| {
         let (objects, dependencies) = (objects.get(deferred)?, plan.dependencies.get(deferred)?);
         let triggers = &config.resource(deferred)?.lifecycle.replace_triggered_by;
-        // A block and its provider often have `depends_on` for the whole module of a cluster, whose
-        // parts must stay replaceable.
+        // The cluster or the key from which a provider is configured must stay replaceable.
         let exempt = plan.provider_prerequisites.get(deferred);
         let mut used = changes
             .iter()

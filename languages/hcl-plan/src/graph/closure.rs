@@ -63,7 +63,7 @@ impl Graph<'_> {
         dependencies.filter(is_needed).collect()
     }
 
-    /// Returns the nodes whose values the resource `id` or its provider reads.
+    /// Returns the nodes whose values the resource `id` reads, other than through a provider.
     pub(crate) fn read_by(&self, id: NodeId) -> BTreeSet<NodeId> {
         let node = &self.nodes[id];
         let mut start = node.dependencies.clone();
@@ -73,7 +73,13 @@ impl Graph<'_> {
                 start.extend(self.referenced(node.module, &body.traversals()));
             }
         }
-        self.value_closure(start)
+        let mut read = BTreeSet::new();
+        while let Some(id) = start.pop() {
+            if !matches!(self.nodes[id].kind, NodeKind::Provider(_)) && read.insert(id) {
+                start.extend(self.value_dependencies(id));
+            }
+        }
+        read
     }
 
     /// Returns the outputs of child modules that have preconditions and feed the value of `id`.

@@ -107,3 +107,27 @@ fn unknown_provider_does_not_expose_a_create_first_object_to_early_deletion() {
     project.ok(&["tofu", "apply", "-auto-approve"]);
     project.assert_no_changes();
 }
+
+#[test]
+fn create_first_object_that_a_provider_reads_is_replaced_in_one_apply() {
+    let project = Project::new(
+        r#"
+        resource "terraform_data" "cluster" {
+          input            = "@ENDPOINT@"
+          triggers_replace = "v1"
+          lifecycle { create_before_destroy = true }
+        }
+        provider "rehearsal" { endpoint = terraform_data.cluster.output }
+        resource "rehearsal_thing" "app" { name = "app" }
+        "#,
+    );
+    project.apply();
+    project.edit("v1", "v2");
+    assert_eq!(
+        project.actions(&[]),
+        ["terraform_data.cluster: create,delete"]
+    );
+    project.apply();
+    assert_eq!(project.cloud.take_changes(), ["create app"]);
+    project.assert_no_changes();
+}
