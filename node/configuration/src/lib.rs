@@ -16,6 +16,7 @@ mod deferral;
 mod directory;
 mod document;
 mod edits;
+mod environment;
 mod files;
 mod late;
 mod load;

@@ -3,11 +3,8 @@
 //! As in Terraform, a plan reads every object with the latest `provider` block. After a change of
 //! region, the read finds nothing, and an apply would stop managing an object that still exists.
 //!
-//! A deleted object looks the same. A plan therefore fails only if two facts coincide: the provider
-//! finds none of its objects, and its settings, environment variables or credentials files have
-//! changed.
-
-mod environment;
+//! A deleted object looks the same, so the plan only warns. It fails if the provider finds none of
+//! its objects, and its block names another account than the one that was last applied.
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,121 +12,130 @@ use std::collections::{BTreeMap, BTreeSet};
 use anneal_definition::provider::possible_location_pointers;
 use anneal_hcl_compile::late::LATE_KEY;
 use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
-use anneal_hcl_plan::{Action, Plan, ProviderInstance, ResourceChange};
+use anneal_hcl_plan::{Action, Plan, ProviderInstance};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::Value;
 use anneal_planner::configuration::StoredInstance;
-use anneal_terraform::account_key;
 use serde_json::Value as Json;
 
-pub(crate) use self::environment::Environments;
 use crate::applied::{equals, is_empty_collection};
 use crate::stored::{Stored, applied_provider};
 
-/// Returns a warning for each change of a provider after which objects are missing.
+/// The provider settings that hold the id of an account.
+const ACCOUNT_SETTINGS: [&str; 4] = ["account_id", "project", "subscription_id", "tenant_id"];
+
+/// Why missing objects may still exist.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Evidence<'a> {
+    /// The objects' provider, if it finds no other object either.
+    finds_nothing: Option<&'a ProviderInstance>,
+    /// The [`provider_change`] since the objects were applied.
+    change: Option<String>,
+}
+
+impl Evidence<'_> {
+    fn warning(&self, missing: &[&InstanceAddress]) -> Option<String> {
+        let objects = match missing {
+            [address] => format!("{address} is"),
+            _ => format!("{} and {} more are", missing.first()?, missing.len() - 1),
+        };
+        let since = self
+            .change
+            .as_ref()
+            .map(|change| format!(" since {change}"));
+        let summary = match self.finds_nothing {
+            Some(provider) => format!(
+                "{provider} finds none of its objects in this plan: {objects} not found{}",
+                since.unwrap_or_default()
+            ),
+            None => format!("{objects} not found{}", since?),
+        };
+        Some(format!(
+            "{summary}. Applying abandons any object that still exists in another account or \
+             location. Check the provider's credentials and settings first."
+        ))
+    }
+}
+
+/// Returns the warnings about missing objects. `skipped` holds the providers of the objects that an
+/// incremental plan has left out, which the last drift check has found.
 ///
 /// # Errors
 ///
-/// Fails if such an object has `prevent_destroy`, or if the user asks for its deletion, which the
-/// apply would report without deleting anything. Also fails if the provider finds no object at all.
+/// Fails if a provider finds none of its objects, and one of its [`ACCOUNT_SETTINGS`] has changed.
 pub(crate) fn check(
     plan: &Plan,
     stored: &Stored<'_>,
-    environments: &Environments,
+    skipped: &BTreeSet<ProviderInstance>,
 ) -> Result<Vec<String>, Diagnostic> {
-    let reached = LazyCell::new(|| reached_accounts(plan, stored));
-    let mut missing = BTreeMap::<String, Vec<&InstanceAddress>>::new();
+    let found = LazyCell::new(|| providers_with_objects(plan));
+    let mut missing = BTreeMap::<Evidence<'_>, Vec<&InstanceAddress>>::new();
     for change in &plan.drift {
-        let address = &change.address;
+        let (address, provider) = (&change.address, &*change.provider);
         if change.action != Action::Delete || !plan.covers_instance(address) {
             continue;
         }
-        let Some(instance) = stored.instance(plan.stored_address(change)) else {
+        let instance = stored.instance(plan.stored_address(change));
+        // A provider without settings, such as `local` or `time`, has no account.
+        let new = plan.provider_configs.get(provider);
+        let new = new.filter(|settings| !settings.entries().is_empty());
+        let Some((instance, new)) = instance.zip(new) else {
             continue;
         };
-        let provider = &*change.provider;
-        let key = account_key(&instance.private);
-        let finds_nothing = !(*reached)
-            .get(provider)
-            .is_some_and(|keys| key.is_none() || keys.contains(&None) || keys.contains(&key));
-        // The settings and files may come from a server that this stack has replaced, along with its
-        // objects.
-        let is_independent = !depends_on_object(plan, address);
-        let source = &provider.config.provider;
-        let edited = if !finds_nothing {
-            None
-        } else if is_independent && has_new_settings(plan, provider, instance, stored) {
-            Some("settings")
-        } else if environments.has_changed(source, stored) {
-            Some("environment variables")
-        } else {
-            (is_independent && environments.has_new_files(source, stored))
-                .then_some("credentials files")
+        let old = stored.provider_config(instance);
+        let finds_nothing = !(skipped.contains(provider) || (*found).contains(provider));
+        if finds_nothing
+            && !(plan.is_refresh_only || instance.is_retained)
+            && let Some(setting) = old.as_ref().and_then(|old| changed_account(old, new))
+            // The stack itself may have replaced the account, along with its objects.
+            && !depends_on_object(plan, address)
+        {
+            return Err(wrong_account(provider, setting));
+        }
+        let evidence = Evidence {
+            finds_nothing: finds_nothing.then_some(provider),
+            change: old.and_then(|old| provider_change(provider, instance, &old, new)),
         };
-        let cause = provider_change(plan, change, instance, stored)
-            .or_else(|| edited.map(|inputs| format!("the {inputs} of {provider} changed")));
-        let Some(cause) = cause else {
-            continue;
-        };
-        let planned = (plan.resources).binary_search_by(|other| other.address.cmp(address));
-        let is_recreated = planned.is_ok_and(|at| !plan.resources[at].after.is_null());
-        let is_protected = plan.prevent_destroy.get(&address.abs_resource()) == Some(&Some(true));
-        let reason = if is_protected {
-            "has `prevent_destroy`"
-        } else if is_recreated && edited.is_some() {
-            "would be created again"
-        } else if is_recreated || plan.is_refresh_only || instance.is_retained {
-            missing.entry(cause).or_default().push(address);
-            continue;
-        } else {
-            "cannot be destroyed"
-        };
-        let summary = format!("{address} {reason}, and is not found since {cause}");
-        let advice = if is_protected {
-            ""
-        } else {
-            " To forget all missing objects, run `anneal apply -refresh-only`."
-        };
-        return Err(Diagnostic::error(summary).with_detail(format!(
-            "The object may still exist in its earlier location. Restore the provider's settings \
-             and credentials, or stop managing the object with `anneal tofu state rm '{}'`.{advice}",
-            plan.stored_address(change)
-        )));
+        missing.entry(evidence).or_default().push(address);
     }
-    let warnings = missing.into_iter().map(|(cause, addresses)| {
-        let objects = match addresses.len() {
-            1 => format!("{} is", addresses[0]),
-            count => format!("{} and {} more are", addresses[0], count - 1),
-        };
-        format!(
-            "{objects} not found since {cause}. Applying abandons any object that still exists in \
-             the earlier location. To keep or destroy such an object, restore the provider's \
-             settings first."
-        )
-    });
-    Ok(warnings.collect())
+    let warnings = missing.iter();
+    Ok(warnings
+        .filter_map(|(evidence, addresses)| evidence.warning(addresses))
+        .collect())
 }
 
-/// Returns the providers that have found an object, ignoring untargeted and skipped objects. If an
-/// incremental plan fails for that reason, the full plan that follows sees every object.
-///
-/// Each provider comes with the [`account_key`] of those objects, because an object that a targeted
-/// apply has created in another account proves nothing about the older objects.
-fn reached_accounts<'a>(
-    plan: &'a Plan,
-    stored: &Stored<'_>,
-) -> BTreeMap<&'a ProviderInstance, BTreeSet<Option<String>>> {
-    let mut reached = BTreeMap::<_, BTreeSet<_>>::new();
-    for (address, object) in &plan.prior_state.resources {
-        if plan.coverage.is_limited() && !plan.covers_instance(address) {
-            continue;
-        }
-        if address.resource.mode == ResourceMode::Managed && !object.value.is_null() {
-            let key = (stored.instance(address)).and_then(|found| account_key(&found.private));
-            reached.entry(&*object.provider).or_default().insert(key);
-        }
-    }
-    reached
+/// Returns the providers that have found an object, ignoring the objects that the plan leaves out.
+fn providers_with_objects(plan: &Plan) -> BTreeSet<&ProviderInstance> {
+    let objects = plan.prior_state.resources.iter();
+    let found = objects.filter(|(address, object)| {
+        address.resource.mode == ResourceMode::Managed
+            && !object.value.is_null()
+            && plan.covers_instance(address)
+    });
+    found.map(|(_, object)| &*object.provider).collect()
+}
+
+/// Returns the setting that names another account in `new` than in `old`. A setting that only one
+/// of them has proves nothing, because the other may take the same id from the environment.
+fn changed_account(old: &Json, new: &Value) -> Option<&'static str> {
+    ACCOUNT_SETTINGS.into_iter().find(|&setting| {
+        let ids = old[setting]
+            .as_str()
+            .zip(new.get(setting).and_then(Value::as_str));
+        ids.is_some_and(|(old, new)| {
+            !(old.is_empty() || new.is_empty() || old.eq_ignore_ascii_case(new))
+        })
+    })
+}
+
+fn wrong_account(provider: &ProviderInstance, setting: &str) -> Diagnostic {
+    let summary = format!(
+        "{provider} finds none of its objects, which were applied with another `{setting}`"
+    );
+    Diagnostic::error(summary).with_detail(format!(
+        "The objects may still exist. To keep or destroy them, restore `{setting}`. To forget \
+         them, apply with -refresh-only."
+    ))
 }
 
 fn depends_on_object(plan: &Plan, address: &InstanceAddress) -> bool {
@@ -141,43 +147,20 @@ fn depends_on_object(plan: &Plan, address: &InstanceAddress) -> bool {
     blocks.any(|block| block.resource.mode == ResourceMode::Managed)
 }
 
-/// A setting that is evaluated for each call, such as an ephemeral value, is not stored.
-fn has_new_settings(
-    plan: &Plan,
-    provider: &ProviderInstance,
-    instance: &StoredInstance,
-    stored: &Stored<'_>,
-) -> bool {
-    match (
-        stored.provider_config(instance),
-        plan.provider_configs.get(provider),
-    ) {
-        (Some(old @ Json::Object(_)), Some(new)) => {
-            old.get(LATE_KEY).is_none() && new.is_wholly_known() && !is_same(new, &old)
-        }
-        _ => false,
-    }
-}
-
 /// Describes how the provider that read the object differs from the provider that last applied the
 /// object. Names no value, because a setting may be secret.
 fn provider_change(
-    plan: &Plan,
-    change: &ResourceChange,
+    provider: &ProviderInstance,
     instance: &StoredInstance,
-    stored: &Stored<'_>,
+    old: &Json,
+    new: &Value,
 ) -> Option<String> {
-    let provider = &*change.provider;
-    let (old, new) = (
-        stored.provider_config(instance)?,
-        plan.provider_configs.get(provider)?,
-    );
     if let Some(applied) = applied_provider(instance).filter(|applied| applied != provider) {
-        let differs = old.is_object() && !is_same(new, &old);
+        let differs = old.is_object() && !is_same(new, old);
         return differs.then(|| format!("the provider changed from {applied} to {provider}"));
     }
     let mut pointers = possible_location_pointers();
-    let pointer = pointers.find(|pointer| has_changed(&old, new, pointer))?;
+    let pointer = pointers.find(|pointer| has_changed(old, new, pointer))?;
     let setting = pointer[1..].replace('/', ".");
     Some(format!("`{setting}` of {provider} changed"))
 }
@@ -218,6 +201,22 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn only_two_different_ids_are_another_account() {
+        for (old, setting, value, expected) in [
+            (json!({"project": "dev"}), "project", "prod", true),
+            (json!({"project": "dev"}), "project", "", false),
+            (json!({}), "project", "prod", false),
+            (json!({"tenant_id": "0a1b"}), "tenant_id", "0A1B", false),
+            (json!({"region": "west"}), "region", "east", false),
+            (json!({"profile": "old"}), "profile", "new", false),
+            (json!({"token": "old"}), "token", "new", false),
+        ] {
+            let new = Value::object([(Name::from(setting), Value::string(value))]);
+            assert_eq!(changed_account(&old, &new).is_some(), expected, "{old}");
+        }
+    }
 
     #[test]
     fn added_setting_is_a_change_but_unset_setting_is_not() {

@@ -38,6 +38,7 @@ use self::incremental::Skipped;
 use crate::applied::Applied;
 use crate::data_sources::{Recorder, Results};
 use crate::directory::WorkingDirectory;
+use crate::environment::Environments;
 use crate::files::TrackingHost;
 use crate::late::LateInputs;
 use crate::problems::{Failure, to_problems};
@@ -138,8 +139,7 @@ impl Run<'_> {
             self.start(&loaded.config, &host, (stored, &skipped), &record)?;
         diagnostics.extend_from_slice(plugins.warnings());
         diagnostics.extend(stored.unknown_deletions().chain(stored.resolved_objects()));
-        let mut environments =
-            relocation::Environments::of(programs.keys(), self.request.sandbox, &plugins);
+        let environments = Environments::of(programs.keys(), self.request.sandbox, &plugins);
         // The last drift check may have read another account, or another version of a file.
         if earlier.is_none()
             && (environments.has_any_changed(stored) || self.directory.reverts_files())
@@ -201,12 +201,10 @@ impl Run<'_> {
             record.run.overwritten = publishing.check_backend(self.request, &plan)?;
         }
         diagnostics.extend(unfinished_imports::check_continued(&plan, stored)?);
-        environments.add_files(&plan, &self.files, root);
-        let abandoned = relocation::check(&plan, stored, &environments)?;
+        let abandoned = relocation::check(&plan, stored, &skipped.providers)?;
         diagnostics.extend(abandoned.iter().cloned().map(Diagnostic::warning));
         diagnostics.extend(shared_objects::spare(&mut plan, self.configuration.destroy));
         if self.directory.copies().is_some() {
-            self.check_inherited_variables(&plan)?;
             diagnostics.extend(pin::warn_about_programs(&loaded.config, &plan));
             diagnostics.extend(self.directory.warn_about_leftovers());
         }
@@ -235,7 +233,7 @@ impl Run<'_> {
         if let Some(compiled) = compiled {
             let skips_reads = record.run.trusts_observations || self.configuration.skip_refresh;
             environments.store(&mut compiled.parameters, stored, &plan, skips_reads);
-            self.store_conditions(&session, &plan, skips_reads, &mut compiled.parameters);
+            self.store_conditions(&session, &plan, &mut compiled.parameters);
             Destination::set(&mut compiled.parameters, publishing.after.as_ref());
         }
         record.run.sources = sources.digest(&record.seed());

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::env;
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder};
-use std::io::{self, Read as _};
+use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
@@ -17,7 +17,6 @@ use anneal_provider_core::{ProcessSandbox, Values};
 use serde_json::Value as Json;
 
 use crate::digest::digest;
-use crate::file_access::FileAccess;
 use crate::reserved::Scope;
 
 /// The files and directories that common providers read unless told otherwise.
@@ -41,41 +40,6 @@ const DEFAULT_PATHS: [&str; 18] = [
     "~/.snowflake/config",
     "~/.vault-token",
 ];
-
-/// The most bytes of a file that [`credentials_digest`] reads. A setting may name any file.
-const MAX_HASHED_BYTES: u64 = 1 << 20;
-
-/// Hashes the contents of the files in `named`, and of the default files of the provider with the
-/// type name `provider`. Copies of the files on another machine have the same digest. Returns `None`
-/// if no file is readable.
-pub fn credentials_digest(
-    provider: &str,
-    named: &BTreeSet<String>,
-    files: &FileAccess,
-    directory: &Path,
-) -> Option<String> {
-    let tool = match provider {
-        "azuread" | "azurerm" => "azure",
-        "google" | "google-beta" => "gcloud",
-        other => other,
-    };
-    let defaults = DEFAULT_PATHS.into_iter();
-    let defaults = defaults.filter(|path| path.split(['/', '.']).any(|part| part == tool));
-    let paths = defaults
-        .map(PathBuf::from)
-        .chain(named.iter().flat_map(env::split_paths));
-    let contents = Vec::from_iter(paths.filter_map(|path| {
-        let path = match path.strip_prefix("~") {
-            Ok(rest) => files.home()?.join(rest),
-            Err(_) => directory.join(&path),
-        };
-        files.metadata(&path).ok().filter(fs::Metadata::is_file)?;
-        let (file, mut content) = (files.open(&path).ok()?, Vec::new());
-        file.take(MAX_HASHED_BYTES).read_to_end(&mut content).ok()?;
-        Some(content)
-    }));
-    (!contents.is_empty()).then(|| digest(contents.iter().map(Vec::as_slice)))
-}
 
 /// Returns the version that this host first saw for the revision of `scope`, and otherwise records
 /// `current`. A restarted engine thereby finds the plugin with which the revision began.

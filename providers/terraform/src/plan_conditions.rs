@@ -13,31 +13,19 @@ use serde_json::Value as Json;
 
 use crate::digest::digest;
 use crate::file_access::FileAccess;
-use crate::provider_variables::{ProviderVariables, prefix, subject};
 use crate::reserved::{self, PLAN_CONDITIONS};
 
 /// What the actions of a stack need to know about its last plan. **This format is persisted.**
 ///
 /// All string values are digests, because the strings of a hidden parameter get masked elsewhere.
+/// Release 0.3.0 also wrote the field `accounts`, which is ignored.
 #[derive(Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct PlanConditions {
     /// Whether a provisioner with a sensitive argument must discard its output.
     pub hides_sensitive_output: bool,
-    /// The account of each provider, by the [`prefix`] of its variables.
-    accounts: BTreeMap<String, Account>,
     /// The contents of the archives that other plans on the host can overwrite, by path.
     archives: BTreeMap<String, String>,
-}
-
-#[derive(Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-struct Account {
-    /// The variables that name the account or the location, by name.
-    selectors: BTreeMap<String, String>,
-    /// The selectors and credentials with which a plan last read every object.
-    verified: String,
-    /// Whether no plan has used other variables than `verified` since.
-    is_complete: bool,
 }
 
 impl PlanConditions {
@@ -52,80 +40,10 @@ impl PlanConditions {
         })
     }
 
-    /// Records the variables with which a plan has run the provider named `provider`. New
-    /// credentials alone change nothing unless `records_key` is set.
-    pub fn set_account(
-        &mut self,
-        sandbox: &Sandbox,
-        provider: &str,
-        records_key: bool,
-        has_read_all: bool,
-    ) {
-        let variables = ProviderVariables::of(sandbox, provider);
-        let (selectors, current) = (selectors(&variables), variables.digest());
-        let account = self
-            .accounts
-            .entry(prefix(provider).to_owned())
-            .or_default();
-        let is_first = account.verified.is_empty();
-        if !(is_first || records_key || account.selectors != selectors) {
-            return;
-        }
-        account.selectors = selectors;
-        account.is_complete = has_read_all || (account.is_complete && account.verified == current);
-        if is_first || has_read_all {
-            account.verified = current;
-        }
-    }
-
     /// Records the path and the hexadecimal SHA-256 digest of each shared archive.
     pub fn set_archives<'a>(&mut self, archives: impl Iterator<Item = (&'a str, &'a str)>) {
         let digests = archives.map(|(path, sum)| (path.to_owned(), digest([sum.as_bytes()])));
         self.archives = digests.collect();
-    }
-
-    /// Returns whether a plan has shown that `variables` reach all of the provider's objects.
-    /// Returns `None` if they may reach only some of the objects.
-    pub(crate) fn has_verified(
-        &self,
-        type_name: &str,
-        variables: &ProviderVariables,
-    ) -> Option<bool> {
-        let account = self.accounts.get(prefix(type_name))?;
-        let is_same = account.verified == variables.digest();
-        (account.is_complete || !is_same).then_some(is_same)
-    }
-
-    /// Fails if a variable selects another account or location than during the plan. An argument
-    /// in the provider configuration `config` overrides its variable.
-    pub(crate) fn check_account(
-        &self,
-        sandbox: &Sandbox,
-        config: &Json,
-        type_name: &str,
-    ) -> Result<(), Failure> {
-        let Some(account) = self.accounts.get(prefix(type_name)) else {
-            return Ok(());
-        };
-        let current = selectors(&ProviderVariables::of(sandbox, type_name));
-        let is_overridden = |name: &str| {
-            let arguments = [subject(name), name.split_once('_').unwrap_or_default().1];
-            arguments.into_iter().any(|argument| {
-                let value = config[argument.to_ascii_lowercase()].as_str();
-                value.is_some_and(|text| !text.is_empty())
-            })
-        };
-        let mut names = account.selectors.keys().chain(current.keys());
-        match names
-            .find(|name| account.selectors.get(*name) != current.get(*name) && !is_overridden(name))
-        {
-            Some(name) => Err(Failure::refused(format!(
-                "{name} differs from its value in the stack's last plan, so the provider may reach \
-                 another account. Give {name} one value on all members, and apply or destroy the \
-                 stack's directory again"
-            ))),
-            None => Ok(()),
-        }
     }
 
     /// Fails if `properties` name an archive that has been overwritten since the plan.
@@ -143,13 +61,6 @@ impl PlanConditions {
         }
         Ok(())
     }
-}
-
-fn selectors(variables: &ProviderVariables) -> BTreeMap<String, String> {
-    let selectors = variables.selectors();
-    selectors
-        .map(|(name, value)| (name.clone(), digest([value.as_bytes()])))
-        .collect()
 }
 
 fn mentions(value: &Json, path: &str) -> bool {
@@ -178,52 +89,17 @@ fn check_archive(files: &FileAccess, path: &Path, planned: &str) -> Result<(), F
 
 #[cfg(test)]
 mod tests {
-    use anneal_provider_core::SandboxSettings;
     use serde_json::json;
 
     use super::*;
 
-    fn sandbox(region: &str, key: &str) -> Sandbox {
-        let mut settings = SandboxSettings::default();
-        settings.namespace = "default".to_owned();
-        let secrets = [("ACME_REGION", region), ("ACME_ACCESS_KEY_ID", key)];
-        settings.secrets = secrets
-            .map(|(name, value)| (name.to_owned(), value.to_owned()))
-            .into();
-        Sandbox::new(settings)
-    }
-
     #[test]
-    fn action_needs_the_selectors_of_the_plan_but_not_its_key() {
-        let mut conditions = PlanConditions::default();
-        conditions.set_account(&sandbox("eu", "a"), "acme-beta", true, true);
-        let may_act = |region: &str, config: Json| {
-            conditions
-                .check_account(&sandbox(region, "b"), &config, "acme_db")
-                .is_ok()
-        };
-        assert!(may_act("eu", json!({})));
-        assert!(!may_act("us", json!({})));
-        assert!(may_act("us", json!({"region": "eu"})));
-    }
-
-    #[test]
-    fn only_a_plan_that_reads_every_object_verifies_a_key() {
-        let mut conditions = PlanConditions::default();
-        for (key, has_read_all, expected) in [
-            ("a", true, [Some(true), Some(false)]),
-            ("b", false, [None, Some(false)]),
-            ("b", true, [Some(false), Some(true)]),
-        ] {
-            conditions.set_account(&sandbox("eu", key), "acme", true, has_read_all);
-            let verified = ["a", "b"].map(|key| {
-                conditions.has_verified(
-                    "acme_db",
-                    &ProviderVariables::of(&sandbox("eu", key), "acme_db"),
-                )
-            });
-            assert_eq!(verified, expected);
-        }
+    fn accounts_of_an_earlier_release_are_ignored() {
+        let account =
+            json!({"selectors": {"AWS_PROFILE": "a"}, "verified": "b", "is_complete": true});
+        let stored = json!({"hides_sensitive_output": true, "accounts": {"aws": account}});
+        let conditions = PlanConditions::of(&json!({ PLAN_CONDITIONS: stored })).unwrap();
+        assert!(conditions.hides_sensitive_output);
     }
 
     #[test]

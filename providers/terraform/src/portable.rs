@@ -151,8 +151,6 @@ mod tests {
             guard: None,
             identity: r#"{"name":"a"}"#.to_owned(),
             identity_schema_version: 2,
-            account_variables: String::new(),
-            credential_variables: String::new(),
         };
         let text = serde_json::to_vec(&PortableState::from_stored(&stored)).expect("JSON");
         let read = PortableState::read(&text)

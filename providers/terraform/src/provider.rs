@@ -274,9 +274,6 @@ impl PluginProvider {
             return resource.observe(object, wanted).await;
         }
         let Some(object) = resource.refresh_owned(&known).await? else {
-            if request.aim.is_none() {
-                resource.confirm_absence(&stored)?;
-            }
             return Ok(Observed::absent());
         };
         resource.observe(object, wanted).await
@@ -399,7 +396,6 @@ impl Provider for PluginProvider {
                 .await?
             {
                 Some(known) => {
-                    resource.confirm_reachable(stored.as_ref(), &known).await?;
                     if resource.is_moved {
                         self.check_destination(ctx, request.type_name(), properties)
                             .await?;
@@ -413,10 +409,7 @@ impl Provider for PluginProvider {
                     .load_or_import(stored.as_ref(), prior.physical_id)
                     .await?
                 {
-                    Some(known) => {
-                        resource.confirm_reachable(stored.as_ref(), &known).await?;
-                        resource.delete(key, &known).await
-                    }
+                    Some(known) => resource.delete(key, &known).await,
                     None => Ok(Applied::Deleted),
                 }
             }

@@ -47,13 +47,7 @@ pub(crate) struct StoredObject {
     /// The version of the identity schema that `identity` conforms to.
     #[prost(int64, tag = "10")]
     pub(crate) identity_schema_version: i64,
-    /// A digest of the variables that selected the provider's account when this record was written.
-    /// Empty if unknown.
-    #[prost(string, tag = "11")]
-    pub(crate) account_variables: String,
-    /// Like `account_variables`, but including the credentials. Empty for a template's object.
-    #[prost(string, tag = "12")]
-    pub(crate) credential_variables: String,
+    // Do not reuse the tags 11 and 12, in which release 0.3.0 stored digests of variables.
 }
 
 /// Prevents automatic retries from replacing an object after a failed call. Applies until the
@@ -81,13 +75,6 @@ pub(crate) fn untaint(private: Bytes) -> Bytes {
         }
         _ => private,
     }
-}
-
-/// Returns a key that is equal for the objects that were last written under the same variables, such
-/// as `AWS_PROFILE`. Returns `None` if an instance's `private` data has no such key.
-pub fn account_key(private: &[u8]) -> Option<String> {
-    let stored = StoredObject::decode(private).ok()?;
-    Some(stored.account_variables).filter(|key| !key.is_empty())
 }
 
 impl StoredObject {

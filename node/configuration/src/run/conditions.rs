@@ -15,36 +15,33 @@ impl Run<'_> {
         &self,
         session: &Session<'_>,
         plan: &Plan,
-        skips_reads: bool,
         values: &mut ParameterValues,
     ) {
         let stack = session.stored.stack;
         // Actions refuse unreadable conditions, so the next plan must be able to replace them.
-        let stored = stack.parameters.get(PLAN_CONDITIONS_KEY);
-        let stored = stored.and_then(|stored| serde_json::from_value(stored.value.clone()).ok());
-        let mut conditions: PlanConditions = stored.unwrap_or_default();
+        let stored = stack
+            .parameters
+            .get(PLAN_CONDITIONS_KEY)
+            .and_then(|stored| {
+                let conditions: PlanConditions =
+                    serde_json::from_value(stored.value.clone()).ok()?;
+                Some((stored, conditions))
+            });
         let has_changes = plan.has_changes() || !stack.is_converged;
-        let has_read_all = !skips_reads && !plan.coverage.is_limited();
-        // A revision makes saved plans stale, and with local state every command may have a new token.
-        let records_key = has_changes || (has_read_all && self.directory.copies().is_some());
-        for provider in session.programs.keys() {
-            if !provider.is_builtin() && !pin::uses_disk(provider) {
-                conditions.set_account(
-                    self.request.sandbox,
-                    &provider.type_name,
-                    records_key,
-                    has_read_all,
-                );
+        if !has_changes || plan.is_refresh_only || self.import.is_some() {
+            // Encoding the conditions again would drop the fields of 0.3.0. That would create a
+            // revision, which makes saved plans stale.
+            if let Some((stored, _)) = stored {
+                values.insert(PLAN_CONDITIONS_KEY.to_owned(), stored.clone());
             }
+            return;
         }
-        if has_changes && !plan.is_refresh_only && self.import.is_none() {
-            conditions.hides_sensitive_output = self.configuration.hides_sensitive_output
-                && pin::has_provisioner(session.context.config);
-            if let Some(upload) = &self.directory.view {
-                conditions.set_archives(
-                    archives::shared(session.context.config, plan, upload).into_iter(),
-                );
-            }
+        let mut conditions = stored.map(|(_, conditions)| conditions).unwrap_or_default();
+        conditions.hides_sensitive_output = self.configuration.hides_sensitive_output
+            && pin::has_provisioner(session.context.config);
+        if let Some(upload) = &self.directory.view {
+            conditions
+                .set_archives(archives::shared(session.context.config, plan, upload).into_iter());
         }
         if conditions != PlanConditions::default() {
             values.insert(

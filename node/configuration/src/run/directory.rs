@@ -1,9 +1,6 @@
-//! The effects of a plan on the stack's working directory, and on the commands that run there.
+//! The effects of a plan on the stack's working directory.
 
-use anneal_hcl_config::address::ResourceMode;
 use anneal_hcl_config::{Config, ProvisionerWhen};
-use anneal_hcl_plan::{Action, Plan};
-use anneal_hcl_syntax::Diagnostic;
 use anneal_planner::configuration::InstanceAction;
 use anneal_submission::SubmitError;
 
@@ -57,43 +54,6 @@ impl Run<'_> {
         };
         if let Some(pin) = pin {
             pin.store(&mut compiled.head.text);
-        }
-        Ok(())
-    }
-
-    /// Fails if `plan` runs a command that would read an empty value in place of a variable of the
-    /// client, as in `rm -r sites/$NAME`.
-    pub(super) fn check_inherited_variables(&self, plan: &Plan) -> Result<(), Diagnostic> {
-        let sandbox = self.request.sandbox;
-        for variable in &self.configuration.inherited_variables {
-            let name = variable.name.as_str();
-            if sandbox.secrets().contains_key(name)
-                || (sandbox.inherits_environment() && std::env::var_os(name).is_some())
-            {
-                continue;
-            }
-            let running = plan.resources.iter().find(|change| {
-                let runs = if variable.is_destroy {
-                    matches!(change.action, Action::Delete | Action::DeleteThenCreate)
-                } else {
-                    change.action == Action::Create || change.action.is_replace()
-                };
-                runs && change.address.config_resource().to_string() == variable.resource
-            });
-            let program = plan.configs.keys().find(|address| {
-                !self.configuration.destroy
-                    && address.resource.mode == ResourceMode::Data
-                    && address.config_resource().to_string() == variable.resource
-            });
-            if let Some(address) = running.map(|change| &change.address).or(program) {
-                let summary = format!(
-                    "a command of {address} reads ${name}, which is set here but not on the cluster"
-                );
-                return Err(Diagnostic::error(summary).with_detail(format!(
-                    "Set {name} in a provisioner's `environment`, or on the members. \
-                     If the command does not need the value, run `unset {name}`."
-                )));
-            }
         }
         Ok(())
     }

@@ -172,22 +172,6 @@ fn cleanup_considers_expired_previews_and_staged_uploads() {
 }
 
 #[test]
-fn command_does_not_run_without_a_variable_of_the_client() {
-    let variable = |name: &str| v1::InheritedVariable {
-        name: name.to_owned(),
-        resource: "terraform_data.a".to_owned(),
-        is_destroy: false,
-    };
-    let mut project = Project::new(PINNED);
-    project.configuration.inherited_variables = vec![variable("ONLY_IN_THE_JOB")];
-    assert_invalid(project.preview(), "reads $ONLY_IN_THE_JOB");
-    project.configuration.inherited_variables = vec![variable("PATH")];
-    project.converge();
-    project.configuration.inherited_variables = vec![variable("ONLY_IN_THE_JOB")];
-    project.preview().unwrap();
-}
-
-#[test]
 fn cleanup_spares_the_files_of_a_destroy_provisioner() {
     let source = PINNED.replace(
         r#"command = "true""#,

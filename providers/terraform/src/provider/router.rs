@@ -7,7 +7,7 @@ use std::time::Duration;
 use anneal_provider_core::{
     AcceptRequest, Accepted, ActionKind, Aim, Applied, ApplyRequest, CallContext, CommandLog,
     Diagnostic, Failure, ImportRequest, Logs, LogsRequest, LookUpRequest, ObjectState, Observed,
-    Plan, PlanRequest, PropertyPath, Provider, ReadRequest, Sandbox, TypeSchema, Values,
+    Plan, PlanRequest, PropertyPath, Provider, ReadRequest, TypeSchema, Values,
 };
 use async_trait::async_trait;
 use serde_json::Value as Json;
@@ -139,7 +139,6 @@ impl Provider for Router {
     ) -> Result<Applied, Failure> {
         let (runner, type_name) = (self.provisioners.as_ref(), request.type_name());
         let conditions = PlanConditions::of(&ctx.config)?;
-        conditions.check_account(&Sandbox::current(), &ctx.config, type_name)?;
         if !type_name.starts_with("data.") {
             self.check_not_blocked(ctx).await?;
             if let ApplyRequest::Create { properties, .. }

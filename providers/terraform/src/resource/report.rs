@@ -31,7 +31,6 @@ impl Resource<'_> {
         let unconfirmed = unconfirmed.map_err(|error| self.malformed(&error))?;
         let identity = self.identity_to_store(object.identity.as_ref());
         let (identity_schema_version, identity) = identity.unwrap_or_default();
-        let variables = self.variables();
         let stored = StoredObject {
             schema_version: self.schema.version,
             state: written.map_err(|error| self.malformed(&error))?,
@@ -43,12 +42,6 @@ impl Resource<'_> {
             guard: object.guard.clone(),
             identity,
             identity_schema_version,
-            account_variables: variables.selectors_digest(),
-            credential_variables: if self.is_hcl {
-                variables.digest()
-            } else {
-                String::new()
-            },
         };
         let mut attributes = match state.to_json() {
             Json::Object(attributes) => attributes,

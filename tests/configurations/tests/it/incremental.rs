@@ -607,7 +607,6 @@ module "only" { source = "./part" }"#;
     project.cloud.remove("a");
     project.ok(&["stack", "check", ROOT]);
     project.write("main.tf", &main.replace("west", "east"));
-    let error = project.fails(&["plan"]);
-    assert!(error.contains("would be created again"), "{error}");
-    assert!(!error.contains("this is a bug"), "{error}");
+    let warning = project.ok(&["plan"]).err;
+    assert!(warning.contains("not found since `region`"), "{warning}");
 }

@@ -3,8 +3,8 @@
 
 use std::process::Stdio;
 
-use anneal_test_configurations::Project;
-use anneal_test_support::{Launch, MemberProcess, TEST_TIMEOUT, eventually, wait_for_path};
+use anneal_test_configurations::{Project, ROOT};
+use anneal_test_support::{Anneal, Launch, MemberProcess, TEST_TIMEOUT, eventually, wait_for_path};
 use serde_json::json;
 
 use crate::lifecycle::thing;
@@ -229,49 +229,62 @@ fn object_that_is_missing_after_a_provider_change_is_not_abandoned_silently() {
     project.apply();
     // The test cloud has no regions.
     project.cloud.remove("a");
-    assert!(!project.ok(&["plan", "--refresh"]).out.contains("abandons"));
+    let plan = project.ok(&["plan", "--refresh"]).out;
+    assert!(
+        plan.contains(FINDS_NONE) && !plan.contains("since"),
+        "{plan}"
+    );
     project.write("a.tf", &thing("a", "provider = rehearsal.other"));
-    let plan = project.fails(&["plan"]);
+    let plan = project.ok(&["plan"]).out;
     assert!(plan.contains("since the provider changed from"), "{plan}");
 
     project.edit("west", "east");
-    let error = project.fails(&["destroy", "--yes"]);
-    assert!(error.contains("cannot be destroyed"), "{error}");
     project.write("a.tf", &thing("a", "lifecycle { prevent_destroy = true }"));
-    let error = project.fails(&["apply", "--yes"]);
-    assert!(error.contains("`prevent_destroy`, and is not"), "{error}");
-    project.write("a.tf", &thing("a", ""));
-    let error = project.fails(&["apply", "--yes"]);
-    assert!(error.contains("not found since `region`"), "{error}");
-    project.ok(&["apply", "--yes", "-refresh-only"]);
-    project.apply();
+    let warning = project.ok(&["apply", "--yes"]).err;
+    assert!(warning.contains("not found since `region`"), "{warning}");
     assert_eq!(project.cloud.names(), ["a"]);
 }
 
+const FINDS_NONE: &str = "finds none of its objects";
+
+/// Returns a runner whose provider has another profile and key for the same cloud.
+fn with_profile(project: &Project, profile: &str) -> Anneal {
+    let mut variables = project.variables();
+    for name in ["REHEARSAL_PROFILE", "REHEARSAL_ACCESS_KEY"] {
+        variables.push((name.into(), profile.into()));
+    }
+    project.anneal().with_variables(variables)
+}
+
 #[test]
-fn provider_that_finds_nothing_in_a_new_environment_recreates_nothing() {
+fn provider_that_finds_nothing_with_new_credentials_only_warns() {
     let project = Project::new(&(thing("a", "") + &thing("b", ""))).with_provider();
-    let apply = |account: &str| {
-        let mut variables = project.variables();
-        variables.push(("REHEARSAL_PROFILE".into(), account.into()));
-        variables.push(("REHEARSAL_KEY_FILE".into(), "../key".into()));
-        let anneal = project.anneal().with_variables(variables);
-        anneal.run(&["apply", "--yes"])
+    let warns = |profile: &str, command: &str| {
+        let result = with_profile(&project, profile).ok(&[command, "--yes"]);
+        result.err.contains(FINDS_NONE)
     };
-    project.write("../key", "first");
-    assert_eq!(apply("first").code, 0);
+    assert!(!warns("first", "apply"));
     project.cloud.remove("a");
-    assert_eq!(apply("rotated").code, 0, "`b` identifies the account");
+    assert!(!warns("second", "apply"), "`b` identifies the account");
     project.cloud.remove("a");
     project.cloud.remove("b");
-    let error = apply("other").err;
-    assert!(error.contains("the environment variables of"), "{error}");
-    project.write("../key", "other");
-    let error = apply("rotated").err;
-    assert!(error.contains("the credentials files of"), "{error}");
-    project.write("../key", "first");
+    assert!(warns("third", "apply"));
+    assert_eq!(project.cloud.names(), ["a", "b"]);
+    project.cloud.remove("a");
+    project.cloud.remove("b");
+    assert!(warns("fourth", "destroy"));
+}
+
+#[test]
+fn repair_and_deletion_need_no_plan_after_a_change_of_credentials() {
+    let project = Project::new(&(thing("a", "") + &thing("b", ""))).with_provider();
+    with_profile(&project, "first").ok(&["apply", "--yes", "--drift", "heal"]);
+    project.cloud.remove("a");
+    with_profile(&project, "second").run(&["stack", "check", ROOT, "--wait=120s"]);
+    assert_eq!(project.cloud.names(), ["a", "b"]);
+    project.cloud.remove("a");
+    with_profile(&project, "third").ok(&["down", ROOT, "--yes"]);
     assert_eq!(project.cloud.names(), [""; 0]);
-    assert_eq!(apply("rotated").code, 0);
 }
 
 #[test]
@@ -446,28 +459,15 @@ fn untargeted_object_does_not_identify_the_account() {
     project.apply();
     project.cloud.remove("a");
     project.cloud.remove("b");
-    let mut variables = project.variables();
-    variables.push(("REHEARSAL_PROFILE".into(), "other".into()));
-    let anneal = project.anneal().with_variables(variables);
-    let error = anneal.run(&["plan", "-target=rehearsal_thing.a"]).err;
-    assert!(error.contains("the environment variables of"), "{error}");
-
-    // Neither does an object that a targeted apply has created in the other account.
-    project.write("c.tf", &thing("c", ""));
-    anneal.ok(&["apply", "--yes", "-target=rehearsal_thing.c"]);
-    let error = anneal.run(&["plan"]).err;
-    assert!(error.contains("the environment variables of"), "{error}");
-    // A deletion without a plan must not report the unreachable objects as deleted.
-    let deleted = anneal.run(&["down", anneal_test_configurations::ROOT, "--yes"]);
-    assert_eq!(deleted.code, 3, "{}", deleted.err);
-    assert!((deleted.out + &deleted.err).contains("with other variables"));
+    let warning = project.ok(&["plan", "-target=rehearsal_thing.a"]).err;
+    assert!(warning.contains(FINDS_NONE), "{warning}");
 }
 
 #[test]
 fn plan_does_not_trust_the_drift_check_of_another_account() {
     let mut project = Project::new(&thing("a", "")).with_provider().served();
     project.apply();
-    project.ok(&["stack", "check", anneal_test_configurations::ROOT]);
+    project.ok(&["stack", "check", ROOT]);
     let mut first = project.member.take().unwrap();
     first.kill();
     project.cloud.remove("a");
@@ -475,6 +475,6 @@ fn plan_does_not_trust_the_drift_check_of_another_account() {
     launch.variables = project.variables();
     (launch.variables).push(("REHEARSAL_PROFILE".into(), "other".into()));
     (project.member.insert(MemberProcess::start(launch))).wait_until_serving();
-    let error = project.fails(&["plan"]);
-    assert!(error.contains("the environment variables of"), "{error}");
+    let warning = project.ok(&["plan"]).err;
+    assert!(warning.contains(FINDS_NONE), "{warning}");
 }

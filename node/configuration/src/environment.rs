@@ -1,14 +1,15 @@
-//! Notices changes to the environment variables and credentials files that configure a provider.
+//! Notices that a provider's environment variables have changed since the stack was last applied.
+//!
+//! The last drift check may then have read another account, so a plan reads every object again.
+//! Which variables configure a provider is a guess, so the digests must decide nothing else.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::collections::BTreeMap;
 
 use anneal_definition::ParameterValues;
 use anneal_definition::source_stack::hidden;
 use anneal_hcl_config::address::ProviderAddress;
 use anneal_hcl_plan::{Plan, Providers};
 use anneal_provider_core::Sandbox;
-use anneal_terraform::{FileAccess, credentials_digest};
 use serde_json::{Map, Value as Json};
 
 use crate::pin::uses_disk;
@@ -18,12 +19,8 @@ use crate::stored::Stored;
 const PARAMETER: &str = "$environment_digests";
 
 pub(crate) struct Environments {
-    /// A digest of each provider's variables by its address, and of its files by [`files_key`].
+    /// A digest of each provider's variables, by its address.
     digests: Map<String, Json>,
-    /// The values of each provider's variables that may name a credentials file.
-    paths: BTreeMap<ProviderAddress, BTreeSet<String>>,
-    /// A digest of the namespace's `TF_VAR_*` secrets, which may feed a setting that is not stored.
-    inputs: String,
 }
 
 impl Environments {
@@ -38,70 +35,20 @@ impl Environments {
         }));
         variables.extend(sandbox.secrets().clone());
         let remote = addresses.filter(|address| !address.is_builtin() && !uses_disk(address));
-        let mut paths = BTreeMap::<ProviderAddress, BTreeSet<String>>::new();
         let digests = remote.filter_map(|address| {
-            let named = paths.entry(address.clone()).or_default();
             let schema = providers.provider_schema(address).ok()?;
             let mut hasher = blake3::Hasher::new_derive_key("anneal provider environment");
             for (name, value) in &variables {
                 let settings = schema.block.attributes.keys().map(String::as_str);
                 if configures(name, &address.type_name, settings) {
                     hasher.update(format!("{name}={value}\0").as_bytes());
-                    named.extend(may_name_credentials(name).then(|| value.clone()));
                 }
             }
             Some((address.to_string(), hasher.finalize().to_string().into()))
         });
-        let digests = digests.collect();
-        let mut hasher = blake3::Hasher::new_derive_key("anneal provider inputs");
-        for (name, value) in sandbox
-            .secrets()
-            .iter()
-            .filter(|(name, _)| name.starts_with("TF_VAR_"))
-        {
-            hasher.update(format!("{name}={value}\0").as_bytes());
-        }
-        let inputs = hasher.finalize().to_string();
         Self {
-            digests,
-            paths,
-            inputs,
+            digests: digests.collect(),
         }
-    }
-
-    /// Adds the digests of the credentials files and of the ephemeral inputs that `plan` reveals.
-    pub(crate) fn add_files(&mut self, plan: &Plan, files: &FileAccess, directory: &Path) {
-        for (address, mut paths) in std::mem::take(&mut self.paths) {
-            let configs = plan.provider_configs.iter();
-            let own = configs.filter(|(provider, _)| provider.config.provider == address);
-            if own.clone().any(|(_, config)| config.deep_marks().ephemeral) {
-                self.digests
-                    .insert(inputs_key(&address), self.inputs.clone().into());
-            }
-            let settings = own.flat_map(|(_, config)| config.entries().iter());
-            for (_, value) in settings.filter(|(name, _)| may_name_credentials(name)) {
-                let values = value.children().chain([value]);
-                paths.extend(values.filter_map(|path| path.as_str().map(str::to_owned)));
-            }
-            if let Some(digest) = credentials_digest(&address.type_name, &paths, files, directory) {
-                self.digests.insert(files_key(&address), digest.into());
-            }
-        }
-    }
-
-    pub(super) fn has_changed(&self, provider: &ProviderAddress, stored: &Stored<'_>) -> bool {
-        self.differs(&provider.to_string(), stored) || self.differs(&inputs_key(provider), stored)
-    }
-
-    pub(super) fn has_new_files(&self, provider: &ProviderAddress, stored: &Stored<'_>) -> bool {
-        self.differs(&files_key(provider), stored)
-    }
-
-    /// Returns `false` for a stack that has no digest, because an earlier release applied it.
-    fn differs(&self, key: &str, stored: &Stored<'_>) -> bool {
-        let applied = applied(stored);
-        let both = applied.get(key).zip(self.digests.get(key));
-        both.is_some_and(|(old, new)| old != new)
     }
 
     pub(crate) fn has_any_changed(&self, stored: &Stored<'_>) -> bool {
@@ -121,7 +68,7 @@ impl Environments {
         let has_read_all = !skips_reads && !plan.coverage.is_limited();
         let mut digests = applied(stored);
         // A new token alone must not create a revision, which would make saved plans stale. The
-        // first digests must, or a stack that never changes would stay unguarded.
+        // first digests must, or a stack that never changes would have none to compare.
         let is_revision = plan.has_changes() || digests.is_empty();
         for (provider, digest) in self.digests {
             if is_revision && (has_read_all || !digests.contains_key(&provider)) {
@@ -132,20 +79,6 @@ impl Environments {
             values.insert(PARAMETER.to_owned(), hidden(digests.into()));
         }
     }
-}
-
-fn inputs_key(provider: &ProviderAddress) -> String {
-    format!("{provider} inputs")
-}
-
-fn files_key(provider: &ProviderAddress) -> String {
-    format!("{provider} files")
-}
-
-/// Other settings may name a file that changes with every call, such as a log or a database.
-fn may_name_credentials(setting: &str) -> bool {
-    let setting = setting.to_ascii_lowercase();
-    (["config", "cred", "key", "token"].into_iter()).any(|word| setting.contains(word))
 }
 
 fn applied(stored: &Stored<'_>) -> Map<String, Json> {
@@ -189,8 +122,6 @@ mod tests {
         for digest in ["first", "second"] {
             let environments = Environments {
                 digests: Map::from_iter([("aws".to_owned(), Json::from(digest))]),
-                paths: BTreeMap::new(),
-                inputs: String::new(),
             };
             let mut values = ParameterValues::new();
             environments.store(&mut values, &Stored::new(&stack), &Plan::default(), false);
