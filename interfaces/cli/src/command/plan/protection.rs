@@ -255,6 +255,12 @@ async fn check_applied(
         Err(_) => return Ok(()),
     };
     let name = text::one_line(name);
+    // An object whose deletion has begun accepts no update.
+    let after_failure = format!(
+        "if a deletion has failed, delete the object by hand, and run: anneal resource resolve {} \
+         {name} --absent",
+        stack.name
+    );
     match guard {
         Guard::KeepContents if applied["force"] == true => Err(Failure::with_hint(
             format!(
@@ -263,15 +269,14 @@ async fn check_applied(
             ),
             format!(
                 "a deletion uses the applied settings; apply {file} first, or undo the edit\n  \
-                 if a deletion has failed, delete the object by hand, and run: anneal resource \
-                 resolve {} {name} --absent",
-                stack.name
+                 {after_failure}"
             ),
         )),
         Guard::DeleteWith(script) if applied.is_object() && applied["delete"] != *script => {
             output::warn(&format!(
                 "the `delete` command of resource {name} has changed in {file}, but a deletion runs \
-                 the command that was applied\n  to run the new command, apply {file} first"
+                 the command that was applied\n  to run the new command, apply {file} first\n  \
+                 {after_failure}"
             ));
             Ok(())
         }
