@@ -19,6 +19,7 @@ use anneal_planner::configuration::StoredInstance;
 use serde_json::Value as Json;
 
 use crate::applied::{equals, is_empty_collection};
+use crate::pin::uses_disk;
 use crate::stored::{Stored, applied_provider};
 
 /// The provider settings that hold the id of an account.
@@ -75,10 +76,13 @@ pub(crate) fn check(
         if change.action != Action::Delete || !plan.covers_instance(address) {
             continue;
         }
+        // Local files have no account, and neither has a `time_rotating` that has expired.
+        let source = &provider.config.provider;
+        if uses_disk(source) || &*source.type_name == "time" {
+            continue;
+        }
         let instance = stored.instance(plan.stored_address(change));
-        // A provider without settings, such as `local` or `time`, has no account.
         let new = plan.provider_configs.get(provider);
-        let new = new.filter(|settings| !settings.entries().is_empty());
         let Some((instance, new)) = instance.zip(new) else {
             continue;
         };
