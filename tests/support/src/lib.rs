@@ -5,6 +5,7 @@
 mod binaries;
 mod cli;
 mod daemon;
+mod leases;
 mod ports;
 mod process;
 mod skip;
@@ -13,6 +14,7 @@ mod wait;
 pub use binaries::{binary, client, failpoints, provider, write_executable};
 pub use cli::{Anneal, CommandOutput, isolated_command};
 pub use daemon::Daemon;
+pub use leases::outlast_leases;
 pub use ports::{free_address, free_port};
 pub use process::{Build, Launch, MemberProcess, Variables, openstack_variables};
 pub use skip::skip;

@@ -17,6 +17,7 @@ use std::{
 
 use anneal_client::{Client, Read, StackName};
 use anneal_openstack_fake::{FakeOpenStack, Fault};
+use anneal_test_support::outlast_leases;
 use anneal_tests::{
     Anneal, Cluster, SeededRng, TEST_TIMEOUT, eventually, openstack, openstack::OpenStack,
 };
@@ -300,6 +301,23 @@ impl FaultInjector {
         let explanation = anneal.run(&["stack", "explain", "work"]);
         Ok(format!("{stack}\n{}{}", explanation.out, explanation.err))
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn request_outlasts_leases() {
+    let cloud = FakeOpenStack::start().await;
+    outlast_leases(|flags, time| {
+        let slow = Fault::on("network", "POST", "/networks$").delayed(time);
+        cloud.fault(slow.times(1));
+        let cluster = Cluster::start_with(openstack::variables(cloud.admin_env()), 1, flags);
+        let resources = json!({ "net": { "type": "OS::Neutron::Net" } });
+        let file = crate::rest_service::write_template(&cluster, "work", &resources);
+        let anneal = cluster.anneal();
+        let created = anneal.run(&["stack", "create", "work", "-f", &file, "--wait=60s"]);
+        let events = anneal.ok(&["stack", "events", "work"]).out;
+        let is_interrupted = created.code != 0 || events.contains("unknown");
+        (!is_interrupted).then_some(()).ok_or(events)
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -76,6 +76,7 @@ test_files! {
     test_http2,
     test_identity,
     test_killed_flows,
+    test_leases,
     test_notices,
     test_plugin,
     test_servers,

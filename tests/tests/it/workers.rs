@@ -8,6 +8,7 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
+use anneal_test_support::outlast_leases;
 use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, eventually};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
@@ -22,7 +23,11 @@ struct Worker(Child);
 
 impl Shop {
     fn start(members: usize) -> Self {
-        let cluster = Cluster::start(members, &[]);
+        Self::start_with(members, &[])
+    }
+
+    fn start_with(members: usize, flags: &[&str]) -> Self {
+        let cluster = Cluster::start(members, flags);
         fs::create_dir(cluster.dir().join("shop")).expect("a directory");
         Self { cluster }
     }
@@ -197,6 +202,21 @@ fn worker_types_are_validated_everywhere_and_resources_wait_for_worker() {
     shop.delete();
     assert_eq!(shop.journal(), ["made bill", "undone bill"]);
     worker.shut_down();
+}
+
+#[test]
+fn worker_call_outlasts_leases() {
+    outlast_leases(|flags, time| {
+        let shop = Shop::start_with(1, flags);
+        let _worker = shop.start_worker();
+        shop.start_blocking_create("go");
+        std::thread::sleep(time);
+        fs::write(shop.path("go"), "").expect("the file can be written");
+        shop.wait_until_converged();
+        let events = shop.cluster.anneal().ok(&["stack", "events", "work"]).out;
+        let is_interrupted = shop.journal() != ["made bill"] || events.contains("unknown");
+        (!is_interrupted).then_some(()).ok_or(events)
+    });
 }
 
 #[test]

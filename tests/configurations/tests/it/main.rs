@@ -13,6 +13,7 @@ mod expressions;
 mod failures;
 mod identity;
 mod incremental;
+mod leases;
 mod lifecycle;
 mod messages;
 mod modes;

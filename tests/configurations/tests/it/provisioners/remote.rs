@@ -7,9 +7,12 @@ use std::process::Command;
 use std::thread;
 
 use anneal_test_configurations::Project;
-use anneal_test_support::{Daemon, Launch, MemberProcess, TEST_TIMEOUT, eventually, wait_for_path};
+use anneal_test_support::{
+    Daemon, Launch, MemberProcess, TEST_TIMEOUT, eventually, outlast_leases, wait_for_path,
+};
 
 use super::events;
+use crate::leases::apply_without_interruption;
 
 fn run(command: &mut Command) -> String {
     let output = command.output().expect("OpenSSH is installed");
@@ -244,4 +247,13 @@ fn commands_stop_with_the_member() {
             },
         );
     }
+}
+
+#[test]
+fn remote_command_outlasts_leases() {
+    outlast_leases(|flags, time| {
+        let seconds = time.as_secs();
+        let body = format!("provisioner \"remote-exec\" {{ inline = [\"sleep {seconds}\"] }}");
+        apply_without_interruption(&mut project(&body), flags, |_| {})
+    });
 }
