@@ -147,7 +147,10 @@ async fn rollback_keeps_current_credential() {
     };
     let submitter = Submitter::new(member.replica().clone(), compiler);
     let back = submitter
-        .rollback(&request, anneal_planner::RollbackTarget::Named(Revision(1)))
+        .rollback(
+            &request,
+            anneal_planner::submitter::RollbackTarget::Named(Revision(1)),
+        )
         .await
         .unwrap();
     until_converged(&member, back.stack).await;
