@@ -39,7 +39,7 @@ pub(super) struct CloudState {
     /// the plan predicted an in-place update.
     pub(super) replaces_unexpectedly: bool,
     pub(super) refuses_deletions: bool,
-    /// If set, creates have an unknown outcome, and no read can tell more.
+    /// If set, creates have an unknown outcome, and no read or search can tell more.
     pub(super) loses_creates: bool,
     /// The resource whose creates, updates and deletes block until this field is cleared.
     pub(super) stalled: Option<&'static str>,
@@ -238,6 +238,9 @@ impl Provider for Cloud {
         ctx: &CallContext,
         _: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
+        if self.state().loses_creates {
+            return Err(Failure::cannot_tell(LOST));
+        }
         let exists = self.state().objects.contains_key(&ctx.instance_id);
         Ok(exists.then(|| ctx.instance_id.clone()))
     }

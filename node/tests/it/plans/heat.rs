@@ -162,18 +162,15 @@ async fn repeated_update_recreates_an_object_that_was_deleted_by_hand() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn marking_resolves_a_create_with_an_unknown_outcome() {
-    for method in ["PATCH", "DELETE"] {
+    for (method, action) in [("PATCH", "UPDATE"), ("DELETE", "DELETE")] {
         let fixture = Fixture::new().await;
         let server = &fixture.server;
         fixture.cloud.state().loses_creates = true;
         let body = json!({"template": document(&json!({"disk": object(json!({}))}))});
         let path = create_stack(server, STACK, body, "CREATE_FAILED").await;
-        let mut status = "CREATE_FAILED";
-        if method == "DELETE" {
-            call(server, &format!("DELETE {path}"), Value::Null).await;
-            status = "DELETE_FAILED";
-        }
-        let stack = until_status(server, &path, status).await;
+        // The halted stack looks for the object only after the next request.
+        call(server, &format!("{method} {path}"), json!({})).await;
+        let stack = until_status(server, &path, &format!("{action}_FAILED")).await;
         let reason = stack["stack_status_reason"].as_str().unwrap();
         assert!(reason.contains("resource mark unhealthy"), "{reason}");
         assert_no_anneal_command(&fixture, &path).await;
@@ -183,11 +180,7 @@ async fn marking_resolves_a_create_with_an_unknown_outcome() {
         let (status, error) = call(server, &format!("PATCH {path}/resources/disk"), mark).await;
         assert_eq!(status, 200, "{error}");
         call(server, &format!("{method} {path}"), json!({})).await;
-        let expected = match method {
-            "DELETE" => "DELETE_COMPLETE",
-            _ => "UPDATE_COMPLETE",
-        };
-        until_status(server, &path, expected).await;
+        until_status(server, &path, &format!("{action}_COMPLETE")).await;
     }
 }
 
