@@ -310,6 +310,9 @@ compare/heat-updates: openstack-cloud debug-binary ## Compare updates with real 
 	@PYTHONPATH=tests/heat python3 -B -m differential compare --anneal "$(DEBUG_BINARY)" --only "$$ONLY" \
 		--cache "$(CARGO_TARGET_DIR)/heat-differential"
 
+compare/heat-histories: openstack-cloud debug-binary ## Compare the final statuses of random failures, cancellations and rollbacks with real Heat; source an administrator's openrc first
+	@PYTHONPATH=tests/heat python3 -B -m differential.histories --anneal "$(DEBUG_BINARY)" --cache "$(CARGO_TARGET_DIR)/heat-differential"
+
 compare/heat-imports: openstack-cloud debug-binary ## Move objects with edge values from real Heat, and require empty plans; source an administrator's openrc first (ONLY=pattern)
 	@PYTHONPATH=tests/heat python3 -B -m differential import --anneal "$(DEBUG_BINARY)" --only "$$ONLY"
 

@@ -198,6 +198,8 @@ pub enum Feature {
     CompleteRollbacks,
     /// Enables `Failure::is_unproven` and the `is_planned` of a stack's deletion.
     UnprovenLeftovers,
+    /// Drift repair is held if all objects of a plugin are missing, even if they are fewer than five.
+    FewObjectsVanish,
 }
 
 impl Feature {
@@ -262,7 +264,10 @@ impl Feature {
             | Self::EdgeRows
             | Self::DeferredInstances
             | Self::CodedEvents => 3,
-            Self::WholeTemplates | Self::CompleteRollbacks | Self::UnprovenLeftovers => 4,
+            Self::WholeTemplates
+            | Self::CompleteRollbacks
+            | Self::UnprovenLeftovers
+            | Self::FewObjectsVanish => 4,
         }
     }
 }

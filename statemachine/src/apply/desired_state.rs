@@ -123,6 +123,7 @@ impl ApplyContext<'_> {
         // A rollback has nothing to undo in an object whose definition has stayed the same.
         let reveals_changes = (is_changed || consent != ConsentScope::Rollback)
             && ignores_less(before.as_ref(), resource.row.desired.as_ref());
+        let was_protected = before.as_ref().is_some_and(DesiredRow::is_protected);
         // Clone the resource's own `Arc<str>`, so that the undo record shares that allocation.
         let name = resource.row.name.clone();
         self.record_undo(stack, name, before, revision);
@@ -139,6 +140,9 @@ impl ApplyContext<'_> {
         }
         if reveals_changes {
             self.force_update(id);
+        }
+        if was_protected && consent == ConsentScope::Submission {
+            self.renew_unprotected(id);
         }
         self.resubmit_resource(id, consent);
         self.touch_resource(id);

@@ -6,6 +6,7 @@
 use crate::command::{Consent, Sender};
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
+use crate::level::Feature;
 use crate::permit::{GrantUpdate, is_protected, must_keep_missing};
 use crate::row::{Hold, PendingStep, ReportedDrift};
 use crate::state::State;
@@ -44,6 +45,25 @@ impl ApplyContext<'_> {
             self.renew_resource(id);
         }
         is_done
+    }
+
+    /// Replaces the hold of a missing object whose own protection a whole template has just lifted.
+    pub(crate) fn renew_unprotected(&mut self, id: ResourceId) {
+        let resource = self.state.resource(id);
+        if let Some(current) = resource.current
+            && self.state.has(Feature::WholeTemplates)
+            && self
+                .state
+                .stack(resource.row.stack)
+                .row
+                .permits
+                .renews_failed
+            && self.state.instance(current).row.is_repair_held()
+            && !is_protected(self.state, id)
+        {
+            self.recheck_missing(current);
+            self.renew_resource(id);
+        }
     }
 
     fn renew_resource(&mut self, id: ResourceId) {
@@ -89,8 +109,11 @@ pub(super) fn waiting_instances<'s>(
 fn is_reported_missing(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let is_held = row.consent.hold.as_deref() == Some(&Hold::Missing);
+    // Looking for a protected object again would only block its dependents. If they are blocked
+    // already, the same template may be lifting the protection.
+    let is_spared = is_protected(state, row.resource) && state.resource(row.resource).settled;
     (is_held || row.drift == Some(ReportedDrift::Vanished))
         && row.is_present()
         && state.wanted(id)
-        && !is_protected(state, row.resource)
+        && !is_spared
 }

@@ -8,9 +8,10 @@ use crate::command::{DriftPolicy, OnFailure};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId};
+use crate::level::Feature;
 use crate::message::Message;
-use crate::permit::{Evidence, GrantUpdate, Permit, is_protected, must_keep_missing};
-use crate::row::{Action, ActionSet, Hold, ObservedState, ReportedDrift, Role};
+use crate::permit::{Evidence, GrantUpdate, Permit, is_protected, live_grant, must_keep_missing};
+use crate::row::{Action, ActionSet, GrantSource, Hold, ObservedState, ReportedDrift, Role};
 use crate::rules::drift::drift_policy;
 use crate::state::State;
 use crate::state::physical_ids::display_id;
@@ -61,7 +62,11 @@ impl ApplyContext<'_> {
         let row = &self.state.instance(id).row;
         let owner = row.resource;
         let is_confirmed = row.consent.is_missing || is_replaced_by_heat(self.state, owner);
-        if is_confirmed && self.set_aside(id) {
+        if is_shielded_from_template(self.state, owner) {
+            self.edit_metadata(id, |row| {
+                row.consent.extras.edit(|extras| extras.is_missing = false);
+            });
+        } else if is_confirmed && self.set_aside(id) {
             return;
         }
         let may_repair = lost_action.is_none()
@@ -139,4 +144,12 @@ fn is_replaced_by_heat(state: &State, id: ResourceId) -> bool {
     stack.permits.is_from_heat
         && stack.options.on_failure == OnFailure::Rollback
         && !is_protected(state, id)
+}
+
+/// Returns whether the resource is protected, and only a submission without a plan asks for its
+/// missing object.
+fn is_shielded_from_template(state: &State, id: ResourceId) -> bool {
+    state.has(Feature::WholeTemplates)
+        && is_protected(state, id)
+        && live_grant(state, id).is_some_and(|grant| grant.source() == GrantSource::Submission)
 }

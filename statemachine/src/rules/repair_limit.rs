@@ -9,7 +9,7 @@ use crate::context::ApplyContext;
 use crate::id::{InstanceId, StackId, Text};
 use crate::level::Feature;
 use crate::permit::{is_protected, is_stateful, must_keep_missing};
-use crate::row::{Hold, RepairStreak, ReportedDrift, VanishCount};
+use crate::row::{Hold, RepairStreak, ReportedDrift, VanishCount, is_plugin_type};
 use crate::rules::drift::drift_policy;
 use crate::state::State;
 
@@ -19,6 +19,8 @@ const MIN_MASS_VANISH: u64 = 5;
 /// Objects count as vanishing en masse only if at least one in this many of the stack's resources
 /// is missing. In a large stack, a few missing objects are normal.
 const MASS_VANISH_DIVISOR: u64 = 1_000;
+/// The largest stack in which a provider's objects are counted, which is done for each missing object.
+const MAX_COUNTED_RESOURCES: u64 = 1_000;
 /// Missing objects are counted over a time window to detect a mass disappearance. This is the
 /// minimum length of that window, in milliseconds. The window is longer if a drift check of all
 /// objects needs more time.
@@ -72,7 +74,7 @@ impl ApplyContext<'_> {
         let (stack, provider) = stack_and_provider(self.state, id);
         let (now_ms, threshold) = (
             self.stamp.state_ms,
-            mass_vanish_threshold(self.state, stack),
+            mass_vanish_threshold(self.state, stack, &provider),
         );
         let row = self.edit_stack(stack);
         let window_ms = row.options.observe_interval_ms.max(MIN_VANISH_WINDOW_MS);
@@ -115,7 +117,7 @@ impl ApplyContext<'_> {
             return Some(Hold::Missing);
         }
         let (stack, provider) = stack_and_provider(self.state, id);
-        let threshold = mass_vanish_threshold(self.state, stack);
+        let threshold = mass_vanish_threshold(self.state, stack, &provider);
         let stack = &self.state.stack(stack).row;
         let is_mass =
             |it: &VanishCount| it.provider == provider && u64::from(it.count) >= threshold;
@@ -149,6 +151,26 @@ pub(crate) fn is_recreation_protected(state: &State, id: InstanceId, drift: Repo
         && is_protected(state, state.instance(id).row.resource)
 }
 
-fn mass_vanish_threshold(state: &State, stack: StackId) -> u64 {
-    MIN_MASS_VANISH.max(state.stack(stack).desired / MASS_VANISH_DIVISOR)
+/// Returns how many missing objects of `provider` stop the repairs.
+///
+/// With the credentials of another account, a plugin finds none of its objects, however few they
+/// are. A single missing object is no evidence of that.
+fn mass_vanish_threshold(state: &State, stack: StackId, provider: &str) -> u64 {
+    let stack = state.stack(stack);
+    let many = MIN_MASS_VANISH.max(stack.desired / MASS_VANISH_DIVISOR);
+    if !state.has(Feature::FewObjectsVanish) || stack.desired > MAX_COUNTED_RESOURCES {
+        return many;
+    }
+    let is_of_provider = |id: &InstanceId| {
+        let type_name = state.type_name_of(*id);
+        is_plugin_type(type_name)
+            && provider_of(type_name) == provider
+            && state.instance(*id).row.seen_present
+    };
+    let resources = stack.names.values();
+    let objects = resources.filter_map(|id| state.resource(*id).current);
+    match objects.filter(is_of_provider).take(many as usize).count() as u64 {
+        0 | 1 => many,
+        all => all,
+    }
 }

@@ -22,7 +22,7 @@ use super::duplicates::DuplicateSearch;
 use super::executor::Executor;
 use super::prior_state::PriorState;
 use super::request::ProviderRequest;
-use super::{late_create, missing, overwritten, partial_create};
+use super::{late_create, missing, overwritten};
 
 /// An old instance that a newer instance of the same resource is replacing.
 struct Predecessor {
@@ -71,8 +71,6 @@ pub(super) async fn call(
     };
     if let ProviderOperation::Probe(read) = operation {
         response = late_create::await_timeout(&shared.replica, ctx, request, read, response).await;
-        let instance = request.snapshot.assignment.instance;
-        response = partial_create::check(&shared.replica, instance, read, response);
     }
     if leaves_no_object(operation, &response) {
         handover.restore().await;

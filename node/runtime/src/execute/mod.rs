@@ -22,7 +22,6 @@ mod name_holder;
 mod nested;
 mod outcome;
 mod overwritten;
-mod partial_create;
 mod preflight;
 mod prior_state;
 mod progress;

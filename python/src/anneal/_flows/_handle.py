@@ -158,7 +158,11 @@ class FlowHandle:
                     self._change("Cancel", api.CancelRequest)
                 elif snapshot.action != "rollback":
                     self._interrupt_steps()
-                    self._change("Rollback", api.RollbackRequest, to_revision=snapshot.settled_revision, base_revision=snapshot.revision)
+                    # A named revision would also undo earlier runs. It is needed only if the interrupted steps have
+                    # completed this run, which then is the default target.
+                    has_completed = self._stack().show().settled_revision == snapshot.revision
+                    target = snapshot.settled_revision if has_completed else None
+                    self._change("Rollback", api.RollbackRequest, to_revision=target, base_revision=snapshot.revision)
             except ClusterError as error:
                 if error.reason not in CONFLICTS:
                     raise

@@ -113,7 +113,7 @@ fn destroy_warns_about_other_parameters_and_uses_the_applied_ones() {
 }
 
 #[test]
-fn interrupted_create_command_keeps_the_object_that_it_replaces() {
+fn killed_create_command_is_complete_if_read_succeeds() {
     let template = "
 resources:
   db:
@@ -126,27 +126,8 @@ resources:
       delete: rm $DB";
     let project = Project::deployed(template);
     project.write_template("shop.yaml", &template.replace("old", "new"));
-    let result = project.run("apply shop.yaml --yes", 3);
-    assert_contains(&(result.stdout + &result.stderr), &["may be incomplete"]);
-    assert!(project.path("old").exists());
-}
-
-#[test]
-fn command_that_is_resolved_without_an_id_takes_the_id_from_read() {
-    let project = Project::deployed("\nresources: { a: { type: OS::Heat::None } }");
-    let template = r#"
-resources:
-  db:
-    type: Anneal::Command
-    properties:
-      create: echo '{"id":"5432"}' > db; exit 2
-      read: cat db
-      delete: rm db
-outputs: { id: { value: { get_resource: db } } }"#;
-    project.write_template("shop.yaml", template);
-    project.run("apply shop.yaml --yes", 3);
-    project.run("resource resolve shop db --present --wait", 0);
-    assert_contains(&project.run("output shop", 0).stdout, &["5432"]);
+    project.run("apply shop.yaml --yes", 0);
+    assert!(project.has("new") && !project.has("old"));
 }
 
 #[test]
