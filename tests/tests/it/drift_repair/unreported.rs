@@ -55,12 +55,9 @@ async fn object_ids(cloud: &CloudProcess) -> Vec<String> {
     objects.into_iter().map(|object| object.id).collect()
 }
 
-/// Submits `stack`, and checks that the replacement of `db` waits for approval and that the
-/// original object still exists.
-async fn assert_held(cluster: &Cluster, cloud: &CloudProcess, stack: &Value) {
+/// Checks that the replacement of `db` waits for approval, and that the original object still exists.
+async fn assert_held(cluster: &Cluster, cloud: &CloudProcess) {
     let anneal = cluster.anneal();
-    write(cluster, stack);
-    anneal.run(&UP);
     eventually("the replacement is held", TEST_TIMEOUT, || {
         let db = anneal.json(&["resource", "show", STACK, "db"])?;
         let is_held = db["phase"] == "on_hold";
@@ -71,8 +68,10 @@ async fn assert_held(cluster: &Cluster, cloud: &CloudProcess, stack: &Value) {
 
 /// Submits `stack`, and checks that the object is replaced only after an approval.
 async fn assert_needs_approval(cluster: &Cluster, cloud: &CloudProcess, stack: &Value) {
-    assert_held(cluster, cloud, stack).await;
     let anneal = cluster.anneal();
+    write(cluster, stack);
+    anneal.run(&UP);
+    assert_held(cluster, cloud).await;
     anneal.ok(&["stack", "approve", STACK, "--yes"]);
     anneal.ok(&UP);
     assert_eq!(object_ids(cloud).await, ["o2"]);
@@ -97,15 +96,14 @@ async fn unrelated_edit_does_not_replace_drifted_terraform_object() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_an_edit_that_forces_a_replacement_overrides_a_held_repair() {
+async fn whole_template_replaces_the_hold_of_a_repair() {
     let cluster = Cluster::start(1, &[]);
     let anneal = cluster.anneal();
     let (cloud, mut stack) = create_and_drift(&cluster, CloudProtocol::Fenced, json!({})).await;
     anneal.run(&["stack", "check", STACK]);
-    stack["resources"]["db"]["properties"]["timeout_seconds"] = json!(19);
-    assert_held(&cluster, &cloud, &stack).await;
+    assert_held(&cluster, &cloud).await;
 
-    stack["resources"]["db"]["properties"]["body"]["value"] = json!(8);
+    stack["resources"]["db"]["properties"]["timeout_seconds"] = json!(19);
     write(&cluster, &stack);
     anneal.ok(&UP);
     assert_eq!(object_ids(&cloud).await, ["o2"]);

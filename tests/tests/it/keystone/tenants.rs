@@ -170,7 +170,7 @@ fn stack_is_checked_and_deleted_with_the_callers_credentials() {
     admin.call(Method::DELETE, &hidden, Value::Null);
     admin.wait_for("hidden", "DELETE_FAILED");
     let reason = admin.state("hidden").1;
-    assert!(reason.contains("resource resolve --absent"), "{reason}");
+    assert!(reason.contains("openstack stack abandon"), "{reason}");
     let abandon = ["resource", "resolve", "hidden", "first", "--absent"];
     let abandon = [&abandon[..], &["--namespace", &demo.project]].concat();
     eventually("the container is abandoned", TEST_TIMEOUT, || {

@@ -28,7 +28,6 @@ pub(super) fn finish(recording: &mut Recording, objects: &ObjectDirectory) {
     let anneal = recording.start_in_sources();
     let sources = Path::new(OBJECTS_ROOT).join("sources");
 
-    resolve_killed_command(&anneal, objects);
     for stack in ["killed", "tf-killed"] {
         eventually("the interrupted apply finishes", TEST_TIMEOUT, || {
             let shown = anneal.json(&["stack", "show", stack])?;
@@ -75,19 +74,6 @@ pub(super) fn finish(recording: &mut Recording, objects: &ObjectDirectory) {
     assert_eq!(left, [""; 0]);
     assert_prevent_destroy_stops_a_mark(&anneal, &sources);
     recording.stop();
-}
-
-/// The crash has killed a `create` script halfway, so the old object stays until an operator accepts
-/// the new one.
-fn resolve_killed_command(anneal: &Anneal, objects: &ObjectDirectory) {
-    eventually("the killed create is held", TEST_TIMEOUT, || {
-        let shown = anneal.json(&["resource", "show", "killed", "first"])?;
-        let is_held = shown["phase"] == "on_hold";
-        is_held.then_some(()).ok_or(shown.to_string())
-    });
-    let is_old = |name: &String| name.starts_with("killed-first-1.");
-    assert!(objects.names().iter().any(is_old));
-    anneal.ok(&["resource", "resolve", "killed", "first", "--present=new"]);
 }
 
 fn assert_prevent_destroy_stops_a_mark(anneal: &Anneal, sources: &Path) {

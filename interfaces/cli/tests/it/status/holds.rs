@@ -81,13 +81,12 @@ fn held_recreations_are_shown_although_the_stack_is_converged() {
         fs::remove_file(project.path(name)).expect("the object exists");
     }
     let expected = ["recreation needs approval", APPROVE];
-    assert_says(&project.run("up app.yaml", 0), &expected, &[]);
+    project.run("stack check app --wait", 6);
     // Pick an object that is still missing. Anneal recreates the first missing objects
     // automatically, and requires approval only after too many have vanished.
     let held = names.into_iter().find(|name| !project.path(name).exists());
     let held = held.expect("a recreation is held");
     for arguments in [
-        "up app.yaml --no-refresh",
         "stack list",
         "stack explain app",
         "stack resources app",
@@ -97,6 +96,9 @@ fn held_recreations_are_shown_although_the_stack_is_converged() {
         assert_says(&project.run(arguments, 0), &expected, &["up to date"]);
     }
     assert_eq!(project.json("stack show app")["status"], "converged");
+
+    project.run("up app.yaml --no-refresh", 0);
+    assert!(names.into_iter().all(|name| project.path(name).exists()));
 }
 
 #[test]
