@@ -5,7 +5,8 @@ use anneal_plan::Base;
 use anneal_proto::v1;
 use anneal_statemachine::{
     command::{
-        Approval, Change, ChangeStack, Command, CommandKind, Difference, StackOptions, Stamp,
+        Approval, Change, ChangeStack, Command, CommandKind, Consent, Difference, StackOptions,
+        Stamp,
     },
     digest::Digest,
     id::{InstanceId, RequestId, Revision},
@@ -48,9 +49,11 @@ pub fn predecessor(replica: &Replica, header: &v1::SubmitHeader) -> Option<u64> 
 /// change applies.
 pub fn plan_id(namespace: &str, name: &str, prepared: &PreparedChange) -> String {
     // Exclude imports from the plan id, because they are specified when the change is submitted,
-    // not when it is planned.
+    // not when it is planned. The same holds for the consent, whose value here is the one that the
+    // saved plans of earlier releases have hashed.
     let mut difference = Difference {
         imports: Vec::new(),
+        consent: Consent::Submission,
         ..prepared.difference.clone()
     };
     // Exclude the link to the template, because another command or checkout may apply the plan.
