@@ -81,7 +81,7 @@ fn held_recreations_are_shown_although_the_stack_is_converged() {
         fs::remove_file(project.path(name)).expect("the object exists");
     }
     let expected = ["recreation needs approval", APPROVE];
-    project.run("stack check app --wait", 6);
+    assert_says(&project.run("stack check app --wait", 0), &expected, &[]);
     // Pick an object that is still missing. Anneal recreates the first missing objects
     // automatically, and requires approval only after too many have vanished.
     let held = names.into_iter().find(|name| !project.path(name).exists());
