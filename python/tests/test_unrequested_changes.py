@@ -282,6 +282,47 @@ def test_error_of_a_rollback_names_the_spared_steps() -> None:
     assert "undo_existing" not in roll_back(lambda: configure("new"))
 
 
+def test_step_whose_read_also_raises_fails_with_its_own_error_and_is_rolled_back() -> None:
+    def ping() -> bool:
+        raise PermissionError("read denied")
+
+    @anneal.step(read=ping, undo=lambda: JOURNAL.append("-service"))
+    def service(owner: str) -> None:
+        JOURNAL.append(f"+{owner}")
+        raise PermissionError("create denied")
+
+    with anneal.flow("job", on_failure="undo") as flow:
+        service(enrol("club", "ann"))
+    with pytest.raises(anneal.StepFailed, match="create denied"):
+        flow.wait(TIMEOUT_SECONDS)
+    assert JOURNAL == ["+ann", "+clubann", "-ann"]
+
+
+def test_failed_undo_of_a_rollback_is_reported_and_finished_by_the_next_run() -> None:
+    errors = [OSError("half undone")]
+
+    def release() -> None:
+        JOURNAL.append("-seat")
+        if errors:
+            raise errors[0]
+
+    @anneal.step(undo=release)
+    def reserve() -> None:
+        JOURNAL.append("+seat")
+
+    @anneal.step
+    def charge(_seat: None) -> None:
+        if errors:
+            raise ValueError("declined")
+
+    with anneal.flow("job", on_failure="undo") as flow:
+        charge(reserve())
+    with pytest.raises(anneal.StepFailed, match=r"declined; the rollback failed to undo reserve\(\): OSError: half undone"):
+        flow.wait(TIMEOUT_SECONDS)
+    errors.clear()
+    assert run(lambda: charge(reserve())) == ["-seat", "+seat"]
+
+
 def test_error_of_a_cancelled_flow_names_the_spared_steps() -> None:
     with anneal.flow("job") as flow:
         configure("edited")

@@ -139,15 +139,21 @@ class Completion:
     def _step_failure(self) -> StepFailed | None:
         """Return the run's first failure, which caused any later ones."""
         first = None
+        undo_errors: dict[str, str] = {}
         for event in self.stack.recent_events():
             starts_run = event.code == "revised" and MAP_AUTHOR not in event.arguments.get("author", "")
             if starts_run if self._is_attached else event.index < self._start_index:
                 break
             if event.kind == "failed" and event.resource:
                 first = event
+                if self.is_rolled_back and event.action == "delete" and event.revision >= self._rollback_revision:
+                    undo_errors.setdefault(event.resource, event.text)
         if first is None:
             return None
-        error = StepFailed(first.resource.removeprefix(EXPANDER_PREFIX), first.text + self._spared_steps())
+        if undo_errors.get(first.resource) == first.text:
+            del undo_errors[first.resource]
+        failed_undos = "".join(f"; the rollback failed to undo {name}: {text}" for name, text in sorted(undo_errors.items()))
+        error = StepFailed(first.resource.removeprefix(EXPANDER_PREFIX), first.text + failed_undos + self._spared_steps())
         error.__cause__ = _local_worker.step_error(self.stack.cluster, self.stack.name, first.resource)
         return error
 

@@ -256,7 +256,17 @@ class Executor:
         if call.action == DELETE and step.read and not is_interrupted and self._still_exists(step, ctx, call):
             # After an unknown effect, declaring the step again would finish the undo and run the step anew.
             failure.effect = EFFECT_NONE
+        if call.action == DELETE and not step.read and not failure.pending and self._is_rolling_back(call):
+            # Nothing tells how far the undo got, so the next run must finish it instead of trusting the step's result. Outside a
+            # rollback, the object may hold older data, and declaring the step again keeps it.
+            failure.effect = EFFECT_UNKNOWN
         return Outcome(work.Answer(failure=failure), step, is_interrupted)
+
+    def _is_rolling_back(self, call: Any) -> bool:
+        with contextlib.suppress(ClusterError):
+            stack = find_stack(self._cluster, call)
+            return stack is not None and stack.show().action == "rollback"
+        return False
 
     def _still_exists(self, step: Step[Any], ctx: Context, call: Any) -> bool:
         answer = work.Answer()
@@ -327,21 +337,25 @@ class Executor:
 
     def _probe_after_failure(self, outcome: Outcome, step: Step[Any], ctx: Context, call: Any, answer: Any) -> None:
         """Probe the object of a call that raised an exception in this worker."""
-        if not self._read(step, ctx, call, answer, has_failed=True):
+        failure = outcome.answer.failure
+        is_final = call.lost == CREATE and getattr(failure, "class") == PERMANENT
+        if not self._read(step, ctx, call, answer, has_failed=True, may_give_up=is_final):
             # The step recorded no partial result, so assume that the object is absent.
             answer.absent.SetInParent()
         # An object that has vanished during an update is created again, whatever the update raised.
         if call.lost != CREATE and not answer.made.differences:
             return
-        failure = outcome.answer.failure
         if call.lost == CREATE and answer.HasField("made"):
             self._permanent_failures.pop(_failure_key(call), None)
             _accept_found_object(call, outcome, answer)
         elif getattr(failure, "class") == PERMANENT:
             self._permanent_failures[_failure_key(call)] = outcome
 
-    def _read(self, step: Step[Any], ctx: Context, call: Any, answer: Any, *, has_failed: bool = False) -> bool:
-        """Fill in the response from the step's `read` function, and return whether `read` was conclusive."""
+    def _read(self, step: Step[Any], ctx: Context, call: Any, answer: Any, *, has_failed: bool = False, may_give_up: bool = False) -> bool:
+        """Fill in the response from the step's `read` function, and return whether `read` was conclusive.
+
+        With `may_give_up`, an exception that is not retried makes `read` inconclusive, so that the step's own failure counts.
+        """
         assert step.read  # noqa: S101 - checked by the callers
         stored = stored_result(call)
         is_result_lost = call.lost == CREATE and stored is None
@@ -353,9 +367,13 @@ class Executor:
         arguments = arguments_of(step, call, call.properties_json or call.known.properties_json)
         try:
             found = step.call(step.read, ctx, arguments, stored)
-        except (TypeError, AttributeError):
+        except Exception as error:
             # `read` needs the step's result to find the object, but the step never returned a result.
-            if is_result_lost and step.takes_result(step.read):
+            if isinstance(error, (TypeError, AttributeError)) and is_result_lost and step.takes_result(step.read):
+                return False
+            failure = self._failure(step, call, error)
+            if may_give_up and getattr(failure, "class") == PERMANENT and not failure.pending:
+                _log.warning("%s: `read` failed after the step, so any object of the step remains: %s", call.resource, failure.message)
                 return False
             raise
         # A search without matches does not prove that a step has completed.
