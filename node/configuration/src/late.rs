@@ -3,15 +3,21 @@
 //! provider call. [`anneal_hcl_compile::late`] defines how a stack records which arguments are late
 //! inputs.
 //!
-//! The values exist only in the memory of this member, and belong to a single apply. Each ephemeral
-//! resource is opened once per apply, so that, for example, all resources get the same generated
-//! password. If the member loses the values before the apply has finished, the remaining actions
-//! that need an ephemeral resource fail, because opening the resource again may give another value.
+//! The values exist only in memory, and belong to a single apply. Each ephemeral resource has a
+//! single value per apply, so that, for example, all resources get the same generated password.
+//! Until the apply has finished, the members share these values through [`SharedValues`], so any
+//! member can evaluate. If the values are lost all the same, the remaining actions that need an
+//! ephemeral resource fail, because opening the resource again may give another value.
+//!
+//! Only the plugin process that opened an ephemeral resource renews and closes the resource. The
+//! protocol does not promise that another process understands the resource's private data, and a
+//! member that seems lost may still be renewing. Other members therefore only use the value.
 
 mod evaluation;
 mod reads;
 mod session;
 mod settings;
+mod sharing;
 mod sources;
 
 use std::collections::BTreeMap;
@@ -25,10 +31,13 @@ use anneal_hcl_config::InputValues;
 use anneal_hcl_host::providers::PluginPool;
 use anneal_planner::configuration::StoredStacks;
 use anneal_proto::peer::v1::{LateInputRequest, LateInputResponse};
+use anneal_submission::SubmitError;
 
 use self::evaluation::{Evaluation, EvaluationError};
 use self::session::Session;
 pub(crate) use self::settings::{LateSettings, is_needed};
+use self::sharing::SharedApply;
+pub use self::sharing::{SharedValues, SharingError};
 
 /// How long to keep a plan's ephemeral variables in memory while waiting for the plan to be
 /// committed.
@@ -47,6 +56,7 @@ const UNFINISHED_IDLE_TIMEOUT: Duration = Duration::from_secs(6 * 60 * 60);
 /// values, write-only arguments and expiring credentials. All methods block.
 pub struct LateInputs {
     stacks: StoredStacks,
+    shared: Box<dyn SharedValues>,
     host_directory: PathBuf,
     limits: Limits,
     pool: PluginPool,
@@ -60,13 +70,33 @@ struct Apply {
     stack: StackKey,
     created: Instant,
     /// Whether `session` holds every ephemeral value that the apply has used. False if another
-    /// process computed the plan, or once the session has been closed.
+    /// process computed the plan, or once the session has been closed. Matters only if the apply's
+    /// values are not shared.
     is_intact: AtomicBool,
-    /// The values of the ephemeral variables. Empty if another process computed the plan.
-    variables: Mutex<InputValues>,
+    /// Whether this member is stopping, and other members continue the apply.
+    is_handed_over: AtomicBool,
+    variables: Mutex<Variables>,
     /// Cached results of data sources and ephemeral resources. The lock is held for a whole
     /// evaluation, so that concurrent requests reuse these results instead of reading twice.
     session: Mutex<Session>,
+}
+
+impl Drop for Apply {
+    /// Closing an ephemeral resource may revoke a credential that other members still use.
+    fn drop(&mut self) {
+        if *self.is_handed_over.get_mut() {
+            lock(&self.session).abandon();
+        }
+    }
+}
+
+/// The ephemeral variables of the last plan that this process computed for an apply. Unlike the
+/// shared copies, these values outlast the apply, because drift checks need them too.
+#[derive(Clone, Default)]
+struct Variables {
+    /// See [`LateSettings::plan`].
+    plan: String,
+    values: InputValues,
 }
 
 enum StackKey {
@@ -77,9 +107,15 @@ enum StackKey {
 }
 
 impl LateInputs {
-    pub fn new(stacks: StoredStacks, host_directory: PathBuf, limits: Limits) -> Self {
+    pub fn new(
+        stacks: StoredStacks,
+        shared: Box<dyn SharedValues>,
+        host_directory: PathBuf,
+        limits: Limits,
+    ) -> Self {
         Self {
             stacks,
+            shared,
             host_directory,
             limits,
             pool: PluginPool::default(),
@@ -137,13 +173,16 @@ impl LateInputs {
         }
     }
 
-    /// Closes all ephemeral resources.
-    pub fn close(&self) {
+    /// Drops all values, and closes the ephemeral resources. The resources of the applies in
+    /// `handed_over`, which other members continue, are left to expire.
+    pub fn close(&self, handed_over: &[String]) {
         let applies = std::mem::take(&mut *lock(&self.applies));
-        for apply in applies.values() {
+        for (id, apply) in applies {
             // Skip a session that a running evaluation has locked. Its ephemeral resources are
             // closed when that evaluation drops the last reference to the session.
-            if let Ok(mut session) = apply.session.try_lock() {
+            if handed_over.contains(&id) {
+                apply.is_handed_over.store(true, Ordering::Relaxed);
+            } else if let Ok(mut session) = apply.session.try_lock() {
                 session.close();
             }
         }
@@ -153,16 +192,35 @@ impl LateInputs {
         self.stacks.member_id()
     }
 
-    /// Holds the ephemeral variables of the apply `id` in memory for later evaluations. Called
-    /// before the apply is committed.
-    pub(crate) fn keep(&self, id: &str, namespace: &str, name: &str, mut variables: InputValues) {
+    /// Holds the ephemeral variables of a plan in memory for later evaluations, and copies them to
+    /// the voters. Must succeed before the plan is committed.
+    pub(crate) fn keep(
+        &self,
+        settings: &LateSettings,
+        namespace: &str,
+        name: &str,
+        mut variables: InputValues,
+    ) -> Result<(), SubmitError> {
         // Do not keep variables that come from the namespace's secrets, because each evaluation
         // reads their current values.
         variables.retain(|_, input| !input.is_from_secret);
+        self.shared(settings).begin(namespace, name, &variables)?;
         let stack = StackKey::Planned(namespace.to_owned(), name.to_owned());
-        let apply = self.apply(id, stack);
-        *lock(&apply.variables) = variables;
+        let apply = self.apply(&settings.apply, stack);
+        *lock(&apply.variables) = Variables {
+            plan: settings.plan.clone(),
+            values: variables,
+        };
         apply.is_intact.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    fn shared<'a>(&'a self, settings: &'a LateSettings) -> SharedApply<'a> {
+        SharedApply {
+            values: &*self.shared,
+            apply: &settings.apply,
+            plan: &settings.plan,
+        }
     }
 
     fn apply(&self, id: &str, stack: StackKey) -> Arc<Apply> {
@@ -172,6 +230,7 @@ impl LateInputs {
                 stack,
                 created: Instant::now(),
                 is_intact: AtomicBool::new(false),
+                is_handed_over: AtomicBool::new(false),
                 variables: Mutex::default(),
                 session: Mutex::default(),
             })

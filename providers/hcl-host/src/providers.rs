@@ -153,6 +153,14 @@ impl Plugins {
         renewed.filter(|is_renewed| !is_renewed).count() == 0
     }
 
+    /// Leaves the open ephemeral resources to expire, instead of closing them when this value is
+    /// dropped.
+    pub fn abandon_ephemerals(&self) {
+        for session in self.plugins.values().flat_map(|it| it.sessions()) {
+            lock(&session.ephemerals).clear();
+        }
+    }
+
     /// Keeps the processes from returning to their pool when this value is dropped.
     pub fn stop_on_drop(&self) {
         self.stops_on_drop.store(true, Ordering::Relaxed);

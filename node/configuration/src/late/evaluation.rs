@@ -24,12 +24,13 @@ use anneal_policy::Policy;
 use anneal_proto::peer::v1::LateInputRequest;
 use anneal_provider_core::Sandbox;
 use anneal_submission::SubmitError;
-use anneal_terraform::FileAccess;
+use anneal_terraform::{FileAccess, local_directory};
 use serde_json::Value as Json;
 
 use super::reads::{LazyProviders, Reads};
+use super::sharing::{SharedApply, SharingError};
 use super::sources::{self, StoredLoader};
-use super::{LateInputs, LateSettings};
+use super::{LateInputs, LateSettings, Variables};
 use crate::files::TrackingHost;
 use crate::stored::{self, Stored};
 use crate::thread::on_large_stack;
@@ -58,13 +59,17 @@ impl EvaluationError {
     fn lost(address: &InstanceAddress) -> Self {
         Self {
             message: format!(
-                "the value of {address} is no longer in memory, for example because the member \
-                 that planned this apply has stopped, and a new value could differ from the one \
-                 that other resources have received; run `anneal apply` again, after increasing \
-                 the write-only version argument of each resource that must share the value"
+                "the value of {address} is no longer in memory, for example because the members \
+                 that held the value have stopped, and a new value could differ from the one that \
+                 other resources have received; run `anneal apply` again, after increasing the \
+                 write-only version argument of each resource that must share the value"
             ),
             is_permanent: true,
         }
+    }
+
+    fn unavailable() -> Self {
+        Self::transient("too few of the members that hold the apply's ephemeral values respond")
     }
 
     fn transient(reason: impl std::fmt::Display) -> Self {
@@ -124,8 +129,7 @@ pub(super) struct Evaluation<'a> {
     pub(super) settings: &'a LateSettings,
     pub(super) policy: &'a Policy,
     pub(super) sandbox: &'a Sandbox,
-    /// The values of the ephemeral variables. They are kept only in memory, so some may be missing.
-    pub(super) variables: InputValues,
+    pub(super) variables: Variables,
     /// Whether this member still has every ephemeral value that the apply has used.
     pub(super) is_intact: bool,
 }
@@ -150,12 +154,10 @@ impl Evaluation<'_> {
     fn evaluate(&self, reads: &mut Reads) -> Outcome {
         let settings = self.settings;
         let (stack, files) = self.inputs.stacks.read(self.request.stack_id)?;
-        let root = Path::new(&settings.directory);
-        let access = FileAccess::new(self.sandbox.clone(), &self.inputs.host_directory, &[root]);
-        let host = LocalHost::new(root, Phase::Console)
-            .with_access(access.clone())
-            .with_plan_time(settings.time);
-        let host = TrackingHost::new(host, settings.upload.clone());
+        let host_directory = self.inputs.host_directory.as_path();
+        let root = local_directory(host_directory, Path::new(&settings.directory));
+        let access = FileAccess::new(self.sandbox.clone(), host_directory, &[root.as_path()]);
+        let host = self.host(&root, access.clone());
         let (mut loader, mut errors) = (
             StoredLoader {
                 files: &files,
@@ -167,16 +169,21 @@ impl Evaluation<'_> {
         let (sources, workspace) = ([sources::variables(&stack.parameters)], &settings.workspace);
         let loaded = anneal_hcl_config::load(&mut loader, &sources, &host, workspace, &mut errors);
         let mut loaded = loaded.ok_or(errors)?;
-        loaded.inputs.extend(self.variables.clone());
+        let is_unfinished = stack.is_applying || stack.is_deleting || settings.continues;
+        let shared = is_unfinished.then(|| self.inputs.shared(settings));
+        let variables = self.variables(shared);
+        let lacks_quorum = matches!(variables, Err(SharingError::Unavailable));
+        loaded.inputs.extend(variables.unwrap_or_default());
         // Providers may get new credentials at any time, but resources must agree on their values.
         let is_resource = self.request.provider.is_empty();
         let providers = LazyProviders {
-            plugins: Arc::new(self.plugins(&loaded.config, access)?),
+            plugins: Arc::new(self.plugins(&loaded.config, &root, access)?),
             policy: self.policy,
             reads: RefCell::new(reads),
             remote_states: &settings.remote_states,
             pins: is_resource,
-            refuses_ephemerals: is_resource && stack.is_applying && !self.is_intact,
+            shared,
+            has_lost_values: stack.is_applying && !self.is_intact,
             refused: OnceCell::new(),
             unconfigured: RefCell::default(),
         };
@@ -205,16 +212,51 @@ impl Evaluation<'_> {
             evaluator.provider(&self.request.provider)
         };
         match providers.refused.get() {
-            Some(address) => Err(EvaluationError::lost(address)),
+            Some((_, SharingError::Unavailable)) => Err(EvaluationError::unavailable()),
+            Some((address, _)) => Err(EvaluationError::lost(address)),
+            // A variable that seems lost may be on the members that did not respond.
+            None if lacks_quorum && outcome.as_ref().is_err_and(|it| it.is_permanent) => {
+                Err(EvaluationError::unavailable())
+            }
             None => outcome,
         }
     }
 
-    fn plugins(&self, config: &Config, files: FileAccess) -> Result<Plugins, EvaluationError> {
-        // The working directory exists only on the member that planned the revision. Elsewhere, run
-        // the plugins in `/` and ignore the lock file.
+    /// Returns the values of the ephemeral variables that no secret supplies.
+    fn variables(&self, shared: Option<SharedApply<'_>>) -> Result<InputValues, SharingError> {
+        let (settings, own) = (self.settings, &self.variables);
+        if own.plan == settings.plan {
+            return Ok(own.values.clone());
+        }
+        if settings.variables == settings.secret_variables {
+            return Ok(InputValues::new());
+        }
+        shared.ok_or(SharingError::NotShared)?.variables()
+    }
+
+    /// Lets functions read the files in `root`, this host's copy of the root module. Expressions
+    /// see the same paths as on the host that planned.
+    fn host(&self, root: &Path, access: FileAccess) -> TrackingHost {
+        let settings = self.settings;
+        let mut host = LocalHost::new(root, Phase::Console)
+            .with_access(access)
+            .with_plan_time(settings.time);
+        if root != Path::new(&settings.directory) {
+            host = host.with_reported_directory(settings.directory.clone());
+        }
+        TrackingHost::new(host, settings.upload.clone())
+    }
+
+    fn plugins(
+        &self,
+        config: &Config,
+        root: &Path,
+        files: FileAccess,
+    ) -> Result<Plugins, EvaluationError> {
+        // This host may have no working directory for the stack. In that case, run the plugins in
+        // `/` and ignore the lock file.
         let is_directory = |path: &&Path| files.metadata(path).is_ok_and(|it| it.is_dir());
-        let directory = Some(Path::new(&self.settings.directory)).filter(is_directory);
+        let directory = Some(root).filter(is_directory);
         let options = PluginOptions {
             files,
             ignores_lock_file: directory.is_none(),

@@ -16,6 +16,7 @@ use anneal_hcl_value::schema::{FunctionSchema, Schema};
 use anneal_hcl_value::{Type, Value, json};
 use anneal_policy::Policy;
 
+use super::sharing::{SharedApply, SharingError};
 use crate::namespace;
 
 /// How long the result of a data source is cached. A result may be an access token, so this must be
@@ -39,18 +40,26 @@ struct ReadResult {
     value: Value,
     time: Instant,
     /// The provider plugins that opened this ephemeral resource. Holding the reference keeps the
-    /// resource open. `None` for a data source.
+    /// resource open. `None` for a data source, and for a resource that another process opened.
     owner: Option<Arc<Plugins>>,
     /// Whether a resource's arguments have used this value. If so, the value is not read again
     /// during the apply, so that all resources get the same value.
     is_pinned: bool,
+    /// Whether the members have agreed on this value of an ephemeral resource.
+    is_shared: bool,
+}
+
+impl ReadResult {
+    fn is_ephemeral(&self) -> bool {
+        self.owner.is_some() || self.is_shared
+    }
 }
 
 impl Reads {
     /// Expires the cached results that may contain outdated credentials, so that the next
     /// evaluation reads them again.
     pub(super) fn expire_credentials(&mut self) {
-        let expired = (self.results).extract_if(.., |_, it| !it.is_pinned || it.owner.is_none());
+        let expired = (self.results).extract_if(.., |_, it| !it.is_pinned || !it.is_ephemeral());
         let owners: Vec<_> = expired.filter_map(|(_, result)| result.owner).collect();
         owners.into_iter().for_each(|owner| self.retire(owner));
     }
@@ -59,18 +68,54 @@ impl Reads {
     /// cached results, so that the next evaluation fetches new values. Ephemeral values marked
     /// `is_pinned` are kept, because they must not change during the apply.
     pub(super) fn renew(&mut self) {
-        let mut owners: Vec<_> = self
-            .results
-            .values()
-            .flat_map(|it| it.owner.clone())
-            .collect();
-        owners.extend(self.retired.iter().cloned());
+        let mut owners: Vec<_> = self.owners().cloned().collect();
         owners.sort_by_key(Arc::as_ptr);
         owners.dedup_by(|a, b| Arc::ptr_eq(a, b));
         owners.retain(|owner| !owner.renew_ephemerals());
         if !owners.is_empty() {
             self.expire_credentials();
         }
+    }
+
+    /// Leaves the open ephemeral resources to expire, instead of closing them.
+    pub(super) fn abandon(&self) {
+        self.owners().for_each(|owner| owner.abandon_ephemerals());
+    }
+
+    fn owners(&self) -> impl Iterator<Item = &Arc<Plugins>> {
+        let owners = self.results.values().filter_map(|it| it.owner.as_ref());
+        owners.chain(&self.retired)
+    }
+
+    fn insert(&mut self, address: InstanceAddress, result: ReadResult) {
+        if let Some(owner) = self.results.insert(address, result).and_then(|it| it.owner) {
+            self.retire(owner);
+        }
+    }
+
+    /// Returns the value that the members have agreed on, if the cache holds that value.
+    fn shared(&self, request: &ReadRequest) -> Option<Value> {
+        let result = self.results.get(&request.address)?;
+        (result.is_shared && result.config == request.config).then(|| result.value.clone())
+    }
+
+    /// Records the value that the members have agreed on. If that value is the result of this
+    /// process's own read, this process goes on renewing the resource.
+    fn share(&mut self, request: &ReadRequest, value: Value) {
+        let own = self.results.get_mut(&request.address);
+        if let Some(own) = own.filter(|it| it.config == request.config && it.value == value) {
+            (own.is_pinned, own.is_shared) = (true, true);
+            return;
+        }
+        let result = ReadResult {
+            config: request.config.clone(),
+            value,
+            time: Instant::now(),
+            owner: None,
+            is_pinned: true,
+            is_shared: true,
+        };
+        self.insert(request.address.clone(), result);
     }
 
     fn retire(&mut self, owner: Arc<Plugins>) {
@@ -84,7 +129,7 @@ impl Reads {
 
     fn reuse(&mut self, request: &ReadRequest, pins: bool) -> Option<Value> {
         let result = self.results.get_mut(&request.address).filter(|it| {
-            it.config == request.config && (it.owner.is_some() || it.time.elapsed() < DATA_LIFETIME)
+            it.config == request.config && (it.is_ephemeral() || it.time.elapsed() < DATA_LIFETIME)
         })?;
         result.is_pinned |= pins;
         Some(result.value.clone())
@@ -101,10 +146,12 @@ pub(super) struct LazyProviders<'a> {
     /// Whether to pin each value that is read, so that the rest of the apply gets the same value.
     /// True when evaluating a resource's arguments, and false for a provider's arguments.
     pub(super) pins: bool,
-    /// Whether ephemeral resources are refused, because the apply's earlier values are lost.
-    pub(super) refuses_ephemerals: bool,
-    /// The first ephemeral resource that was refused.
-    pub(super) refused: OnceCell<InstanceAddress>,
+    /// `None` once the apply has finished.
+    pub(super) shared: Option<SharedApply<'a>>,
+    /// Whether `reads` may lack a value that the running apply has used.
+    pub(super) has_lost_values: bool,
+    /// The first ephemeral resource that was refused, with the reason.
+    pub(super) refused: OnceCell<(InstanceAddress, SharingError)>,
     pub(super) unconfigured: RefCell<BTreeMap<ProviderInstance, Value>>,
 }
 
@@ -118,11 +165,46 @@ impl LazyProviders<'_> {
         if let Err(violation) = namespace::check_type(self.policy, &request.address.resource) {
             return Response::error(violation.to_string(), String::new());
         }
-        let is_ephemeral = request.address.resource.mode == ResourceMode::Ephemeral;
-        if is_ephemeral && self.refuses_ephemerals {
-            self.refused.get_or_init(|| request.address.clone());
-            return Response::error("the value is no longer in memory".to_owned(), String::new());
+        if request.address.resource.mode != ResourceMode::Ephemeral {
+            return self.read_locally(request);
         }
+        self.read_ephemeral(request).unwrap_or_else(|error| {
+            self.refused
+                .get_or_init(|| (request.address.clone(), error));
+            Response::error("the value is not in memory".to_owned(), String::new())
+        })
+    }
+
+    /// Returns the apply's value of an ephemeral resource. If the apply has no value yet, opens the
+    /// resource. A result that will be pinned is returned only once the voters hold the result.
+    fn read_ephemeral(&self, request: &ReadRequest) -> Result<Response<Value>, SharingError> {
+        if let Some(value) = self.reads.borrow().shared(request) {
+            return Ok(Response::ok(value));
+        }
+        let shared = self.shared.ok_or(SharingError::NotShared);
+        let value = match shared.and_then(|it| it.resource(request)) {
+            Ok(Some(value)) => value,
+            // A provider may get new credentials at any time.
+            _ if !self.pins => return Ok(self.read_locally(request)),
+            Err(SharingError::NotShared) if !self.has_lost_values => {
+                return Ok(self.read_locally(request));
+            }
+            Err(error) => return Err(error),
+            Ok(None) => {
+                let response = self.read_locally(request);
+                let Some(own) = &response.value else {
+                    return Ok(response);
+                };
+                shared?.propose(request, own)?
+            }
+        };
+        self.reads.borrow_mut().share(request, value.clone());
+        Ok(Response::ok(value))
+    }
+
+    /// Reads from the cache, or else from the provider.
+    fn read_locally(&self, request: &ReadRequest) -> Response<Value> {
+        let is_ephemeral = request.address.resource.mode == ResourceMode::Ephemeral;
         let mut reads = self.reads.borrow_mut();
         if let Some(value) = reads.reuse(request, self.pins) {
             return Response::ok(value);
@@ -147,11 +229,9 @@ impl LazyProviders<'_> {
                 time: Instant::now(),
                 owner: is_ephemeral.then(|| Arc::clone(&self.plugins)),
                 is_pinned: self.pins,
+                is_shared: false,
             };
-            let replaced = reads.results.insert(request.address.clone(), result);
-            if let Some(owner) = replaced.and_then(|it| it.owner) {
-                reads.retire(owner);
-            }
+            reads.insert(request.address.clone(), result);
         }
         response
     }

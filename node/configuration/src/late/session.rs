@@ -90,6 +90,11 @@ impl Session {
         is_idle
     }
 
+    /// Leaves the open ephemeral resources to expire, instead of closing them.
+    pub(super) fn abandon(&self) {
+        self.reads.abandon();
+    }
+
     /// Closes the ephemeral resources, and forgets all values.
     pub(super) fn close(&mut self) {
         *self = Self {

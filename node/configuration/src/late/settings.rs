@@ -21,17 +21,20 @@ pub(crate) struct LateSettings {
     /// A random id for the apply. If some blocks cannot be planned yet, the apply runs in several
     /// rounds, and the plans of all rounds share this id.
     pub(crate) apply: String,
+    /// A random id for the plan of this round. Empty if release 0.3.0 made the plan.
+    #[serde(default)]
+    pub(crate) plan: String,
     /// Whether the plan deferred some blocks, so that another plan will continue the same apply.
     pub(crate) continues: bool,
-    /// The id of the member that planned the revision. Engines ask this member to evaluate the
-    /// arguments that are not stored, such as ephemeral values.
+    /// The id of the member that planned the revision. Engines ask this member first to evaluate
+    /// the arguments that are not stored, such as ephemeral values.
     pub(crate) member: u64,
     /// The names of the ephemeral variables that were set.
     pub(crate) variables: BTreeSet<String>,
     /// The subset of `variables` that the namespace's secrets supply.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) secret_variables: BTreeSet<String>,
-    /// The path of the root module's directory on the member's host.
+    /// The path of the root module's directory on the host that planned the revision.
     pub(crate) directory: String,
     /// What is known about the paths around `directory`, if the files were uploaded.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -34,12 +34,13 @@ impl Run<'_> {
             return None;
         }
         let unfinished = LateSettings::read(old).filter(|earlier| earlier.continues);
-        let fresh = || blake3::keyed_hash(&record.seed(), b"late inputs").to_string();
+        let id = blake3::keyed_hash(&record.seed(), b"late inputs").to_string();
         let modules = self.configuration.modules.iter().cloned();
         let programs = session.programs.iter();
         let from_secrets = ephemeral.iter().filter(|(_, input)| input.is_from_secret);
         let settings = LateSettings {
-            apply: unfinished.map_or_else(fresh, |earlier| earlier.apply),
+            apply: unfinished.map_or_else(|| id.clone(), |earlier| earlier.apply),
+            plan: id,
             continues: !plan.deferred.is_empty(),
             member: self.late.map_or(0, LateInputs::member_id),
             variables: record.run.ephemeral_variables.iter().cloned().collect(),

@@ -2,11 +2,14 @@
 //! write-only arguments and credentials that expire.
 //!
 //! The member that planned a stack's revision evaluates its late inputs for all engines, because
-//! that member holds the ephemeral variables and the open ephemeral resources. If that member is
-//! unreachable, the leader takes its place.
+//! that member has the provider plugins and the files. If that member is unreachable, another
+//! member takes its place, and gets the apply's ephemeral values from the [`SharedMemory`].
 //!
 //! This module knows nothing about the language. Late values never enter a report to the leader.
 
+mod applies;
+mod memory;
+mod peers;
 mod progress;
 mod provider;
 mod relay;
@@ -17,14 +20,13 @@ use std::time::Duration;
 use anneal_proto::peer::v1::{
     LateInputRequest, LateInputResponse, late_inputs_server::LateInputsServer,
 };
-use anneal_provider_core::Registry;
-use anneal_store::replica::Replica;
 use async_trait::async_trait;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tonic::service::RoutesBuilder;
 
+pub use self::memory::{MemoryError, SharedMemory};
 use self::{provider::LateProvider, relay::Relay};
-use crate::engine::Part;
+use crate::engine::{Context, Part};
 
 /// The key under which late inputs are described, in both stack parameters and provider
 /// configurations. The value is a JSON string.
@@ -35,6 +37,10 @@ const LATE_KEY: &str = "$late";
 /// Interval between calls of [`LateEvaluator::sweep`].
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
 
+/// Interval between checks for voters that lack the shared values. Until a restarted voter has the
+/// values, the loss of a second member loses them.
+const SPREAD_INTERVAL: Duration = Duration::from_millis(200);
+
 /// Evaluates late inputs on this member: Terraform arguments that are computed at call time instead
 /// of being stored. All methods block.
 pub trait LateEvaluator: Send + Sync {
@@ -42,62 +48,86 @@ pub trait LateEvaluator: Send + Sync {
     fn evaluate(&self, request: &LateInputRequest) -> LateInputResponse;
     /// Renews the ephemeral resources that are still in use, and closes the others.
     fn sweep(&self);
-    /// Closes all ephemeral resources and drops the cached values.
-    fn close(&self);
+    /// Drops the cached values, and closes the ephemeral resources. The resources of the applies in
+    /// `handed_over` stay open, because other members continue these applies.
+    fn close(&self, handed_over: &[String]);
 }
 
-/// Adds a gRPC service through which other members can use `evaluator`. Also wraps the Terraform
-/// provider in `providers`, to fill in late inputs, including expiring credentials, before each
-/// call.
+/// Adds the gRPC services through which other members can use `evaluator` and `memory`. Also wraps
+/// the Terraform provider in `context`, to fill in late inputs, including expiring credentials,
+/// before each call.
 pub fn mount(
-    replica: &Replica,
+    context: &mut Context,
     evaluator: Arc<dyn LateEvaluator>,
-    providers: &mut Registry,
+    memory: SharedMemory,
     routes: &mut RoutesBuilder,
 ) -> Arc<dyn Part> {
+    memory.add_service(routes);
     let relay = Relay {
-        replica: replica.clone(),
-        evaluator: Arc::clone(&evaluator),
+        replica: context.replica.clone(),
+        evaluator,
+        memory,
+        host_files: Arc::clone(&context.host_files),
+        unresponsive: Arc::default(),
     };
     routes.add_service(LateInputsServer::new(relay.clone()));
-    providers.wrap_hosted(|inner| Arc::new(LateProvider { inner, relay }));
-    let task = tokio::spawn(sweep(Arc::clone(&evaluator)));
-    Arc::new(Sweeper { evaluator, task })
+    let upkeep = Upkeep {
+        tasks: [
+            tokio::spawn(sweep(relay.clone())),
+            tokio::spawn(spread(relay.memory.clone())),
+        ],
+        relay: relay.clone(),
+    };
+    (context.providers).wrap_hosted(|inner| Arc::new(LateProvider { inner, relay }));
+    Arc::new(upkeep)
 }
 
-async fn sweep(evaluator: Arc<dyn LateEvaluator>) {
+async fn sweep(relay: Relay) {
     loop {
         tokio::time::sleep(SWEEP_INTERVAL).await;
-        let evaluator = Arc::clone(&evaluator);
-        if let Err(error) = spawn_blocking(move || evaluator.sweep()).await {
+        relay.probe_unresponsive().await;
+        let relay = relay.clone();
+        let swept = spawn_blocking(move || {
+            (relay.memory).retain(|held| applies::is_needed(&relay.replica, held));
+            relay.evaluator.sweep();
+        });
+        if let Err(error) = swept.await {
             anneal_telemetry::warn!(%error, "failed to discard unused ephemeral and write-only \
                 values");
         }
     }
 }
 
-struct Sweeper {
-    evaluator: Arc<dyn LateEvaluator>,
-    task: JoinHandle<()>,
+async fn spread(memory: SharedMemory) {
+    loop {
+        tokio::time::sleep(SPREAD_INTERVAL).await;
+        memory.spread().await;
+    }
+}
+
+struct Upkeep {
+    relay: Relay,
+    tasks: [JoinHandle<()>; 2],
 }
 
 #[async_trait]
-impl Part for Sweeper {
+impl Part for Upkeep {
     fn drain(&self) {}
 
     async fn idle(&self) {}
 
     async fn stop(&self) {
-        self.task.abort();
-        let evaluator = Arc::clone(&self.evaluator);
-        if let Err(error) = spawn_blocking(move || evaluator.close()).await {
+        self.tasks.iter().for_each(JoinHandle::abort);
+        let handed_over = self.relay.memory.hand_over().await;
+        let evaluator = Arc::clone(&self.relay.evaluator);
+        if let Err(error) = spawn_blocking(move || evaluator.close(&handed_over)).await {
             anneal_telemetry::warn!(%error, "failed to close ephemeral resources");
         }
     }
 }
 
-impl Drop for Sweeper {
+impl Drop for Upkeep {
     fn drop(&mut self) {
-        self.task.abort();
+        self.tasks.iter().for_each(JoinHandle::abort);
     }
 }

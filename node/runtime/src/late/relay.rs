@@ -1,7 +1,8 @@
 //! Routes requests for late inputs, the Terraform arguments that are evaluated at call time, to the
-//! member that planned the stack's revision, or else to the leader.
+//! member that planned the stack's revision, or else to a substitute.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anneal_proto::peer::v1::{
@@ -9,22 +10,27 @@ use anneal_proto::peer::v1::{
     late_inputs_server::LateInputs,
 };
 use anneal_provider_core::{CallContext, Failure, FailureClass, PLUGIN_SCOPE_KEY};
-use anneal_resource::parameters::read_parameters;
 use anneal_statemachine::{
     StateMachine,
     id::{InstanceId, StackId},
 };
-use anneal_store::{
-    network::{Addressee, Purpose},
-    replica::Replica,
-};
+use anneal_store::replica::Replica;
+use futures_util::future::join_all;
 use serde_json::Value as Json;
+use tokio::time::timeout;
 use tonic::{Code, Request, Response, Status};
 
-use super::{LATE_KEY, LateEvaluator};
+use super::peers::connect;
+use super::{LateEvaluator, SharedMemory, applies};
+use crate::execute::HostFiles;
 
-/// Timeout for an evaluation, which may have to start plugins and call remote APIs.
+/// Timeout for an evaluation, which may have to start plugins and call remote APIs. The
+/// connection's keep-alive pings detect a dead or frozen member within seconds.
 const TIMEOUT: Duration = Duration::from_secs(5 * 60);
+
+/// How long a member may take to catch up with the requesting engine, if a substitute can evaluate
+/// instead. A member that is cut off from the leader never catches up.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Arguments that were evaluated at call time, as `(JSON pointer, value)` pairs sorted by pointer.
 /// The pointer specifies where to insert the value.
@@ -34,6 +40,11 @@ pub(super) type LateValues = Vec<(String, Json)>;
 pub(super) struct Relay {
     pub(super) replica: Replica,
     pub(super) evaluator: Arc<dyn LateEvaluator>,
+    pub(super) memory: SharedMemory,
+    pub(super) host_files: Arc<dyn HostFiles>,
+    /// The members whose last request failed. They are asked last until they respond to a probe, so
+    /// that a lost member does not delay every call.
+    pub(super) unresponsive: Arc<Mutex<BTreeSet<u64>>>,
 }
 
 impl Relay {
@@ -61,9 +72,8 @@ impl Relay {
         Ok(ctx)
     }
 
-    /// Requests the call-time arguments of a resource or a provider. The request goes to the member
-    /// that planned `stack`, with the leader as a fallback. A failure means that no object was
-    /// changed.
+    /// Requests the call-time arguments of a resource or a provider. A failure means that no object
+    /// was changed.
     pub(super) async fn request(
         &self,
         stack: StackId,
@@ -71,17 +81,24 @@ impl Relay {
     ) -> Result<LateValues, Failure> {
         request.stack_id = stack.0;
         request.applied_index = self.replica.read_at(|_, index| index);
-        let leader = self.replica.leader().map(|leader| leader.member_id);
+        let planner = applies::current(&self.replica, stack).ok().flatten();
+        let planner = planner.map(|apply| apply.member);
         let mut result = Err(Status::unavailable("the cluster has no leader"));
-        for member in self.planning_member(stack).into_iter().chain(leader) {
-            let response = tokio::time::timeout(TIMEOUT, self.send(member, request.clone())).await;
-            result = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out")));
-            // Stop after a success or a timeout. A member that timed out may still be handling the
-            // request. Trying another member would then open each Terraform ephemeral resource
-            // twice.
+        let mut remaining = self.evaluators(stack, planner).into_iter();
+        for member in remaining.by_ref() {
+            result = self.ask(member, &request).await;
+            // Stop after a success or a timeout. A member that timed out is alive, and the next
+            // member would wait for the same slow provider.
             if (result.as_ref().err()).is_none_or(|it| it.code() == Code::DeadlineExceeded) {
                 break;
             }
+        }
+        // Only the planning member keeps the variables of a finished apply, and that member may
+        // have recovered since its last failure.
+        if result.as_ref().is_ok_and(|it| it.is_permanent)
+            && let Some(planner) = remaining.find(|it| Some(*it) == planner)
+        {
+            result = self.ask(planner, &request).await.or(result);
         }
         let response = result.map_err(|status| {
             transient(format!(
@@ -92,15 +109,52 @@ impl Relay {
         decode(response)
     }
 
-    fn planning_member(&self, stack: StackId) -> Option<u64> {
-        let blob = self.replica.read_then(
-            |state| state.stack(stack)?.row.parameters,
-            |digest, rows| rows.blob(digest?).ok().flatten(),
-        );
-        let parameters = read_parameters(&blob?).ok()?;
-        let settings: Json =
-            serde_json::from_str(parameters.get(LATE_KEY)?.value.as_str()?).ok()?;
-        settings["member"].as_u64()
+    /// Forgets the failures of the members that respond again, or that were removed.
+    pub(super) async fn probe_unresponsive(&self) {
+        let members = self.unresponsive().clone();
+        let probes = members.into_iter().map(|member| async move {
+            let is_removed = self.replica.membership().get_node(&member).is_none();
+            if is_removed || self.memory.responds(member).await {
+                self.unresponsive().remove(&member);
+            }
+        });
+        join_all(probes).await;
+    }
+
+    fn unresponsive(&self) -> MutexGuard<'_, BTreeSet<u64>> {
+        (self.unresponsive.lock()).unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the members to ask, in order. All engines use the same order, so that a single
+    /// member normally reads the data sources and opens the ephemeral resources.
+    fn evaluators(&self, stack: StackId, planner: Option<u64>) -> Vec<u64> {
+        let mut members = Vec::from_iter(planner);
+        self.replica.read(|state| {
+            if let Some(home) = state.home(stack) {
+                let engines = state.engines().filter(|it| it.row.host == home.host);
+                members.extend(engines.map(|it| it.engine.member));
+            }
+        });
+        members.extend(self.replica.leader().map(|leader| leader.member_id));
+        members.extend(self.memory.is_enabled().then(|| self.replica.member_id()));
+        let mut seen = BTreeSet::new();
+        members.retain(|member| seen.insert(*member));
+        let unresponsive = self.unresponsive();
+        members.sort_by_key(|member| unresponsive.contains(member));
+        members
+    }
+
+    async fn ask(
+        &self,
+        member_id: u64,
+        request: &LateInputRequest,
+    ) -> Result<LateInputResponse, Status> {
+        let response = timeout(TIMEOUT, self.send(member_id, request.clone())).await;
+        let response = response.map_err(|_| Status::deadline_exceeded("timed out"))?;
+        if response.is_err() && self.memory.is_enabled() {
+            self.unresponsive().insert(member_id);
+        }
+        response
     }
 
     async fn send(
@@ -108,33 +162,43 @@ impl Relay {
         member_id: u64,
         request: LateInputRequest,
     ) -> Result<LateInputResponse, Status> {
-        let replica = &self.replica;
-        if member_id == replica.member_id() {
+        if member_id == self.replica.member_id() {
             return self.evaluate_here(request).await;
         }
-        let address = {
-            let membership = replica.membership();
-            let node = membership.nodes().find(|(id, _)| **id == member_id);
-            let (_, node) = node.ok_or_else(|| Status::not_found("the member was removed"))?;
-            replica.roster().address_of(member_id, node)
-        };
-        let channel = replica.channels().get(&address, Purpose::Calls);
-        let channel = channel.map_err(|error| Status::unavailable(error.to_string()))?;
-        let addressee = Addressee {
-            cluster_id: replica.addressee().cluster_id.clone(),
-            member_id,
-        };
+        let (channel, addressee) = connect(&self.replica, member_id)?;
         let mut client = LateInputsClient::new(channel);
         let response = client.evaluate(addressee.address(request)).await?;
         Ok(response.into_inner())
     }
 
     async fn evaluate_here(&self, request: LateInputRequest) -> Result<LateInputResponse, Status> {
-        let applied = self.replica.wait_applied(request.applied_index).await;
+        let max_wait = if self.memory.is_enabled() {
+            CATCH_UP_TIMEOUT
+        } else {
+            TIMEOUT
+        };
+        let applied = timeout(max_wait, self.replica.wait_applied(request.applied_index)).await;
+        let applied = applied.map_err(|_| Status::unavailable("the member lags behind"))?;
         applied.map_err(|error| Status::unavailable(error.to_string()))?;
-        let evaluator = Arc::clone(&self.evaluator);
-        let response = tokio::task::spawn_blocking(move || evaluator.evaluate(&request)).await;
-        response.map_err(|_| Status::internal("the evaluation was aborted"))
+        let relay = self.clone();
+        let response = tokio::task::spawn_blocking(move || {
+            relay.prepare_directory(StackId(request.stack_id))?;
+            Ok::<_, Status>(relay.evaluator.evaluate(&request))
+        });
+        (response.await).map_err(|_| Status::internal("the evaluation was aborted"))?
+    }
+
+    /// Brings this host's copy of the stack's files up to date, if the stack has files. Blocks.
+    fn prepare_directory(&self, stack: StackId) -> Result<(), Status> {
+        let names = self.replica.read(|state| {
+            state.home(stack)?;
+            let row = state.stack(stack)?.row;
+            Some((row.namespace.clone(), row.name.clone()))
+        });
+        let prepared = names.map_or(Ok(()), |it| self.host_files.prepare(&it.0, &it.1));
+        prepared.map_err(|error| {
+            Status::unavailable(format!("cannot prepare the working directory: {error}"))
+        })
     }
 }
 

@@ -1,0 +1,96 @@
+//! Connects the evaluation of late inputs, such as ephemeral values, to the runtime, which requests
+//! the values for provider calls and shares them between the members. The two crates do not depend
+//! on each other.
+
+use std::sync::Arc;
+
+use anneal_configuration::{LateInputs, SharedValues, SharingError};
+use anneal_definition::Limits;
+use anneal_planner::configuration::StoredStacks;
+use anneal_proto::peer::v1::{LateInputRequest, LateInputResponse};
+use anneal_provider_core::default_host_dir;
+use anneal_runtime::{
+    engine::{self, Part},
+    late::{self, LateEvaluator, MemoryError, SharedMemory},
+};
+use anneal_store::replica::Replica;
+use bytes::Bytes;
+use tonic::service::RoutesBuilder;
+
+pub(super) struct Late {
+    inputs: Arc<LateInputs>,
+    memory: SharedMemory,
+}
+
+impl Late {
+    pub(super) fn new(replica: &Replica, limits: Limits) -> Self {
+        let memory = SharedMemory::new(replica);
+        let stacks = StoredStacks::new(replica.clone());
+        let shared = Box::new(Shared(memory.clone()));
+        let inputs = Arc::new(LateInputs::new(stacks, shared, default_host_dir(), limits));
+        Self { inputs, memory }
+    }
+
+    pub(super) fn inputs(&self) -> Arc<LateInputs> {
+        Arc::clone(&self.inputs)
+    }
+
+    pub(super) fn mount(
+        self,
+        runtime: &mut engine::Context,
+        routes: &mut RoutesBuilder,
+    ) -> Arc<dyn Part> {
+        late::mount(
+            runtime,
+            Arc::new(Evaluator(self.inputs)),
+            self.memory,
+            routes,
+        )
+    }
+}
+
+struct Evaluator(Arc<LateInputs>);
+
+impl LateEvaluator for Evaluator {
+    fn evaluate(&self, request: &LateInputRequest) -> LateInputResponse {
+        self.0.evaluate(request)
+    }
+
+    fn sweep(&self) {
+        self.0.sweep();
+    }
+
+    fn close(&self, handed_over: &[String]) {
+        self.0.close(handed_over);
+    }
+}
+
+struct Shared(SharedMemory);
+
+impl SharedValues for Shared {
+    fn begin(
+        &self,
+        apply: &str,
+        stack: (&str, &str),
+        name: &str,
+        value: Bytes,
+    ) -> Result<(), SharingError> {
+        self.0.begin(apply, stack, name, value).map_err(convert)
+    }
+
+    fn get(&self, apply: &str, name: &str) -> Result<Option<Bytes>, SharingError> {
+        self.0.get(apply, name).map_err(convert)
+    }
+
+    fn get_or_insert(&self, apply: &str, name: &str, value: Bytes) -> Result<Bytes, SharingError> {
+        self.0.get_or_insert(apply, name, value).map_err(convert)
+    }
+}
+
+fn convert(error: MemoryError) -> SharingError {
+    match error {
+        MemoryError::NotShared => SharingError::NotShared,
+        MemoryError::Lost => SharingError::Lost,
+        MemoryError::Unavailable => SharingError::Unavailable,
+    }
+}
