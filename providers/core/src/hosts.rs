@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use serde_json::Value;
+use tokio::sync::watch;
 
+use crate::call::BootTime;
 use crate::provider::Provider;
 
 /// An engine lists this name among its supported resource types to say that it can run any type
@@ -162,6 +164,16 @@ pub trait Hosts: Send + Sync {
     ///
     /// Returns an error if the records cannot be listed.
     fn forget_calls(&self, host_dir: &Path, is_needed: &dyn Fn(&str) -> bool) -> io::Result<()>;
+
+    /// Asks the plugins to stop the changes of the engine that holds `lease`, and to return what
+    /// they have done so far. That engine starts no further changes.
+    #[doc(hidden)]
+    fn stop_calls(&self, _lease: &watch::Receiver<BootTime>) {}
+
+    /// Waits until no plugin runs a change of the engine that holds `lease`. That includes the
+    /// changes for which the engine has stopped waiting.
+    #[doc(hidden)]
+    async fn calls_ended(&self, _lease: &watch::Receiver<BootTime>) {}
 
     /// Returns the provider that handles calls for all plugin types, by dispatching to the plugin
     /// named in the call's configuration. The provider has a single schema, which describes the

@@ -15,10 +15,12 @@ use tonic::{Code, Request, Status};
 
 use crate::call_error::CallError;
 use crate::connection::{CollectedStream, call};
+pub use crate::supervisor::message::CallLease;
 use crate::supervisor::message::{
-    BlockedResponse, CallRecord, GONE, IS_RECORD, KEY, KeyRequest, OutcomeResponse, REALM, State,
+    BlockedResponse, CallRecord, GONE, IS_RECORD, KEY, KeyRequest, LEASE, OutcomeResponse, REALM,
+    State,
 };
-use crate::supervisor::{ACKNOWLEDGE, AWAIT, BLOCKED, OUTCOME, decode_record};
+use crate::supervisor::{ACKNOWLEDGE, AWAIT, BLOCKED, OUTCOME, STOP_CALL, decode_record};
 use crate::wire::{
     ApplyResourceChangeRequest, ApplyResourceChangeResponse, CallFunctionRequest,
     CallFunctionResponse, CloseEphemeralResourceRequest, ConfigureRequest, Diagnostic,
@@ -95,6 +97,18 @@ pub enum Outcome {
     Runs,
     /// The call has finished.
     Answered(Result<ApplyResourceChangeResponse, CallError>),
+}
+
+/// What a supervisor needs to know about an apply call.
+#[derive(Clone, Debug, Default)]
+pub struct ApplyCall<'a> {
+    /// The idempotency key.
+    pub key: &'a str,
+    /// The provider's region, project or account, which is stored with the response.
+    pub realm: &'a str,
+    /// When to cancel the call. Always `None` for a create, whose response holds the only copy of
+    /// the object's id.
+    pub lease: Option<CallLease>,
 }
 
 /// A connection to a provider plugin. Clones share the connection.
@@ -274,15 +288,18 @@ impl Client {
         key: &str,
         request: &ApplyResourceChangeRequest,
     ) -> Result<ApplyResourceChangeResponse, CallError> {
-        self.apply_in("", key, request).await
+        let change = ApplyCall {
+            key,
+            ..ApplyCall::default()
+        };
+        self.apply_in(&change, request).await
     }
 
-    /// Like [`Self::apply`], but also stores the provider's realm (its region, project or account)
-    /// with the response. See [`Self::realm_of`].
-    pub(crate) async fn apply_in(
+    /// Like [`Self::apply`], but with a realm and a lease.
+    #[doc(hidden)]
+    pub async fn apply_in(
         &self,
-        realm: &str,
-        key: &str,
+        change: &ApplyCall<'_>,
         request: &ApplyResourceChangeRequest,
     ) -> Result<ApplyResourceChangeResponse, CallError> {
         let request = ApplyResourceChangeRequest {
@@ -292,15 +309,19 @@ impl Client {
             ..request.clone()
         };
         let mut message = Request::new(Bytes::from(request.encode_to_vec()));
-        message.metadata_mut().insert(KEY, ascii(key)?);
-        let realm = MetadataValue::from_bytes(realm.as_bytes());
+        message.metadata_mut().insert(KEY, ascii(change.key)?);
+        let realm = MetadataValue::from_bytes(change.realm.as_bytes());
         message.metadata_mut().insert_bin(REALM, realm);
+        if let Some(lease) = &change.lease {
+            let lease = MetadataValue::from_bytes(&lease.encode());
+            message.metadata_mut().insert_bin(LEASE, lease);
+        }
         let path = self.version.method("ApplyResourceChange");
         let response = call(&self.channel, &path, message)
             .await
             .map_err(call_error)?;
         if response.metadata().contains_key(IS_RECORD) {
-            self.decode_stored(key, response.get_ref())
+            self.decode_stored(change.key, response.get_ref())
         } else {
             decode_response(response.into_inner())
         }
@@ -352,6 +373,17 @@ impl Client {
             key: key.to_owned(),
         };
         let Empty {} = self.call(ACKNOWLEDGE, &request).await?;
+        Ok(())
+    }
+
+    /// Asks the provider to stop the apply call with this key, as soon as that stops no other
+    /// change. The call then returns what it has done so far.
+    #[doc(hidden)]
+    pub async fn stop_call(&self, key: &str) -> Result<(), CallError> {
+        let request = KeyRequest {
+            key: key.to_owned(),
+        };
+        let Empty {} = self.call(STOP_CALL, &request).await?;
         Ok(())
     }
 

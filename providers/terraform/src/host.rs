@@ -30,8 +30,11 @@ use crate::supervisor::{
 use crate::working_directory::WorkingDirectory;
 
 /// Version of the supervisor protocol. Increase the version when old supervisors cannot serve new
-/// engines.
-const SUPERVISOR_VERSION: &[u8] = b"2";
+/// engines. Version 3 cancels calls.
+///
+/// A supervisor of another version receives no new calls, but still answers for its running calls,
+/// whose records name that supervisor.
+const SUPERVISOR_VERSION: &[u8] = b"3";
 /// How long to keep retrying the connection. An engine may find a supervisor that is shutting down,
 /// and then has to wait for the replacement.
 const SUPERVISOR_TIMEOUT: Duration = Duration::from_secs(30);
@@ -346,9 +349,6 @@ impl Host {
             config_digest.as_bytes(),
             environment.as_bytes(),
         ];
-        // Without a working directory, the supervisor's directory name must stay the same as in
-        // earlier releases. Supervisors started before an upgrade may still be running calls under
-        // that name.
         let directory = self.working_directory.iter().map(|it| it.digest.as_bytes());
         let scope = self.scope.iter().map(|scope| scope.name.as_bytes());
         let owner = self.is_private.then(|| THIS_PROCESS.as_bytes());

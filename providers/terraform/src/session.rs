@@ -27,6 +27,7 @@ use crate::isolation::{PluginSandbox, schema_key};
 use crate::planned_reads::ReadSource;
 use crate::pool::{PluginLease, PoolEntry};
 use crate::reserved::{self, PROGRAM};
+use crate::running::RunningCalls;
 use crate::typed::configuration;
 use crate::value::{Value, ValueExt as _};
 use crate::wire::{ConfigureRequest, IdentitySchema};
@@ -128,6 +129,7 @@ pub(crate) struct Sessions {
     lenders: OnceLock<Arc<dyn PluginPeers>>,
     programs: LazyMap<InstalledPlugin>,
     sessions: Arc<LazyMap<Connection>>,
+    pub(crate) running: RunningCalls,
 }
 
 /// A map of values that are initialized lazily, once per key.
@@ -177,6 +179,7 @@ impl Sessions {
             lenders: OnceLock::new(),
             programs: Mutex::default(),
             sessions: Arc::default(),
+            running: RunningCalls::default(),
         }
     }
 
@@ -417,10 +420,10 @@ fn working_directory(
     place: &CallEnvironment,
     config: &Json,
 ) -> Result<Option<WorkingDirectory>, Failure> {
-    let Some(wanted) = reserved::directory(config) else {
+    let Some(wanted) = reserved::directory(config, &place.host_dir) else {
         return Ok(None);
     };
-    let resolved = WorkingDirectory::resolve_in(&place.sandbox, &place.host_dir, wanted);
+    let resolved = WorkingDirectory::resolve_in(&place.sandbox, &place.host_dir, &wanted);
     resolved.map(Some).map_err(|error| {
         let message = format!(
             "cannot use the working directory {}: {error}",

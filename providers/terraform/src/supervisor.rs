@@ -7,6 +7,7 @@
 mod busy;
 mod call_files;
 mod calls;
+mod cancel;
 mod launch;
 mod layout;
 pub(crate) mod message;
@@ -25,7 +26,7 @@ pub(crate) use layout::{SupervisorDir, connect_supervisor};
 pub(crate) use orphan::watch_main;
 pub use plugin::Lifetime;
 pub(crate) use process::{PluginProcess, command, socket_dir_descriptor, start_main};
-pub(crate) use serve::{ACKNOWLEDGE, AWAIT, BLOCKED, END, OUTCOME, START};
+pub(crate) use serve::{ACKNOWLEDGE, AWAIT, BLOCKED, END, OUTCOME, START, STOP_CALL};
 pub use start_error::{StartError, StartProblem};
 
 /// The hidden subcommand that spawns a supervisor and then exits.

@@ -5,6 +5,7 @@
 //! active only while that file exists.
 
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anneal_terraform::value::Value;
@@ -13,6 +14,9 @@ use crate::objects::{null, set, text};
 
 /// Interval between checks for `while_file`.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Whether the provider has received `Stop`.
+pub(crate) static IS_STOPPED: AtomicBool = AtomicBool::new(false);
 
 /// A fault injected into `ApplyResourceChange`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +31,9 @@ pub(crate) enum Fault {
     CrashAfter,
     /// Applies the change, then withholds the response while `while_file` exists.
     Hang,
+    /// Like `Hang`, but `Stop` ends the wait, and the call returns an error with the state. A
+    /// delete takes effect only after the wait.
+    Poll,
     /// Returns a state that differs from the plan.
     Inconsistent,
     /// Fails without applying the change, but returns the planned state as if the change had been
@@ -83,6 +90,7 @@ pub(crate) async fn active_fault(object: &Value, operation: Operation) -> Option
         "crash_before" => Some(Fault::CrashBefore),
         "crash_after" => Some(Fault::CrashAfter),
         "hang" => Some(Fault::Hang),
+        "poll" => Some(Fault::Poll),
         "inconsistent" => Some(Fault::Inconsistent),
         "fail_with_plan" => Some(Fault::FailWithPlan),
         "leave_unknown" => Some(Fault::LeaveUnknown),
@@ -144,6 +152,20 @@ pub(crate) async fn wait(object: &Value) {
     let file = text(object, "while_file").map(Path::new);
     while file.is_none_or(Path::exists) {
         tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Like [`wait`], but returns `false` as soon as the provider is stopped.
+pub(crate) async fn wait_unless_stopped(object: &Value) -> bool {
+    let stopped = async {
+        while !IS_STOPPED.load(Ordering::Relaxed) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = stopped => false,
+        () = wait(object) => true,
     }
 }
 

@@ -18,6 +18,7 @@ use crate::cloud::CloudClient;
 use crate::extensions::default_comment;
 use crate::fault::{
     Fault, Operation, active_fault, crash, distort_read, forces_replacement, mode, wait,
+    wait_unless_stopped,
 };
 use crate::identity::{self, identity_type};
 use crate::objects::{null, number, resolve_unknowns, set, text};
@@ -345,6 +346,9 @@ impl Provider {
             Some(Fault::NameTaken) => {
                 return Err(error_diagnostic("EntityAlreadyExists: choose a name", None));
             }
+            Some(Fault::Poll) if state.is_null() && !wait_unless_stopped(&prior).await => {
+                return Err(error_diagnostic("stopped", None));
+            }
             Some(Fault::CrashBefore) => crash(),
             Some(Fault::FailWithPlan) => {
                 return Ok((
@@ -391,6 +395,9 @@ impl Provider {
             Some(Fault::CrashAfter) => crash(),
             Some(Fault::Hang) if operation == Operation::Delete => wait(&prior).await,
             Some(Fault::Hang) => wait(&state).await,
+            Some(Fault::Poll) if !state.is_null() && !wait_unless_stopped(&state).await => {
+                diagnostics.extend(error_diagnostic("stopped", None));
+            }
             Some(Fault::FailAfter) => {
                 diagnostics.extend(error_diagnostic("rehearsed: it was done", None));
             }
@@ -477,6 +484,7 @@ impl Provider {
         request: ImportResourceStateRequest,
     ) -> ImportResourceStateResponse {
         let id = match &request.identity {
+            _ if mode() == "crash_import" => crash(),
             _ if mode() == "reject_import" => {
                 Err(error_diagnostic("ExpiredToken: log in again", None))
             }

@@ -25,7 +25,7 @@ use tonic::transport::Server;
 use tonic_prost::ProstCodec;
 
 use crate::extensions::{call_function, open_token};
-use crate::fault::needs_schema_request;
+use crate::fault::{IS_STOPPED, needs_schema_request};
 use crate::identity;
 use crate::lifecycle::Provider;
 use crate::login;
@@ -84,6 +84,7 @@ macro_rules! call {
         grpc.unary(does, $request).await
     }};
 }
+pub(crate) use call;
 
 async fn handle(
     provider: &Provider,
@@ -95,6 +96,10 @@ async fn handle(
     let prefix = format!("/tfplugin{protocol}.Provider/");
     let method = path.strip_prefix(&prefix).unwrap_or(&path);
     record_call(method);
+    let request = match crate::slow::handle(method, request).await {
+        Ok(response) => return response,
+        Err(request) => *request,
+    };
     let is_ready = !needs_schema_request() || HAS_SENT_SCHEMAS.load(Ordering::Relaxed);
     if matches!(method, "GetSchema" | "GetProviderSchema") {
         HAS_SENT_SCHEMAS.store(true, Ordering::Relaxed);
@@ -169,7 +174,10 @@ async fn handle(
         "RenewEphemeralResource" | "CloseEphemeralResource" => {
             call!(request, async |Empty {}| DiagnosticsResponse::default())
         }
-        "Stop" | "StopProvider" => call!(request, async |Empty {}| StopResponse::default()),
+        "Stop" | "StopProvider" => call!(request, async |Empty {}| {
+            IS_STOPPED.store(true, Ordering::Relaxed);
+            StopResponse::default()
+        }),
         _ => Status::unimplemented(path).into_http(),
     };
     response.map(Body::new)

@@ -4,9 +4,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anneal_provider_core::{Companion, Hosts, PluginPeers, Provider, Values, default_host_dir};
+use anneal_provider_core::{
+    BootTime, Companion, Hosts, PluginPeers, Provider, Values, default_host_dir,
+};
 use async_trait::async_trait;
 use serde_json::Value as Json;
+use tokio::sync::watch;
 
 use super::offline::{PluginTypes, upgrade_foreign_state};
 use super::router::Router;
@@ -194,6 +197,14 @@ impl Hosts for TerraformProviders {
     fn forget_calls(&self, host_dir: &Path, is_needed: &dyn Fn(&str) -> bool) -> io::Result<()> {
         provision::remove_unneeded(host_dir, is_needed)?;
         supervisor::remove_unneeded(host_dir, is_needed)
+    }
+
+    fn stop_calls(&self, lease: &watch::Receiver<BootTime>) {
+        self.hosted.sessions.running.stop(lease);
+    }
+
+    async fn calls_ended(&self, lease: &watch::Receiver<BootTime>) {
+        self.hosted.sessions.running.ended(lease).await;
     }
 
     fn provider(&self) -> Arc<dyn Provider> {

@@ -1,9 +1,12 @@
 //! Messages and gRPC metadata that engines and supervisors exchange in addition to the plugin
 //! protocol.
 
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use anneal_provider_core::CallContext;
 use bytes::Bytes;
 use prost::{Enumeration, Message};
 use serde::{Deserialize, Serialize};
@@ -14,12 +17,49 @@ pub(crate) const KEY: &str = "anneal-key";
 /// Request metadata that holds the provider's realm (its region, project or account) for a call
 /// with an idempotency key. The value may be secret.
 pub(crate) const REALM: &str = "anneal-realm-bin";
+/// Request metadata that holds the encoded [`CallLease`] of an update or a delete.
+pub(crate) const LEASE: &str = "anneal-lease-bin";
 /// Response metadata which indicates that the body is a stored [`CallRecord`] and not the plugin's
 /// raw response.
 pub(crate) const IS_RECORD: &str = "anneal-answer";
 /// Error metadata which indicates that the plugin is unavailable. The value is `begun` if the
 /// plugin may have received the request, and `never` otherwise.
 pub(crate) const GONE: &str = "anneal-gone";
+
+/// Tells a supervisor when to cancel an update or a delete that another host may take over.
+#[derive(Clone, Debug)]
+pub struct CallLease {
+    /// The [`HostLease`](anneal_provider_core::host_lease::HostLease) file.
+    pub file: PathBuf,
+    /// The fencing token of the call's assignment.
+    pub fencing_token: u64,
+}
+
+impl CallLease {
+    /// Returns the lease of a call, or `None` if no other host may take the call over.
+    pub(crate) fn of(ctx: &CallContext) -> Option<Self> {
+        let file = ctx.progress.as_ref()?.host_lease()?;
+        Some(Self {
+            // A supervisor has another working directory than its engine.
+            file: std::path::absolute(file).unwrap_or_else(|_| file.to_owned()),
+            fencing_token: ctx.fencing_token,
+        })
+    }
+
+    /// Returns the big-endian token, followed by the path.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let file = self.file.as_os_str().as_bytes();
+        [&self.fencing_token.to_be_bytes()[..], file].concat()
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+        let (token, file) = bytes.split_first_chunk()?;
+        Some(Self {
+            file: OsStr::from_bytes(file).into(),
+            fencing_token: u64::from_be_bytes(*token),
+        })
+    }
+}
 
 /// Describes the plugin that a supervisor runs. It is passed on the command line, so it must not
 /// contain secrets.

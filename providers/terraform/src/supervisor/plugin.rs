@@ -4,7 +4,7 @@
 //! up renewed credentials. A process is never replaced while it changes an object, because the
 //! locks with which a provider serializes conflicting calls do not extend to another process.
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -69,6 +69,9 @@ pub(super) struct Plugin {
     calls: ActivityCounter,
     /// The calls that change an object.
     writes: ActivityCounter,
+    /// The writes that must not be stopped. See [`super::cancel`].
+    wanted: ActivityCounter,
+    is_stopped: AtomicBool,
 }
 
 /// Whether a call can change an object.
@@ -84,6 +87,8 @@ pub(super) struct PluginGuard {
     pub(super) plugin: Arc<Plugin>,
     _call: ActivityGuard,
     _write: Option<ActivityGuard>,
+    /// Keeps the process from being stopped during a write.
+    pub(super) wanted: Option<ActivityGuard>,
 }
 
 /// A plugin's response to a call.
@@ -104,6 +109,8 @@ impl Plugin {
             has_sent_schemas: OnceCell::new(),
             calls: ActivityCounter::default(),
             writes: ActivityCounter::default(),
+            wanted: ActivityCounter::default(),
+            is_stopped: AtomicBool::new(false),
         })
     }
 
@@ -112,7 +119,33 @@ impl Plugin {
             plugin: Arc::clone(self),
             _call: self.calls.begin(),
             _write: (access == Access::Write).then(|| self.writes.begin()),
+            wanted: (access == Access::Write).then(|| self.wanted.begin()),
         }
+    }
+
+    /// Returns whether the process has received `Stop`. Such a process must serve no new call,
+    /// because some providers cancel every later call too.
+    pub(super) fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Ordering::Relaxed)
+    }
+
+    /// Sends `Stop` once the process runs no wanted change, and kills the process once no response
+    /// to a change is awaited. Only that ends a cancelled call which ignores its context.
+    pub(super) async fn stop_when_unwanted(self: Arc<Self>) {
+        self.wanted.idle().await;
+        if self.is_stopped.swap(true, Ordering::Relaxed) {
+            return;
+        }
+        let path = match self.process.version {
+            5 => "/tfplugin5.Provider/Stop",
+            _ => "/tfplugin6.Provider/StopProvider",
+        };
+        let kill = async {
+            self.writes.idle().await;
+            self.process.kill().await;
+        };
+        // The response to `Stop` makes no difference, and may never arrive.
+        let _ = tokio::join!(self.process.call(path, Bytes::new()), kill);
     }
 
     /// Asks the process for its schemas once, and discards them. Plugins that were built with

@@ -291,6 +291,10 @@ impl PluginProcess {
         response.map_or_else(|status| status.source().is_none(), |_| true)
     }
 
+    pub(super) async fn kill(&self) {
+        self.child.kill().await;
+    }
+
     /// Shuts the plugin down gracefully, and kills the process if that takes too long.
     pub(crate) async fn stop(&self) {
         let shutdown = call(

@@ -19,17 +19,18 @@ use tokio::net::UnixListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Mutex, Notify, Semaphore, watch};
 use tonic::codegen::http;
-use tonic::metadata::MetadataValue;
+use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::server::NamedService;
 use tonic::transport::Server;
 use tonic::{Code, Request, Response, Status};
 
 use super::busy::{ActivityCounter, connections};
 use super::calls::{CallProgress, CallStore, wait_until_finished};
+use super::cancel::{Cancellation, StopRequests};
 use super::layout::{ShortPath, SupervisorDir, create_private_dir};
 use super::message::{
-    BlockedResponse, CallRecord, GONE, IS_RECORD, KEY, KeyRequest, PluginSpec, REALM, StartRequest,
-    StartResponse, State,
+    BlockedResponse, CallLease, CallRecord, GONE, IS_RECORD, KEY, KeyRequest, LEASE, PluginSpec,
+    REALM, StartRequest, StartResponse, State,
 };
 use super::plugin::{AUTH_FAILURES_MAX, Access, Plugin, PluginGuard, RETIRING_MAX};
 use super::process::PluginProcess;
@@ -49,6 +50,8 @@ pub(crate) const AWAIT: &str = "/anneal.ProviderKeeper/Await";
 pub(crate) const ACKNOWLEDGE: &str = "/anneal.ProviderKeeper/Taken";
 /// The method that returns whether a change would have to wait for another supervisor.
 pub(crate) const BLOCKED: &str = "/anneal.ProviderKeeper/Blocked";
+/// The method that stops the call with a given idempotency key.
+pub(crate) const STOP_CALL: &str = "/anneal.ProviderKeeper/StopCall";
 /// The method that shuts the supervisor down once all running calls have finished.
 pub(crate) const END: &str = "/anneal.ProviderKeeper/End";
 
@@ -110,6 +113,7 @@ pub(super) async fn serve(
         retiring: Arc::new(Semaphore::new(RETIRING_MAX)),
         configured: Mutex::default(),
         response_cache: Mutex::default(),
+        stop_requests: StopRequests::default(),
         busy: ActivityCounter::default(),
         shutdown: Notify::new(),
     });
@@ -173,6 +177,33 @@ struct AcceptedConfig {
     response: Bytes,
 }
 
+/// The metadata of a call with an idempotency key.
+#[derive(Clone)]
+struct KeyedCall {
+    key: String,
+    realm: String,
+    lease: Option<CallLease>,
+}
+
+impl KeyedCall {
+    /// Returns `None` if the request has no idempotency key.
+    fn read(metadata: &MetadataMap) -> Result<Option<Self>, Status> {
+        let Some(key) = metadata.get(KEY).and_then(|key| key.to_str().ok()) else {
+            return Ok(None);
+        };
+        let binary = |name: &str| Some(metadata.get_bin(name)?.to_bytes().unwrap_or_default());
+        let lease = binary(LEASE).map(|lease| {
+            CallLease::decode(&lease)
+                .ok_or_else(|| Status::invalid_argument("cannot decode the call's lease"))
+        });
+        Ok(Some(Self {
+            key: key.to_owned(),
+            realm: String::from_utf8_lossy(&binary(REALM).unwrap_or_default()).into_owned(),
+            lease: lease.transpose()?,
+        }))
+    }
+}
+
 struct Supervisor {
     spec: PluginSpec,
     write_lock: Option<WriteLock>,
@@ -196,16 +227,28 @@ struct Supervisor {
     /// The latest request and response for each of the [`CACHEABLE_METHODS`], by path.
     response_cache: Mutex<HashMap<String, (Bytes, Bytes)>>,
     calls: CallStore,
+    stop_requests: StopRequests,
     busy: ActivityCounter,
     shutdown: Notify,
 }
 
 impl Supervisor {
     /// Returns the plugin process for the next call, starting a new one if the current one has
-    /// exited or is due for a restart.
+    /// exited, was stopped or is due for a restart.
     async fn process(&self, access: Access) -> Result<PluginGuard, StartError> {
+        loop {
+            let process = self.select_process(access).await?;
+            // The process may have been stopped while it was being selected.
+            if !process.plugin.is_stopped() {
+                return Ok(process);
+            }
+        }
+    }
+
+    async fn select_process(&self, access: Access) -> Result<PluginGuard, StartError> {
         let mut slot = self.process.lock().await;
-        let Some(current) = slot.clone().filter(|plugin| plugin.process.is_running()) else {
+        let is_usable = |plugin: &Arc<Plugin>| plugin.process.is_running() && !plugin.is_stopped();
+        let Some(current) = slot.clone().filter(is_usable) else {
             return Ok(slot.insert(self.start_plugin().await?).guard(access));
         };
         let is_outdated = current.is_outdated(self.revision.load(Ordering::Relaxed));
@@ -264,12 +307,16 @@ impl Supervisor {
         })
     }
 
-    /// Forwards a call to the plugin. Unlike `query`, never retries after an authentication
-    /// failure.
-    async fn forward(&self, access: Access, path: &str, request: Bytes) -> Result<Bytes, Status> {
-        let process = self.process(access).await;
+    /// Forwards a change to the plugin. Unlike `query`, never retries.
+    async fn change(
+        &self,
+        cancellation: Cancellation,
+        path: &str,
+        request: Bytes,
+    ) -> Result<Bytes, Status> {
+        let process = self.process(Access::Write).await;
         let process = process.map_err(|error| unavailable_status(error.message, false))?;
-        Ok(process.call(path, request).await?.bytes)
+        cancellation.run(process, path, request).await
     }
 
     /// Forwards a read-only call, and retries up to `AUTH_FAILURES_MAX` times if authentication
@@ -283,7 +330,12 @@ impl Supervisor {
         loop {
             let process = self.process(Access::Read).await;
             let process = process.map_err(|error| unavailable_status(error.message, false))?;
-            let response = process.call(path, request.clone()).await?;
+            let response = process.call(path, request.clone()).await;
+            // Stopping a change also cancels the reads in its process.
+            if process.plugin.is_stopped() {
+                continue;
+            }
+            let response = response?;
             if !response.is_auth_failure || retries == 0 || !process.plugin.may_restart() {
                 return Ok(response.bytes);
             }
@@ -301,7 +353,7 @@ impl Supervisor {
         {
             return Ok(answer.clone());
         }
-        let answer = self.forward(Access::Read, path, request.clone()).await?;
+        let answer = self.query(path, request.clone()).await?;
         cache.insert(path.to_owned(), (request, answer.clone()));
         Ok(answer)
     }
@@ -330,11 +382,11 @@ impl Supervisor {
     /// encoding. The call continues if the caller disconnects.
     async fn run_once(
         self: &Arc<Self>,
-        key: &str,
-        realm: &str,
+        call: &KeyedCall,
         path: &str,
         request: &Bytes,
     ) -> Result<Bytes, Status> {
+        let key = &call.key;
         loop {
             let found = self.calls.state(key, true).await?;
             if found.state() == State::Answered {
@@ -352,10 +404,10 @@ impl Supervisor {
             };
             let mut progress = sender.subscribe();
             let (supervisor, request) = (Arc::clone(self), request.clone());
-            let (key, realm, path) = (key.to_owned(), realm.to_owned(), path.to_owned());
+            let (call, path) = (call.clone(), path.to_owned());
             tokio::spawn(async move {
                 supervisor
-                    .run_keyed_call(&key, realm, &path, request, &sender)
+                    .run_keyed_call(call, &path, request, &sender)
                     .await;
                 drop(lock);
             });
@@ -367,17 +419,17 @@ impl Supervisor {
 
     async fn run_keyed_call(
         &self,
-        key: &str,
-        realm: String,
+        KeyedCall { key, realm, lease }: KeyedCall,
         path: &str,
         request: Bytes,
         sender: &watch::Sender<CallProgress>,
     ) {
         let _busy = self.busy.begin();
-        let answer = match self.calls.claim(key).await {
-            Ok(true) => self.forward(Access::Write, path, request).await,
+        let cancellation = self.stop_requests.register(&key, lease);
+        let answer = match self.calls.claim(&key).await {
+            Ok(true) => self.change(cancellation, path, request).await,
             Ok(false) => {
-                self.calls.unregister(key);
+                self.calls.unregister(&key);
                 sender.send_replace(CallProgress::ClaimedElsewhere);
                 return;
             }
@@ -394,7 +446,7 @@ impl Supervisor {
             },
         );
         let answer = CallRecord { realm, ..answer };
-        self.calls.finish(key, &answer, sender).await;
+        self.calls.finish(&key, &answer, sender).await;
     }
 
     async fn start(&self, request: StartRequest) -> Result<StartResponse, Status> {
@@ -435,10 +487,7 @@ impl Supervisor {
         path: &str,
         request: Request<Bytes>,
     ) -> Result<Response<Bytes>, Status> {
-        let key = request.metadata().get(KEY).cloned();
-        let realm = request.metadata().get_bin(REALM);
-        let realm = realm.and_then(|realm| realm.to_bytes().ok());
-        let realm = String::from_utf8_lossy(&realm.unwrap_or_default()).into_owned();
+        let keyed = KeyedCall::read(request.metadata())?;
         let request = request.into_inner();
         let answer = match path {
             START => encoded(&self.start(read(request)?).await?),
@@ -464,6 +513,10 @@ impl Supervisor {
                 let is_blocked = self.write_lock.as_ref().is_some_and(WriteLock::is_taken);
                 encoded(&BlockedResponse { is_blocked })
             }
+            STOP_CALL => {
+                self.stop_requests.stop(&read::<KeyRequest>(request)?.key);
+                encoded(&Empty {})
+            }
             END => {
                 self.shutdown.notify_one();
                 encoded(&Empty {})
@@ -477,10 +530,9 @@ impl Supervisor {
             {
                 self.forward_cached(path, request).await?
             }
-            _ => match key.as_ref().and_then(|key| key.to_str().ok()) {
-                Some(key) => {
-                    let mut answer =
-                        Response::new(self.run_once(key, &realm, path, &request).await?);
+            _ => match keyed {
+                Some(call) => {
+                    let mut answer = Response::new(self.run_once(&call, path, &request).await?);
                     let yes = MetadataValue::from_static("yes");
                     answer.metadata_mut().insert(IS_RECORD, yes);
                     return Ok(answer);

@@ -2,6 +2,7 @@
 //! journal.
 
 mod calls;
+mod cancel;
 mod fixture;
 mod restarts;
 mod startup;
