@@ -20,8 +20,12 @@ use super::{KeySource, MemberError};
 /// Default number of concurrent actions per engine. Most actions spend their time waiting on
 /// external systems.
 const CAPACITY: u32 = 64;
-/// Default time that running actions may take to finish during shutdown.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// Default time that running actions may take to finish during shutdown. Leaves time to exit within
+/// the 30 seconds that Kubernetes gives a pod by default.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(25);
+/// Default takeover time. Long enough for a service restart, after which the host's own call records
+/// settle every call.
+const TAKEOVER_AFTER: Duration = Duration::from_secs(60);
 /// Default delay before the feature level is raised automatically, which leaves time to roll back a
 /// faulty release.
 const RAISE_LEVEL_AFTER: Duration = Duration::from_secs(10 * 60);
@@ -90,6 +94,12 @@ pub struct Config {
     pub history: HistoryLimits,
     /// How long running actions may take to finish during shutdown.
     pub drain_timeout: Duration,
+    /// Whether provider plugins keep running after this member has exited. If not, their calls are
+    /// stopped shortly before `drain_timeout` ends, so that partial results are committed.
+    pub plugins_survive: bool,
+    /// How long this host may be without a lease before its plugins' updates and deletes are
+    /// cancelled, and other hosts take over its work.
+    pub takeover_after: Duration,
     /// Limits on submitted templates, enforced while this member is the leader.
     pub limits: anneal_definition::Limits,
     /// Settings for scheduled backups. `None` disables them.
@@ -131,6 +141,8 @@ impl Config {
             raise_level_after: Some(RAISE_LEVEL_AFTER),
             history: HistoryLimits::default(),
             drain_timeout: DRAIN_TIMEOUT,
+            plugins_survive: false,
+            takeover_after: TAKEOVER_AFTER,
             limits: anneal_definition::Limits::default(),
             backups: None,
             memory_bytes: None,

@@ -14,6 +14,7 @@ mod connections;
 mod control;
 mod credentials;
 mod directories;
+mod drain;
 mod encryption;
 mod formation;
 mod health;
@@ -39,12 +40,17 @@ mod rich_errors;
 mod roster_exchange;
 mod scrape;
 mod sign_on;
+mod stack_files;
 mod transport;
 mod waiting;
 mod watch;
 mod web;
 
-use std::{io, sync::Arc, time::Duration};
+use std::{
+    io,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use anneal_api::access::sessions::Sessions;
 use anneal_proto::log::v1::Identity;
@@ -175,7 +181,6 @@ pub struct Member {
     parts: Vec<Arc<dyn Part>>,
     stop: CancellationToken,
     listener: Option<(JoinHandle<()>, CancellationToken)>,
-    drain_timeout: Duration,
     renew: Arc<Notify>,
     control: ControlRuntime,
     _directory: Arc<DataDirectory>,
@@ -377,7 +382,6 @@ impl Member {
         context
             .replica
             .supervise_finite(task_name, tokio::spawn(reload_task));
-        let drain_timeout = context.config.drain_timeout;
         unless_started.disarm();
         Ok(Self {
             context,
@@ -385,7 +389,6 @@ impl Member {
             parts,
             stop,
             listener,
-            drain_timeout,
             renew,
             control,
             _directory: directory,
@@ -417,9 +420,14 @@ impl Member {
     /// Waits for a fatal error and returns its description. The process must then exit.
     ///
     /// A failure of the log, the row store, the state machine or an essential background task is
-    /// fatal.
+    /// fatal. So is the member's removal from its cluster, which also cancels the updates and
+    /// deletes that its plugins are running.
     pub async fn failed(&self) -> String {
-        self.context.replica.failed().await
+        let reason = self.context.replica.failed().await;
+        if self.is_left_out() {
+            self.parts.iter().for_each(|part| part.on_removed());
+        }
+        reason
     }
 
     /// Whether the member failed because it is no longer part of its cluster.
@@ -430,16 +438,14 @@ impl Member {
     /// Shuts down gracefully: stops starting actions, transfers leadership, and waits up to the
     /// drain timeout for running actions.
     pub async fn shutdown(self) -> io::Result<()> {
+        let started = Instant::now();
         // Tasks that watch `draining` assume that no action can start once the flag is set. Stop
         // the components from starting actions first.
         self.parts.iter().for_each(|part| part.drain());
         self.context.draining.send_replace(true);
         self.hand_over().await;
-        let idle = futures_util::future::join_all(self.parts.iter().map(|part| part.idle()));
-        if tokio::time::timeout(self.drain_timeout, idle)
-            .await
-            .is_err()
-        {
+        let limit = (self.context.config.drain_timeout).saturating_sub(started.elapsed());
+        if !drain::finish_actions(&self.context, &self.parts, limit).await {
             tracing::warn!(
                 "drain timeout expired with actions still running; their resources will be \
              probed before any retry"

@@ -16,6 +16,10 @@ credentialsSecret: ""
 # ANNEAL_SIGNAL_URL.
 env: {}
 
+# How long a stopping pod waits for its running actions. A create that is still running then is
+# stopped, and the next apply replaces its object.
+drainSeconds: 300
+
 # The volume of each member. Kubernetes rejects a change after the installation.
 storage:
   size: 10Gi

@@ -111,13 +111,15 @@ def _start(
     """Start a supervisor, and return its process and the address of its member."""
     command = [find_binary(), "serve", "--data-dir", str(directory / "member"), "--capacity", "8", *arguments]
     inherited = {name: value for name, value in os.environ.items() if not name.startswith("ANNEAL_")}
+    # The plugins outlive the member, so the program's exit need not stop them or wait for long.
+    shutdown = {"ANNEAL_DRAIN_TIMEOUT": "10s", "ANNEAL_PLUGINS_SURVIVE": "true"}
     supervisor = subprocess.Popen(  # noqa: S603 - runs the installed `anneal` executable
         [sys.executable, str(Path(__file__).with_name("_supervisor.py")), str(directory), "remove" if is_temporary else "keep", *command],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL,
         start_new_session=True,
-        env={**inherited, "ANNEAL_HOST_DIR": str(directory / "host"), **environment},
+        env={**inherited, **shutdown, "ANNEAL_HOST_DIR": str(directory / "host"), **environment},
     )
     assert supervisor.stdout  # noqa: S101 - requested above
     with supervisor.stdout:

@@ -78,6 +78,9 @@ impl Launch {
         for (name, _) in openstack_variables() {
             command.env_remove(name);
         }
+        // The default would slow down every test that stops a member during a call. Unlike a flag,
+        // the variable is ignored by earlier releases.
+        command.env("ANNEAL_DRAIN_TIMEOUT", "10s");
         command.envs(self.variables.iter().cloned());
         command
     }

@@ -57,9 +57,10 @@ fn unit_does_not_kill_managed_processes() {
     assert!(files.1.parse::<u64>().expect("a number") > 100_000);
     let stop: u64 = settings["TimeoutStopSec"].parse().expect("a number");
     assert!(
-        stop > 15,
-        "shutdown needs time for a leadership transfer plus 10 s for running actions"
+        stop > 55,
+        "shutdown needs 25 s for running actions, and 30 s to publish a state"
     );
+    assert!(settings["Environment"].contains("ANNEAL_PLUGINS_SURVIVE=true"));
 }
 
 /// Starts the unit's `ExecStart` command as systemd would, but in `home` and with a low open-file

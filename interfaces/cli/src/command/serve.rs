@@ -134,6 +134,21 @@ pub(crate) struct Serve {
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration_or_never)]
     raise_level_after: DurationOrNever,
 
+    /// Time that running actions get after SIGTERM. In its last 5s, the calls of provider plugins
+    /// are stopped, and their partial results are saved
+    #[arg(long, value_name = "DURATION", default_value = "25s", value_parser = duration::parse)]
+    drain_timeout: Duration,
+
+    /// Do not stop the calls of provider plugins on SIGTERM. Use this only if the plugins outlive
+    /// the member, which they do not in a container
+    #[arg(long)]
+    plugins_survive: bool,
+
+    /// Time without a lease after which this host cancels its plugins' updates and deletes, and
+    /// other hosts take over its work
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = takeover_time)]
+    takeover_after: Duration,
+
     /// For tests only: whenever this file appears, advance the clock by the number of milliseconds
     /// in the file
     #[arg(long, value_name = "FILE", hide = true, conflicts_with_all = ["join", "advertise", "insecure"])]
@@ -309,6 +324,9 @@ impl Serve {
         config.initial_members = self.initial_members;
         config.peers = self.peers;
         config.raise_level_after = self.raise_level_after.0;
+        config.drain_timeout = self.drain_timeout;
+        config.plugins_survive = self.plugins_survive;
+        config.takeover_after = self.takeover_after;
         config.learner = self.learner;
         config.host_id = self.host_id;
         config.labels = self.labels;
@@ -467,6 +485,15 @@ fn duration_or_never(text: &str) -> Result<DurationOrNever, String> {
         "never" => Ok(DurationOrNever(None)),
         _ => duration::parse(text).map(|time| DurationOrNever(Some(time))),
     }
+}
+
+/// Parses a takeover time. A shorter time than the minimum would cancel calls at every election.
+fn takeover_time(text: &str) -> Result<Duration, String> {
+    let time = duration::parse(text)?;
+    if time < Duration::from_secs(1) {
+        return Err("must be at least 1s".into());
+    }
+    Ok(time)
 }
 
 fn positive(text: &str) -> Result<Duration, String> {

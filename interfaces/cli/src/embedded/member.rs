@@ -223,6 +223,7 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
     let mut config = Config::new(Embedded::directory());
     config.listen = Some("127.0.0.1:0".into());
     config.allows_local_directory = true;
+    config.plugins_survive = true;
     config.limits = templates.limits();
     config.encryption = encryption_key::from_env();
     config.replica = ReplicaConfig {

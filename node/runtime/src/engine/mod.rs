@@ -8,7 +8,10 @@ mod context;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anneal_provider_core::{Registry, default_host_dir};
+use anneal_provider_core::host_lease::HostLease;
+use anneal_provider_core::{BootTime, Hosts, Registry, default_host_dir};
+use anneal_statemachine::row::LeaseState;
+use anneal_store::replica::Replica;
 use async_trait::async_trait;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
@@ -19,6 +22,7 @@ use crate::dispatch::{self, AutoReviser, Dispatch};
 use crate::execute::{self, ExecutorConfig, ProviderEnv};
 use crate::host::Host;
 use crate::lease::connector::{ClusterConnector, CurrentHub};
+use crate::lease::host_reports::HostService;
 use crate::lease::link::LeaderLink;
 use crate::lease::{self, Engine, EngineHub, EngineProfile, EngineService, LeaseStatus};
 use crate::observe::{self, Observer};
@@ -36,6 +40,13 @@ pub trait Part: Send + Sync {
     async fn idle(&self);
     /// Aborts any work that is still running.
     async fn stop(&self);
+    /// Waits until provider plugins have finished this component's changes, including the changes
+    /// that outlasted a lease.
+    async fn plugins_idle(&self) {}
+    /// Asks provider plugins to stop this component's changes, and to return their partial results.
+    fn stop_plugins(&self) {}
+    /// Cancels the work that would outlive a member which is no longer part of its cluster.
+    fn on_removed(&self) {}
 }
 
 /// Handles through which the rest of the member accesses the runtime.
@@ -74,6 +85,7 @@ pub fn start(
         context.replica.clone(),
         hub.subscribe(),
     ));
+    routes.add_service(HostService::server(context.replica.clone()));
     let mut handles = RuntimeHandles {
         engine: None,
         hub: hub.subscribe(),
@@ -95,6 +107,10 @@ pub fn start(
         ));
         running.push(alarm.abort_handle());
         context.replica.supervise("the lease alarm", alarm);
+        let (replica, takeover_after) = (context.replica.clone(), context.takeover_after);
+        let renewals = tokio::spawn(lease::host::run(replica, Arc::clone(&engine), takeover_after));
+        running.push(renewals.abort_handle());
+        (context.replica).supervise("the task that renews the host's lease", renewals);
         handles.engine = Some(engine);
     }
     let dispatcher = dispatch::start(Dispatch {
@@ -114,6 +130,8 @@ pub fn start(
     let part = EnginePart {
         engine: handles.engine.clone(),
         hub: handles.hub.clone(),
+        replica: context.replica.clone(),
+        plugins: context.providers.hosts().cloned(),
         running,
     };
     Ok((Arc::new(part), handles))
@@ -150,7 +168,7 @@ pub(crate) fn start_engine(
         replaced_along: context.replaced_along,
         tokens: Arc::default(),
         storage: Arc::clone(&context.storage),
-        prepare_host: Arc::clone(&context.prepare_host),
+        host_files: Arc::clone(&context.host_files),
     };
     let executor = execute::start(ExecutorConfig {
         replica: replica.clone(),
@@ -161,14 +179,11 @@ pub(crate) fn start_engine(
         observe::start_reading(replica.clone(), Arc::clone(engine), env);
     // The lease must be renewed, and enforced, however busy the provider calls keep their threads.
     let _control = replica.control_runtime().enter();
+    let is_own = engine.profile.member == replica.member_id();
+    let connector = ClusterConnector::new(replica.clone(), hub, host, engine.profile.member);
     let link = LeaderLink {
         engine: Arc::clone(engine),
-        connector: Arc::new(ClusterConnector::new(
-            replica.clone(),
-            hub,
-            host,
-            engine.profile.member,
-        )),
+        connector: Arc::new(connector.with_takeover_after(is_own.then_some(context.takeover_after))),
         heartbeat: Duration::from_millis(context.leases.heartbeat_ms),
         requests,
         responses,
@@ -192,7 +207,26 @@ pub(crate) fn start_engine(
 struct EnginePart {
     engine: Option<Arc<Engine>>,
     hub: CurrentHub,
+    replica: Replica,
+    plugins: Option<Arc<dyn Hosts>>,
     running: Vec<AbortHandle>,
+}
+
+impl EnginePart {
+    /// Returns the host of this member's engine, unless another member's engine shares that host
+    /// and its lease file.
+    fn own_host(&self) -> Option<String> {
+        let member = self.replica.member_id();
+        self.replica.read(|machine| {
+            let host = &machine.engine(member)?.row.host;
+            let is_shared = machine.engines().any(|other| {
+                other.engine.member != member
+                    && other.row.host == *host
+                    && other.row.lease != LeaseState::Expired
+            });
+            (!is_shared).then(|| host.to_string())
+        })
+    }
 }
 
 #[async_trait]
@@ -221,6 +255,33 @@ impl Part for EnginePart {
         }
         if let Some(hub) = self.hub.borrow().as_ref() {
             EngineHub::close(hub, "the member is shutting down");
+        }
+    }
+
+    async fn plugins_idle(&self) {
+        if let (Some(engine), Some(plugins)) = (&self.engine, &self.plugins) {
+            plugins.calls_ended(&engine.lease_end()).await;
+        }
+    }
+
+    fn stop_plugins(&self) {
+        if let (Some(engine), Some(plugins)) = (&self.engine, &self.plugins) {
+            plugins.stop_calls(&engine.lease_end());
+        }
+    }
+
+    fn on_removed(&self) {
+        let Some(host) = self.own_host() else {
+            return;
+        };
+        let cluster_id = &self.replica.addressee().cluster_id;
+        let path = HostLease::path(&default_host_dir(), cluster_id, &host);
+        let Ok(mut lease) = HostLease::read(&path) else {
+            return;
+        };
+        lease.cancel_at = BootTime::now();
+        if let Err(error) = lease.write(&path) {
+            anneal_telemetry::warn!(%error, "failed to cancel the plugins' updates and deletes");
         }
     }
 }

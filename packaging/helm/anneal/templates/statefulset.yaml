@@ -30,8 +30,8 @@ spec:
       automountServiceAccountToken: false
       # Variables such as ANNEAL_PORT would share their prefix with the member's settings.
       enableServiceLinks: false
-      # A member needs up to 20 seconds to transfer leadership, finish actions and close its files.
-      terminationGracePeriodSeconds: 45
+      # After the drain, a member needs up to 35 seconds to publish a state and close its files.
+      terminationGracePeriodSeconds: {{ add .Values.drainSeconds 35 }}
       securityContext:
         runAsNonRoot: true
         runAsUser: 7400
@@ -87,6 +87,7 @@ spec:
             - { name: HOME, value: /var/lib/anneal }
             - { name: TMPDIR, value: /tmp }
             - { name: ANNEAL_HOST_DIR, value: /var/lib/anneal/host }
+            - { name: ANNEAL_DRAIN_TIMEOUT, value: "{{ int .Values.drainSeconds }}s" }
             # As variables, these settings also apply to `kubectl exec POD -- anneal ...`.
             - { name: ANNEAL_TLS_CA, value: /etc/anneal/tls/ca.crt }
             - { name: ANNEAL_TLS_CERT, value: /etc/anneal/tls/tls.crt }

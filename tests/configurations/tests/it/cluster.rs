@@ -5,6 +5,7 @@ mod crashes;
 mod directories;
 mod plugins;
 mod publishing;
+mod shutdown;
 
 use std::process::{Child, Stdio};
 
