@@ -12,6 +12,7 @@ const FILES: &[&str] = &[
     "command.proto",
     "row.proto",
     "peer.proto",
+    "files.proto",
     "programs.proto",
     "engine.proto",
     "secret.proto",
@@ -38,6 +39,7 @@ const HASHABLE: &[&str] = &[
 /// Enums that can gain values without breaking a `match` in a client. Marking a released enum is
 /// itself a breaking change, so list an enum before its first release.
 const NON_EXHAUSTIVE: &[&str] = &[
+    ".anneal.log.v1.HostCommand.kind",
     ".anneal.log.v1.TemplateSender",
     ".anneal.v1.InventoryEntry.Kind",
     ".anneal.v1.PlanDocument.Kind",

@@ -15,7 +15,7 @@ pub use anneal_api::service;
 pub use anneal_failpoint as failpoint;
 pub use anneal_memory as machine;
 pub use anneal_runtime::{dispatch, engine, lease, observe};
-pub use anneal_store::{codec, storage};
+pub use anneal_store::{codec, files, storage};
 pub use member::{Config, Member};
 
 /// Authentication and authorization of callers.

@@ -179,6 +179,9 @@ pub(crate) fn membership_error_status(error: MembershipError) -> Status {
         MembershipError::Stopped(_) => (Code::Unavailable, "stopped"),
         MembershipError::NoSuchMember(_) => (Code::NotFound, "no_such_member"),
         MembershipError::LosesQuorum { .. } => (Code::FailedPrecondition, "loses_quorum"),
+        MembershipError::FilesNotReplicated(_) => {
+            (Code::FailedPrecondition, "files_not_replicated")
+        }
         MembershipError::NotVoter(_) => (Code::FailedPrecondition, "not_voter"),
         MembershipError::NoSuccessor | MembershipError::TransferFailed(_) => {
             (Code::FailedPrecondition, "no_successor")

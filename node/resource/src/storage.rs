@@ -36,8 +36,8 @@ pub struct StorageMeter {
 type Contents = (Revision, usize);
 
 impl StorageMeter {
-    /// Returns the bytes of the namespace's definitions, sources, history, attributes and plans that
-    /// await review. Blocks while it reads the stacks that have changed.
+    /// Returns the bytes of the namespace's definitions, sources, history, attributes, stored files
+    /// and plans that await review. Blocks while it reads the stacks that have changed.
     pub fn measure(&self, replica: &Replica, namespace: &str) -> io::Result<u64> {
         let (stacks, mut bytes) = replica.read(|state| {
             self.sizes()
@@ -63,7 +63,7 @@ impl StorageMeter {
                 .extend(contents.map(|contents| (stack, (contents, size))));
             bytes += size;
         }
-        Ok(bytes)
+        Ok(bytes + replica.files().usage(namespace)?)
     }
 
     fn sizes(&self) -> MutexGuard<'_, BTreeMap<StackId, (Contents, u64)>> {

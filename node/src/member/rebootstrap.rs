@@ -25,6 +25,7 @@ use anneal_statemachine::{
 use anneal_store::{
     backup::BackupReader,
     cluster_id, codec,
+    files::{link_files, restored_directory},
     network::{Channels, identify::find_member_with_leader},
     replica::{ReplicaStorage, Roster},
     storage::{
@@ -103,6 +104,8 @@ pub struct RebootstrapSummary {
     /// Number of log entries that other members are known to have had, but that are missing from
     /// this member's log.
     pub missing: u64,
+    /// Number of stored files that the state refers to, but that the backup or the member lacked.
+    pub missing_files: u64,
     /// The path to which the member's previous data directory was moved.
     pub before: Option<PathBuf>,
     /// Tokens of the previous cluster that the new cluster does not accept.
@@ -149,9 +152,12 @@ pub async fn restore_keeping(
     ensure_empty(target)?;
     let staging = StagingDirectory::next_to(target)?;
     let (from, rows) = (backup.to_owned(), staging.create_rows_dir()?);
+    let store = staging.directory.files();
     let unpacked = tokio::task::spawn_blocking(move || {
         let (head, rest) = BackupReader::open(&from)?;
-        rest.extract_verified(&rows)?;
+        let stored_files = restored_directory(&store, !head.keys.is_empty());
+        rest.with_stored_files(stored_files)
+            .extract_verified(&rows)?;
         files::flush_directory(&rows)?;
         Ok(head)
     });
@@ -225,7 +231,8 @@ pub async fn recover(config: &Config, by: &str) -> Result<RebootstrapSummary, Me
     let copied = staging.create_rows_dir().and_then(|to| {
         fs::remove_dir(&to)?;
         files::copy_database(rows.path(), &to)?;
-        files::flush_files(&to)
+        files::flush_files(&to)?;
+        link_files(&directory.files(), &staging.directory.files())
     });
     copied.map_err(|source| write_error(&staging.path, source))?;
     if let Ok(keys) = fs::read(target.join(KEYS_FILE)) {
@@ -364,13 +371,14 @@ async fn bootstrap_from_rows(
         standing: Standing::Unspecified.into(),
     })?;
     drop(log);
-    let totals = files.read(Totals::of);
+    let (totals, missing_files) = (files.read(Totals::of), files.missing_files());
     files.close().await;
     Ok(RebootstrapSummary {
         cluster_id,
         index: position.index(),
         stacks: totals.stacks,
         resources: totals.resources,
+        missing_files: missing_files?,
         revoked_tokens,
         kept_tokens,
         ..RebootstrapSummary::default()

@@ -1,5 +1,5 @@
-//! The replicated store: the Raft log, the rows of the state machine, the traffic between members,
-//! and backups.
+//! The replicated store: the Raft log, the rows of the state machine, the file store, the traffic
+//! between members, and backups.
 //!
 //! [`replica::Replica`] is the entry point. This crate knows nothing of templates, providers,
 //! engines or the client API.
@@ -9,6 +9,7 @@ pub mod backup;
 pub mod cluster_id;
 pub mod codec;
 mod digest;
+pub mod files;
 pub mod network;
 pub mod publication;
 pub mod replica;

@@ -43,5 +43,6 @@ mod service_operations;
 mod service_preview;
 mod service_reads;
 mod signals;
+mod stored_files;
 mod storm;
 mod web;

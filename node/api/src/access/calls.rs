@@ -218,14 +218,23 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
         ],
     ),
     (
+        "anneal.peer.v1.Files",
+        &[("Replicate", Member), ("Locate", Member), ("Read", Member)],
+    ),
+    (
         "anneal.peer.v1.Programs",
         &[("Offered", Member), ("Send", Member)],
     ),
     ("anneal.peer.v1.LateInputs", &[("Evaluate", Member)]),
     (
+        "anneal.peer.v1.SharedMemory",
+        &[("Promise", Member), ("Accept", Member), ("Probe", Member)],
+    ),
+    (
         "anneal.engine.v1.Engines",
         &[("Register", Member), ("Attach", Member)],
     ),
+    ("anneal.engine.v1.Hosts", &[("Report", Member)]),
     (
         "grpc.health.v1.Health",
         &[("Check", Public), ("Watch", Public), ("List", Public)],

@@ -1,12 +1,12 @@
 //! Streaming reader and writer for the backup file format.
 //!
 //! Every record carries a checksum, so a truncated or corrupt file is always rejected. The contents
-//! of the database files are opaque to this module.
+//! of the database files and the stored files are opaque to this module.
 
 use std::{
     fs::File,
-    io::{self, BufReader, Read, Write},
-    path::Path,
+    io::{self, BufReader, BufWriter, Read, Write},
+    path::{Path, PathBuf},
 };
 
 use anneal_proto::backup::v1::{self as proto, Head, part::Part};
@@ -23,17 +23,17 @@ const CHUNK_BYTES: usize = 256 << 10;
 /// Upper limit on the size of a record. A larger length prefix indicates corruption.
 const MAX_PART_BYTES: u32 = 4 << 20;
 
-/// Writes a backup of the database files in the directory `rows`.
-pub(crate) fn write(out: &mut impl Write, head: Head, rows: &Path) -> io::Result<()> {
+/// Writes a backup of the database files in the directory `rows`, and of the `stored` files.
+pub(crate) fn write(
+    out: &mut impl Write,
+    head: Head,
+    rows: &Path,
+    stored: impl IntoIterator<Item = io::Result<File>>,
+) -> io::Result<()> {
+    // The client receives each write as a message, and stored files can be tiny.
+    let mut out = BufWriter::with_capacity(CHUNK_BYTES, out);
     out.write_all(MAGIC)?;
-    let mut put = |part| {
-        let part = proto::Part { part: Some(part) }.encode_to_vec();
-        let length = u32::try_from(part.len()).map_err(io::Error::other)?;
-        out.write_all(&length.to_be_bytes())?;
-        out.write_all(&crc32c::crc32c(&part).to_be_bytes())?;
-        out.write_all(&part)
-    };
-    put(Part::Head(head))?;
+    write_part(&mut out, Part::Head(head))?;
     let mut paths = Vec::new();
     for entry in std::fs::read_dir(rows)? {
         paths.push(entry?.path());
@@ -42,29 +42,51 @@ pub(crate) fn write(out: &mut impl Write, head: Head, rows: &Path) -> io::Result
     let mut end = proto::End::default();
     for path in paths {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let mut file = File::open(&path)?;
-        let bytes = file.metadata()?.len();
-        end.files += 1;
-        end.bytes += bytes;
-        put(Part::File(proto::File {
-            name: name.into_owned(),
-            bytes,
-        }))?;
-        let mut chunk = vec![0; CHUNK_BYTES];
-        loop {
-            match file.read(&mut chunk)? {
-                0 => break,
-                length => put(Part::Data(Bytes::copy_from_slice(&chunk[..length])))?,
-            }
-        }
+        let name = name.into_owned();
+        let start = |bytes| Part::File(proto::File { name, bytes });
+        write_file(&mut out, File::open(&path)?, start, &mut end)?;
     }
-    put(Part::End(end))?;
+    for file in stored {
+        write_file(&mut out, file?, Part::StoredFile, &mut end)?;
+    }
+    write_part(&mut out, Part::End(end))?;
     out.flush()
+}
+
+/// Writes the part that `start` builds from the file's size, and then the file's content.
+fn write_file(
+    out: &mut impl Write,
+    mut file: File,
+    start: impl FnOnce(u64) -> Part,
+    totals: &mut proto::End,
+) -> io::Result<()> {
+    let bytes = file.metadata()?.len();
+    totals.files += 1;
+    totals.bytes += bytes;
+    write_part(out, start(bytes))?;
+    loop {
+        let mut chunk = Vec::new();
+        let mut next = Read::take(&mut file, CHUNK_BYTES as u64);
+        if next.read_to_end(&mut chunk)? == 0 {
+            return Ok(());
+        }
+        write_part(out, Part::Data(chunk.into()))?;
+    }
+}
+
+fn write_part(out: &mut impl Write, part: Part) -> io::Result<()> {
+    let part = proto::Part { part: Some(part) }.encode_to_vec();
+    let length = u32::try_from(part.len()).map_err(io::Error::other)?;
+    out.write_all(&length.to_be_bytes())?;
+    out.write_all(&crc32c::crc32c(&part).to_be_bytes())?;
+    out.write_all(&part)
 }
 
 /// Reader for a backup file, positioned after the header.
 pub struct BackupReader {
     reader: BufReader<File>,
+    /// The directory into which the files of the file store are extracted, if any.
+    stored_files: Option<PathBuf>,
 }
 
 impl BackupReader {
@@ -80,10 +102,24 @@ impl BackupReader {
                 "the file is not an Anneal backup"
             }));
         }
-        let mut reading = Self { reader: from };
+        let mut reading = Self {
+            reader: from,
+            stored_files: None,
+        };
         match reading.next_part()? {
             Part::Head(head) => Ok((head, reading)),
             _ => Err(invalid_backup("the backup header is missing")),
+        }
+    }
+
+    /// Also extracts the files of the file store, into a directory that is created if the backup
+    /// has any. These files are not synced.
+    #[must_use]
+    pub fn with_stored_files(self, to: PathBuf) -> Self {
+        let stored_files = Some(to);
+        Self {
+            stored_files,
+            ..self
         }
     }
 
@@ -100,6 +136,8 @@ impl BackupReader {
         let mut read = proto::End::default();
         // The file being extracted and the number of bytes still expected.
         let mut file: Option<(Option<File>, u64)> = None;
+        // The database files come first, and only they are synced.
+        let mut is_stored = false;
         loop {
             let part = self.next_part()?;
             let is_complete = file.as_ref().is_none_or(|(_, remaining)| *remaining == 0);
@@ -113,15 +151,21 @@ impl BackupReader {
                         file.write_all(&data)?;
                     }
                 }
-                Part::File(next) if is_complete => {
+                Part::File(next) if is_complete && !is_stored => {
                     flush(file.take())?;
                     read.files += 1;
                     let created =
                         to.map(|to| File::create_new(to.join(validate_file_name(&next.name)?)));
                     file = Some((created.transpose()?, next.bytes));
                 }
+                Part::StoredFile(bytes) if is_complete => {
+                    flush(file.take().filter(|_| !is_stored))?;
+                    is_stored = true;
+                    read.files += 1;
+                    file = Some((self.create_stored_file(read.files)?, bytes));
+                }
                 Part::End(end) if is_complete && end == read => {
-                    flush(file.take())?;
+                    flush(file.take().filter(|_| !is_stored))?;
                     return match self.reader.read(&mut [0])? {
                         0 => Ok(()),
                         _ => Err(invalid_backup(
@@ -129,9 +173,19 @@ impl BackupReader {
                         )),
                     };
                 }
-                Part::Head(_) | Part::File(_) | Part::End(_) => return Err(out_of_order()),
+                Part::Head(_) | Part::File(_) | Part::StoredFile(_) | Part::End(_) => {
+                    return Err(out_of_order());
+                }
             }
         }
+    }
+
+    fn create_stored_file(&self, number: u32) -> io::Result<Option<File>> {
+        let Some(directory) = &self.stored_files else {
+            return Ok(None);
+        };
+        std::fs::create_dir_all(directory)?;
+        File::create_new(directory.join(number.to_string())).map(Some)
     }
 
     fn next_part(&mut self) -> io::Result<Part> {
@@ -205,7 +259,9 @@ mod tests {
             cluster_id: "c".into(),
             ..Head::default()
         };
-        write(&mut out, head, &rows).unwrap();
+        let stored = root.path().join("stored");
+        fs::write(&stored, b"stored").unwrap();
+        write(&mut out, head, &rows, [File::open(stored)]).unwrap();
         (root, out)
     }
 
@@ -224,7 +280,9 @@ mod tests {
         let to = root.path().join("to");
         fs::create_dir(&to).unwrap();
         let (_, rest) = BackupReader::open(&root.path().join("backup")).unwrap();
+        let rest = rest.with_stored_files(root.path().join("files"));
         rest.unpack(Some(&to)).unwrap();
+        assert_eq!(fs::read(root.path().join("files/3")).unwrap(), b"stored");
         assert_eq!(
             fs::read(to.join("1.sst")).unwrap(),
             vec![7; CHUNK_BYTES + 5]

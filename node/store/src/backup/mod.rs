@@ -1,4 +1,4 @@
-//! Online backups: a consistent copy of the cluster state in a single file.
+//! Online backups: a consistent copy of the cluster state and its stored files in a single file.
 //!
 //! Every member holds a full replica, so any member can write a backup. This module does not depend
 //! on the API that requests the backup. The `member` module bootstraps a new cluster from a backup.
@@ -6,6 +6,7 @@
 mod file;
 mod names;
 mod schedule;
+mod stored_files;
 
 use std::{
     fs::Permissions,
@@ -21,11 +22,13 @@ pub use file::BackupReader;
 pub use names::unseal_names;
 pub use schedule::{BackupSchedule, age, run};
 
+use self::stored_files::Selection;
 use crate::replica::Replica;
 
 /// Writes a backup of this member's current state to `out` and returns the backup's header.
 pub fn write(replica: &Replica, data_dir: &Path, out: &mut impl Write) -> io::Result<Head> {
-    let rows = replica.export_rows()?;
+    let (rows, bundles) = replica.export_rows()?;
+    let files = Selection::of(replica.files(), bundles)?;
     let (position, is_sealed) = replica.checkpoints().contents(&rows)?;
     let totals = replica.read(Totals::of);
     let (stack_names, sealed_names) = if is_sealed {
@@ -33,8 +36,8 @@ pub fn write(replica: &Replica, data_dir: &Path, out: &mut impl Write) -> io::Re
     } else {
         (replica.read(names::qualified_names), Vec::new())
     };
-    // Read the key file only after exporting the rows and encrypting the stack names. If a key was
-    // rotated in the meantime, the backup then includes the new key too.
+    // Read the key file only after exporting the rows, fetching files and encrypting the stack
+    // names. If a key was rotated in the meantime, the backup then includes the new key too.
     let keys = if is_sealed {
         std::fs::read(data_dir.join("KEYS"))?
     } else {
@@ -56,8 +59,12 @@ pub fn write(replica: &Replica, data_dir: &Path, out: &mut impl Write) -> io::Re
         keys: keys.into(),
         key_id: key_id.filter(|_| is_sealed).unwrap_or_default(),
         rows_verified: true,
+        stored_files: files.present.len() as u64,
+        missing_files: files.missing,
     };
-    file::write(out, head.clone(), rows.path())?;
+    let local = replica.files().local();
+    let stored = files.present.iter().map(|id| local.open_stored(*id));
+    file::write(out, head.clone(), rows.path(), stored)?;
     Ok(head)
 }
 
@@ -96,7 +103,7 @@ mod tests {
             let rows = checkpoints.create(state).unwrap();
             let backup = root.path().join("backup");
             let mut out = std::fs::File::create(&backup).unwrap();
-            file::write(&mut out, Head::default(), rows.path()).unwrap();
+            file::write(&mut out, Head::default(), rows.path(), []).unwrap();
             inspect(&backup).map(drop).map_err(|error| error.kind())
         };
         let intact = StateStore::open(&root.path().join("intact"), &["rows"]).unwrap();

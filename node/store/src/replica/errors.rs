@@ -99,6 +99,12 @@ pub enum MembershipError {
         /// Total number of remaining voters.
         voters: usize,
     },
+    /// The voters after the change do not have the stored files yet. Holds the cause.
+    #[error(
+        "the change would leave stored files on too few voters: {0}; check `anneal cluster \
+         alarms`, and try again"
+    )]
+    FilesNotReplicated(String),
     /// Leadership can only be transferred to a voter.
     #[error("member {0} is not a voter")]
     NotVoter(u64),
@@ -141,6 +147,7 @@ impl MembershipError {
         match self {
             Self::NoSuchMember(_) => Status::not_found(text),
             Self::LosesQuorum { .. }
+            | Self::FilesNotReplicated(_)
             | Self::NotVoter(_)
             | Self::NoSuccessor
             | Self::TransferFailed(_) => Status::failed_precondition(text),

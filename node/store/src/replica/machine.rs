@@ -5,7 +5,7 @@
 //! where proposals originate.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io,
     panic::{AssertUnwindSafe, catch_unwind},
     path::PathBuf,
@@ -19,6 +19,7 @@ use anneal_statemachine::{
     event::Event,
     id::{InstanceId, StackId, Text},
     level::NEWEST,
+    record::RecordKind,
 };
 use anneal_telemetry::pace::MaxDuration;
 use futures_util::{Stream, StreamExt};
@@ -36,6 +37,7 @@ use super::{
 use crate::{
     codec::key,
     digest::DigestHistory,
+    files::{FileId, references::Recorder},
     network::{ClusterLevel, UnsupportedLevel},
     storage::{
         checkpoint::{Checkpoint, CheckpointData, Checkpoints, Staging},
@@ -79,6 +81,14 @@ pub struct AppliedChanges {
     pub records: Vec<anneal_statemachine::record::RecordKey>,
 }
 
+impl AppliedChanges {
+    /// Returns whether the state may refer to a bundle of stored files that it did not before.
+    pub(super) fn may_change_bundles(&self) -> bool {
+        let has_review = self.records.iter().any(|key| key.kind == RecordKind::Plan);
+        self.all || !self.names.is_empty() || has_review
+    }
+}
+
 /// State shared between `Replica` and the Raft state machine.
 pub(super) struct SharedState {
     state: RwLock<AppliedState>,
@@ -90,6 +100,8 @@ pub(super) struct SharedState {
     applied: watch::Sender<u64>,
     changes: broadcast::Sender<Arc<AppliedChanges>>,
     checkpoints: Checkpoints,
+    /// Records the referenced bundles while rows are exported.
+    bundles: Recorder,
     root: PathBuf,
 }
 
@@ -126,6 +138,7 @@ impl SharedState {
             applied: watch::Sender::new(index),
             changes: broadcast::Sender::new(MAX_SUBSCRIBER_LAG),
             checkpoints,
+            bundles: Recorder::default(),
             root,
         }))
     }
@@ -164,10 +177,13 @@ impl SharedState {
     }
 
     /// Copies the current rows to a temporary directory, which is removed when the returned value
-    /// is dropped.
-    pub(super) fn export_rows(&self) -> io::Result<Staging> {
-        let store = self.read(|state| state.store.clone());
-        self.checkpoints.export(&store)
+    /// is dropped. Also returns a set of bundles that includes all that the copy refers to.
+    pub(super) fn export_rows(&self) -> io::Result<(Staging, BTreeSet<FileId>)> {
+        let (store, recording) =
+            self.read(|state| (state.store.clone(), self.bundles.start(&state.machine)));
+        let rows = self.checkpoints.export(&store)?;
+        // The lock waits for a batch whose rows are written, but whose bundles are not recorded yet.
+        Ok((rows, self.read(|_| Recorder::finish(recording))))
     }
 
     fn publish(&self, changes: AppliedChanges) {
@@ -208,6 +224,9 @@ impl SharedState {
             LONGEST_LOCK.record(started.elapsed());
             pending.changes.index = state.position.index();
             self.level.set(state.position.level);
+            if pending.changes.may_change_bundles() {
+                self.bundles.record(&state.machine);
+            }
             pending.changes
         };
         failpoint::pass(Failpoint::GroupApplied);

@@ -1,7 +1,8 @@
 //! Membership queries and changes. The leader performs one change at a time.
 //!
 //! Before removing or demoting a voter, the leader checks that the remaining voters form a quorum,
-//! and transfers leadership if it is the affected voter. This module does not depend on engines.
+//! and transfers leadership if it is the affected voter. Any change of the voters waits until a
+//! quorum of the new voters has the stored files. This module does not depend on engines.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,6 +26,8 @@ use crate::types::{MemberNode, Membership, TypeConfig};
 /// How long a membership change waits for another change to finish, or for a new leader to commit
 /// its first entry.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the removal of a voter waits for the other voters to fetch the stored files.
+const FILES_TIMEOUT: Duration = Duration::from_secs(20);
 /// Delay between attempts at a membership change.
 const CHANGE_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// A learner counts as caught up when it is at most this many entries behind. A single replication
@@ -229,6 +232,8 @@ impl Replica {
                 return Ok(());
             }
             if self.caught_up(&metrics, member_id) {
+                self.prepare_files((member_id, true), CHANGE_TIMEOUT)
+                    .await?;
                 self.audit_membership_change("promote", member_id, &node)
                     .await?;
                 let ids = BTreeSet::from([member_id]);
@@ -387,7 +392,8 @@ impl Replica {
     }
 
     /// Prepares to remove or demote the voter `member_id`. Sends a heartbeat to check that the
-    /// other voters form a quorum, and transfers leadership if the voter is this member.
+    /// other voters form a quorum, and transfers leadership if the voter is this member. Then waits
+    /// until a quorum of the other voters has the stored files.
     async fn prepare_voter_removal(&self, member_id: u64) -> Result<(), MembershipError> {
         let started = TypeConfig::now();
         let triggered = self.raft().trigger().heartbeat().await;
@@ -418,7 +424,7 @@ impl Replica {
             let leader = self.transfer_leader(None).await?;
             return Err(MembershipError::NotLeader(Some(leader)));
         }
-        Ok(())
+        self.prepare_files((member_id, false), FILES_TIMEOUT).await
     }
 
     /// Returns whether `member_id` is this member or has recently acknowledged a heartbeat.

@@ -10,6 +10,7 @@ mod compaction;
 mod compare;
 mod errors;
 mod fatal;
+mod files;
 mod host_seals;
 mod leadership;
 mod level;
@@ -31,6 +32,7 @@ mod start;
 mod suite;
 
 use std::{
+    collections::BTreeSet,
     io,
     sync::{
         Arc, OnceLock,
@@ -65,6 +67,7 @@ pub use start::{ReplicaConfig, ReplicaStorage, StartError};
 
 use self::{fatal::FatalErrorSlot, machine::SharedState};
 use crate::{
+    files::{FileId, FileStore},
     network::{Addressee, Channels},
     storage::{
         checkpoint::{Checkpoints, Staging},
@@ -88,6 +91,7 @@ struct ReplicaInner {
     runtime: Handle,
     shared: Arc<SharedState>,
     log: LogStore,
+    files: FileStore,
     channels: Channels,
     roster: Roster,
     leadership: watch::Receiver<LeadershipView>,
@@ -245,8 +249,8 @@ impl Replica {
     }
 
     /// Copies the current rows to a temporary directory, which is removed when the returned value
-    /// is dropped.
-    pub(crate) fn export_rows(&self) -> io::Result<Staging> {
+    /// is dropped. Also returns a set of bundles that includes all that the copy refers to.
+    pub(crate) fn export_rows(&self) -> io::Result<(Staging, BTreeSet<FileId>)> {
         self.inner.shared.export_rows()
     }
 

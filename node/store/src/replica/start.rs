@@ -1,6 +1,7 @@
 //! Starts a replica from its files, after verifying that no acknowledged data is missing.
 
 use std::{
+    collections::BTreeSet,
     io,
     sync::{
         Arc, OnceLock,
@@ -21,10 +22,11 @@ use tokio::sync::watch;
 
 use super::{
     LeadershipView, LogLimits, RaftHandle, RaftMachine, Replica, ReplicaInner, compaction, compare,
-    fatal::FatalErrorSlot, leadership, level, machine::SharedState, members, roster::Roster,
-    routing::RoutedNetwork,
+    fatal::FatalErrorSlot, files::ReplicaCluster, leadership, level, machine::SharedState, members,
+    roster::Roster, routing::RoutedNetwork,
 };
 use crate::{
+    files::{FileStore, LocalFiles, references},
     network::{Addressee, Channels, PeerNetwork},
     storage::{
         checkpoint::{Checkpoints, Staging},
@@ -114,11 +116,12 @@ pub enum StartError {
 pub struct ReplicaStorage {
     shared: Arc<SharedState>,
     log: LogStore,
+    files: Arc<LocalFiles>,
 }
 
 impl ReplicaStorage {
-    /// Opens the state and checkpoints in a data directory and validates them against `log`. Data
-    /// is re-encrypted with the current key if necessary.
+    /// Opens the state, checkpoints and stored files in a data directory, and validates the state
+    /// against `log`. Data is re-encrypted with the current key if necessary.
     pub fn open(
         directory: &DataDirectory,
         log: LogStore,
@@ -134,7 +137,21 @@ impl ReplicaStorage {
         if let Some(applied) = shared.read(|state| state.position.last) {
             log.mark_committed(applied);
         }
-        Ok(Self { shared, log })
+        let marker = directory.format_marker().clone();
+        let files = Arc::new(LocalFiles::open(&directory.files(), seals, marker)?);
+        Ok(Self { shared, log, files })
+    }
+
+    /// Returns the number of stored files that the state refers to, but this member lacks. A missing
+    /// listing of a bundle counts as one file.
+    pub fn missing_files(&self) -> io::Result<u64> {
+        let mut ids = BTreeSet::new();
+        for id in self.read(|state| references::bundles(state, None)) {
+            let bundle = self.files.bundle(id)?.unwrap_or_default();
+            ids.extend(bundle.files.into_keys().chain([id]));
+        }
+        ids.retain(|id| !self.files.contains(*id));
+        Ok(ids.len() as u64)
     }
 
     /// Returns the applied position of the stored state.
@@ -178,7 +195,7 @@ impl ReplicaStorage {
     /// Copies the current rows to a temporary directory, which is removed when the returned value
     /// is dropped.
     pub fn export_rows(&self) -> io::Result<Staging> {
-        self.shared.export_rows()
+        Ok(self.shared.export_rows()?.0)
     }
 
     /// Waits until both databases are flushed and closed.
@@ -223,7 +240,7 @@ impl Replica {
         channels: Channels,
         roster: Roster,
     ) -> Result<Self, StartError> {
-        let ReplicaStorage { shared, log } = files;
+        let ReplicaStorage { shared, log, files } = files;
         let level = shared.level().clone();
         let alarms = Alarms::default();
         let network = PeerNetwork::new(addressee.cluster_id.clone(), level, channels.clone());
@@ -244,13 +261,22 @@ impl Replica {
         let anchor = (Instant::now(), TypeConfig::now());
         let mut writing = log.writer_alive();
         let view = watch::Sender::new(LeadershipView::None);
+        let runtime = tokio::runtime::Handle::current();
+        let cluster = Arc::new(ReplicaCluster {
+            raft: raft.clone(),
+            shared: shared.clone(),
+            roster: roster.clone(),
+        });
+        let network = (addressee.clone(), channels.clone());
+        let files = FileStore::new(files, cluster, network, runtime.clone());
         let replica = Self {
             inner: Arc::new(ReplicaInner {
                 addressee,
                 raft: raft.clone(),
-                runtime: tokio::runtime::Handle::current(),
+                runtime,
                 shared: shared.clone(),
                 log,
+                files,
                 channels,
                 roster: roster.clone(),
                 leadership: view.subscribe(),
@@ -277,6 +303,8 @@ impl Replica {
         replica.spawn_until_stopped("the membership maintenance task", members);
         let compare = compare::run(replica.clone());
         replica.spawn_until_stopped("the task that compares the members' states", compare);
+        let files = super::files::run(replica.clone());
+        replica.spawn_until_stopped("the task that fetches and collects files", files);
         replica.elect_if_only_voter().await?;
         Ok(replica)
     }

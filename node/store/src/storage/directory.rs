@@ -191,6 +191,11 @@ impl DataDirectory {
     pub fn checkpoints(&self) -> PathBuf {
         self.path.join("checkpoints")
     }
+
+    /// Returns the path of the file store, which only format 5 and later have.
+    pub fn files(&self) -> PathBuf {
+        self.path.join("files")
+    }
 }
 
 fn lock(directory: &Path) -> Result<FileLock, DirectoryError> {

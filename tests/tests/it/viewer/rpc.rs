@@ -54,8 +54,11 @@ const DENIED: &[(&str, &str)] = &[
         "anneal.peer.v1.Admission",
         "Admit Enlist Identify Meet TakeBack",
     ),
+    ("anneal.peer.v1.Files", "Replicate Locate Read"),
     ("anneal.peer.v1.Programs", "Offered Send"),
     ("anneal.peer.v1.LateInputs", "Evaluate"),
+    ("anneal.peer.v1.SharedMemory", "Promise Accept Probe"),
+    ("anneal.engine.v1.Hosts", "Report"),
     ("anneal.engine.v1.Engines", "Register Attach"),
 ];
 

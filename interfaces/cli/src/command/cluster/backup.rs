@@ -134,6 +134,10 @@ struct BackupSummary {
     /// ID of the encryption key that a restore needs, or `None` if the backup is unencrypted or
     /// does not record the ID.
     key_id: Option<String>,
+    /// Number of files of the file store in the backup.
+    stored_files: u64,
+    /// Number of stored files that the state refers to, but that no reachable member had.
+    missing_files: u64,
 }
 
 /// Maximum number of stack names in table output.
@@ -147,6 +151,7 @@ struct NewClusterJson {
     resources: u64,
     undecided: u64,
     missing: u64,
+    missing_files: u64,
     before: Option<PathBuf>,
     revoked_tokens: Vec<TokenName>,
     kept_tokens: Vec<TokenName>,
@@ -274,10 +279,13 @@ async fn read_summary(file: &Path, key: Option<KeySource>) -> Outcome<BackupSumm
         members: head.members,
         encrypted: !head.keys.is_empty(),
         key_id: Some(head.key_id).filter(|id| !id.is_empty()),
+        stored_files: head.stored_files,
+        missing_files: head.missing_files,
     })
 }
 
 fn print_summary(ctx: &CliContext, file: &Path, contents: BackupSummary) -> Outcome {
+    warn_about_missing_files("the backup", contents.missing_files);
     let mut out = Out::new();
     match ctx.format() {
         OutputFormat::Json => out.json(&contents)?,
@@ -310,12 +318,23 @@ fn print_summary(ctx: &CliContext, file: &Path, contents: BackupSummary) -> Outc
     out.finish()
 }
 
+fn warn_about_missing_files(subject: &str, count: u64) {
+    if count > 0 {
+        output::warn(&format!(
+            "{subject} lacks {}; a stack that needs these files must be applied again from its \
+             directory",
+            text::pluralize(count, "stored file"),
+        ));
+    }
+}
+
 fn print_new_cluster(
     ctx: &CliContext,
     data_dir: &Path,
     cluster: RebootstrapSummary,
     certificates_revoked: bool,
 ) -> Outcome {
+    warn_about_missing_files("the new cluster", cluster.missing_files);
     let [revoked_tokens, kept_tokens] =
         [&cluster.revoked_tokens, &cluster.kept_tokens].map(|tokens| {
             let names = tokens.iter().map(|token| TokenName {
@@ -333,6 +352,7 @@ fn print_new_cluster(
             resources: cluster.resources,
             undecided: cluster.undecided,
             missing: cluster.missing,
+            missing_files: cluster.missing_files,
             before: cluster.before,
             revoked_tokens,
             kept_tokens,

@@ -26,7 +26,7 @@ use crate::output::{self, Out, review};
 
 /// The size of the largest review that a member accepts, in bytes. A larger request would fail with
 /// a transport error.
-const MAX_REVIEW_BYTES: usize = 16 << 20;
+const MAX_REVIEW_BYTES: usize = 320 << 20;
 
 /// Subcommands of `anneal review`.
 #[derive(Debug, Subcommand)]

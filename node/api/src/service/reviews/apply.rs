@@ -9,6 +9,7 @@ use anneal_submission::{AUTHOR_LIMIT, ReceivedSubmission, request_id};
 use tonic::{Code, Status};
 
 use super::{
+    bundle::Parts,
     create::add_variables,
     plan::{has_backend_precondition, is_stale},
     store::Entry,
@@ -69,7 +70,8 @@ impl Api {
     }
 
     async fn reviewed_submission(&self, entry: &Entry) -> Result<ReceivedSubmission, Status> {
-        let submission = self.review_content(entry).and_then(|it| it.submission);
+        let content = self.review_content(entry, Parts::All).await?;
+        let submission = content.and_then(|it| it.submission);
         let submission = submission.ok_or_else(|| wrong_state(&entry.review))?;
         let mut received = self.receive_whole(submission).await?;
         let v1::Review {

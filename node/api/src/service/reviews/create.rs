@@ -7,12 +7,11 @@ use anneal_statemachine::{StateMachine, level::Feature};
 use anneal_submission::{ReceivedSubmission, StackReader as _, SubmitError, request_id};
 use anneal_telemetry::clock::now_ms;
 use flate2::{Compression, read::GzEncoder};
-use prost::Message as _;
 use tonic::Status;
 
 use super::{
     invalid_argument, plan,
-    store::{Entry, MAX_REVIEW_BYTES, credentials_version},
+    store::{Entry, credentials_version},
 };
 use crate::{
     access::identity::Identity,
@@ -104,16 +103,12 @@ impl Api {
         if header.configuration.is_some() {
             plan.ephemeral_variables = message.ephemeral_variables;
         }
-        let mut content = v1::StoredReviewContent {
+        let content = v1::StoredReviewContent {
             submission: Some(submission),
             plan: Some(plan),
             terraform_json_gzip: terraform_json_gzip.into(),
         };
-        // A review that fits only without its JSON form can still be read as text, and applied.
-        if content.encoded_len() > MAX_REVIEW_BYTES {
-            content.terraform_json_gzip.clear();
-        }
-        self.insert_review(&entry, &content).await?;
+        self.insert_review(&entry, content).await?;
         Ok(entry)
     }
 

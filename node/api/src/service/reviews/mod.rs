@@ -4,8 +4,11 @@
 //! review submits those stored bytes, so a client cannot substitute another change.
 
 mod apply;
+mod bundle;
+mod capacity;
 mod create;
 mod gate;
+mod large_requests;
 mod plan;
 mod planner_role;
 mod store;
@@ -23,7 +26,7 @@ use flate2::read::GzDecoder;
 use tonic::{Code, Request, Response, Status};
 
 pub(super) use self::gate::Unplanned;
-use self::store::{Entry, MAX_REVIEW_BYTES};
+use self::{bundle::Parts, large_requests::LargeRequestLimit, store::Entry};
 use super::{
     Api,
     forward::{CallRoute, route_call},
@@ -40,8 +43,9 @@ use crate::{
 
 const MAX_COMMENT_CHARS: usize = 500;
 
-pub(super) fn server(api: Api) -> ReviewsServer<Api> {
-    ReviewsServer::new(api).max_decoding_message_size(MAX_REVIEW_BYTES)
+pub(super) fn server(api: Api) -> LargeRequestLimit<ReviewsServer<Api>> {
+    let server = ReviewsServer::new(api).max_decoding_message_size(capacity::MAX_REQUEST_BYTES);
+    LargeRequestLimit::new(server)
 }
 
 #[tonic::async_trait]
@@ -65,7 +69,8 @@ impl Reviews for Api {
                 .await;
         }
         let entry = self.create_review(&planner, request.into_inner()).await?;
-        Ok(Response::new(self.review_details(entry, &planner, false)))
+        let details = self.review_details(entry, &planner, false).await?;
+        Ok(Response::new(details))
     }
 
     async fn list(
@@ -97,7 +102,9 @@ impl Reviews for Api {
         } else {
             Vec::new()
         };
-        let mut details = self.review_details(entry, &identity, message.show_secrets);
+        let mut details = self
+            .review_details(entry, &identity, message.show_secrets)
+            .await?;
         details.terraform_json = terraform_json.into();
         if !is_operator {
             "approving a plan requires the operator role".clone_into(&mut details.cannot_approve);
@@ -164,32 +171,36 @@ impl Reviews for Api {
 }
 
 impl Api {
-    fn review_details(
+    async fn review_details(
         &self,
         entry: Entry,
         caller: &Identity,
         show_secrets: bool,
-    ) -> v1::ReviewDetails {
-        let content = self.review_content(&entry).unwrap_or_default();
+    ) -> Result<v1::ReviewDetails, Status> {
+        let parts = if show_secrets {
+            Parts::All
+        } else {
+            Parts::Plan
+        };
+        let content = self.review_content(&entry, parts).await?;
+        let content = content.unwrap_or_default();
         let submission = content.submission.filter(|_| show_secrets);
         let header = submission.as_ref().and_then(|whole| whole.header.as_ref());
         let header = header.filter(|header| plan::has_backend_precondition(header));
-        v1::ReviewDetails {
+        Ok(v1::ReviewDetails {
             configuration: header.and_then(|header| header.configuration.clone()),
             cannot_approve: conflict_of_interest(&entry, caller).unwrap_or_default(),
             review: Some(entry.review),
             plan: content.plan,
             sources: submission.map(plan::sources).unwrap_or_default(),
             ..Default::default()
-        }
+        })
     }
 
     /// Returns the JSON plan of an open review, with its secrets. Empty if none is stored.
     async fn terraform_json(&self, entry: &Entry) -> Result<Vec<u8>, Status> {
-        let compressed = self
-            .review_content(entry)
-            .unwrap_or_default()
-            .terraform_json_gzip;
+        let content = self.review_content(entry, Parts::Plan).await?;
+        let compressed = content.unwrap_or_default().terraform_json_gzip;
         if compressed.is_empty() {
             return Ok(Vec::new());
         }

@@ -1,8 +1,11 @@
 //! Storage for plan reviews. Each review uses two records: a small record for its status, and
-//! another for its plan and inputs.
+//! another for its plan and inputs. From feature level 4, the second record only names a bundle of
+//! the file store.
 //!
 //! Writes use compare-and-swap on the record's version, so concurrent decisions cannot overwrite
 //! each other.
+
+use std::io;
 
 use anneal_proto::v1::{self, ReviewState};
 use anneal_resource::credentials;
@@ -12,21 +15,24 @@ use anneal_statemachine::{
     id::RequestId,
     record::{Record, RecordAudit, RecordKey, RecordKind, RecordWrite},
 };
+use anneal_store::files::{
+    FileStore,
+    references::{BUNDLE_RECORD_SUFFIX, BundleReference},
+};
 use anneal_telemetry::clock::now_ms;
+use bytes::Bytes;
 use prost::Message as _;
 use tonic::{Code, Status};
 
+use super::{
+    bundle::{self, Parts},
+    capacity::{self, uses_file_store},
+};
 use crate::{
     service::{Api, reads::begin_read},
     status::{status, to_status},
 };
 
-/// Maximum size of a plan with its inputs, in bytes. A review is written as one log entry.
-pub(in crate::service) const MAX_REVIEW_BYTES: usize = 16 << 20;
-/// Maximum size of a namespace's open reviews, in bytes. Every member keeps them in memory.
-const MAX_NAMESPACE_BYTES: usize = 64 << 20;
-/// Maximum number of open reviews in a namespace, so that a listing needs no pages.
-const MAX_OPEN: usize = 100;
 /// Number of closed reviews that a namespace retains. The audit log has the older decisions.
 const MAX_CLOSED: usize = 100;
 
@@ -41,6 +47,13 @@ pub(super) struct Entry {
     /// The version of the stored record at the time it was read, or 0 if the review is not stored
     /// yet.
     pub(super) version: u64,
+}
+
+/// Where the plan and inputs of a review are stored.
+enum Content {
+    /// In the state, as an encoded `StoredReviewContent`.
+    Logged(Bytes),
+    Bundle(BundleReference),
 }
 
 impl Entry {
@@ -90,7 +103,7 @@ impl Entry {
         )
     }
 
-    fn is_open(&self) -> bool {
+    pub(super) fn is_open(&self) -> bool {
         self.is_waiting() || self.review.state() == ReviewState::Applying
     }
 
@@ -102,14 +115,30 @@ impl Entry {
         }
     }
 
-    fn content_key(&self) -> RecordKey {
-        let name = format!("{}/content", self.review.id).into();
-        RecordKey { name, ..self.key() }
+    /// Returns the keys of the record that holds the plan and inputs, and of the record that names
+    /// their bundle. An open review has one of the two records.
+    fn content_keys(&self) -> [RecordKey; 2] {
+        ["/content", BUNDLE_RECORD_SUFFIX].map(|suffix| {
+            let name = format!("{}{suffix}", self.review.id).into();
+            RecordKey { name, ..self.key() }
+        })
     }
 
-    fn content_record<'a>(&self, state: &'a StateMachine) -> Option<&'a Record> {
-        let key = self.content_key();
-        state.record(key.kind, &key.namespace, &key.name)
+    fn content(&self, state: &StateMachine) -> Option<Content> {
+        let find = |key: RecordKey| state.record(key.kind, &key.namespace, &key.name);
+        match self.content_keys().map(find) {
+            [Some(record), _] => Some(Content::Logged(record.value.clone())),
+            [None, record] => BundleReference::decode(&record?.value).map(Content::Bundle),
+        }
+    }
+
+    /// Returns the size of the plan and inputs.
+    pub(super) fn content_bytes(&self, state: &StateMachine) -> u64 {
+        match self.content(state) {
+            Some(Content::Logged(value)) => value.len() as u64,
+            Some(Content::Bundle(bundle)) => bundle.bytes,
+            None => 0,
+        }
     }
 
     /// Returns the writes needed to persist this review. For a closed review, includes the deletion
@@ -124,7 +153,9 @@ impl Entry {
             value: Some(stored.encode_to_vec().into()),
             expected_version: Some(self.version),
         }];
-        writes.extend((!self.is_open()).then(|| deletion(self.content_key())));
+        if !self.is_open() {
+            writes.extend(self.content_keys().map(deletion));
+        }
         writes
     }
 
@@ -163,40 +194,13 @@ fn cleanup(state: &StateMachine, namespace: &str) -> Vec<RecordWrite> {
     let mut writes = Vec::new();
     for (position, entry) in entries.iter().filter(|it| !it.is_open()).enumerate() {
         if position >= MAX_CLOSED {
-            writes.extend([entry.key(), entry.content_key()].map(deletion));
-        } else if entry.content_record(state).is_some() {
+            writes.push(deletion(entry.key()));
+            writes.extend(entry.content_keys().map(deletion));
+        } else if entry.content(state).is_some() {
             writes.extend(entry.writes());
         }
     }
     writes
-}
-
-fn check_capacity(state: &StateMachine, namespace: &str, bytes: usize) -> Result<(), Status> {
-    if bytes > MAX_REVIEW_BYTES {
-        let message = format!(
-            "the plan and its inputs exceed the limit of {} MiB for a review: split the change \
-             or the stack",
-            MAX_REVIEW_BYTES >> 20
-        );
-        return Err(status(Code::ResourceExhausted, "too_large", &message));
-    }
-    let mut open = Entry::list(state, Some(namespace));
-    open.retain(Entry::is_open);
-    let contents = open.iter().filter_map(|it| it.content_record(state));
-    let used: usize = contents.map(|it| it.value.len()).sum();
-    if open.len() < MAX_OPEN && used + bytes <= MAX_NAMESPACE_BYTES {
-        return Ok(());
-    }
-    let message = format!(
-        "namespace {namespace} has reached the limit of {MAX_OPEN} open reviews or {} MiB: close \
-         some with `anneal review reject ID`",
-        MAX_NAMESPACE_BYTES >> 20
-    );
-    Err(status(
-        Code::ResourceExhausted,
-        "too_many_reviews",
-        &message,
-    ))
 }
 
 impl Api {
@@ -213,33 +217,76 @@ impl Api {
         })
     }
 
-    /// Returns the plan and the inputs of an open review.
-    pub(super) fn review_content(&self, entry: &Entry) -> Option<v1::StoredReviewContent> {
-        let record = self
-            .replica
-            .read(|state| entry.content_record(state).cloned());
-        v1::StoredReviewContent::decode(record.filter(|_| entry.is_open())?.value).ok()
+    /// Returns the plan and the inputs of a review, or `None` if the review is closed.
+    pub(super) async fn review_content(
+        &self,
+        entry: &Entry,
+        parts: Parts,
+    ) -> Result<Option<v1::StoredReviewContent>, Status> {
+        let content = self.replica.read(|state| entry.content(state));
+        match content.filter(|_| entry.is_open()) {
+            None => Ok(None),
+            Some(Content::Logged(value)) => Ok(v1::StoredReviewContent::decode(value).ok()),
+            Some(Content::Bundle(stored)) => {
+                let read = move |files: &FileStore| bundle::read(files, stored.id, parts);
+                self.with_files("read", read).await.map(Some)
+            }
+        }
     }
 
     pub(super) async fn insert_review(
         &self,
         entry: &Entry,
-        content: &v1::StoredReviewContent,
+        mut content: v1::StoredReviewContent,
     ) -> Result<(), Status> {
-        let (namespace, value) = (&entry.review.namespace, content.encode_to_vec());
+        let namespace = &entry.review.namespace;
+        let [content_key, bundle_key] = entry.content_keys();
+        let (key, value, bytes) = if self.replica.read(uses_file_store) {
+            let bytes = content.encoded_len() as u64;
+            self.check_review_space(entry, bytes).await?;
+            let write = move |files: &FileStore| bundle::write(files, content);
+            let stored = self.with_files("store", write).await?;
+            (bundle_key, stored.encode(), stored.bytes)
+        } else {
+            // A review that fits only without its JSON form can still be read as text, and applied.
+            if content.encoded_len() > capacity::MAX_LOGGED_REVIEW_BYTES {
+                content.terraform_json_gzip.clear();
+            }
+            let value = Bytes::from(content.encode_to_vec());
+            (content_key, value.clone(), value.len() as u64)
+        };
         let _turn = self.review_insertions.lock().await;
         self.clean_up_reviews(namespace).await;
         self.replica
-            .read(|state| check_capacity(state, namespace, value.len()))?;
+            .read(|state| capacity::check(state, namespace, bytes))?;
         let mut writes = entry.writes();
         writes.push(RecordWrite {
-            key: entry.content_key(),
-            value: Some(value.into()),
+            key,
+            value: Some(value),
             expected_version: None,
         });
         self.write_reviews(writes, Some(entry.audit("request_review")))
             .await
             .map(drop)
+    }
+
+    /// Runs `work` on a blocking thread. `verb` describes the work in an error message.
+    async fn with_files<T: Send + 'static>(
+        &self,
+        verb: &str,
+        work: impl FnOnce(&FileStore) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, Status> {
+        let files = self.replica.files().clone();
+        let result = tokio::task::spawn_blocking(move || work(&files)).await;
+        result.map_err(io::Error::other).flatten().map_err(|error| {
+            let (code, reason) = match error.kind() {
+                io::ErrorKind::StorageFull => (Code::ResourceExhausted, "disk_full"),
+                io::ErrorKind::HostUnreachable => (Code::Unavailable, "no_quorum"),
+                _ => (Code::Internal, "internal"),
+            };
+            let message = format!("cannot {verb} the review's plan and inputs: {error}");
+            status(code, reason, &message)
+        })
     }
 
     /// Stores a changed review, and records `action` in the audit log.

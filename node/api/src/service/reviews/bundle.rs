@@ -1,0 +1,66 @@
+//! Stores a review's plan and inputs as a bundle of the file store. These functions block.
+//!
+//! Each submitted document is a file of its own, so that reviews share the documents that have not
+//! changed. The bundle's data is a sequence of file ids: first that of the `StoredReviewContent`,
+//! whose documents are left empty, and then that of each document.
+
+use std::io;
+
+use anneal_proto::v1;
+use anneal_store::files::{Bundle, FileId, FileStore, references::BundleReference};
+use bytes::Bytes;
+use prost::Message as _;
+
+/// How much of a review to read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Parts {
+    /// Everything except the data of the submitted documents.
+    Plan,
+    All,
+}
+
+/// Stores `content` on a quorum of the voters.
+pub(super) fn write(
+    files: &FileStore,
+    mut content: v1::StoredReviewContent,
+) -> io::Result<BundleReference> {
+    let documents: Vec<Bytes> = documents(&mut content).map(std::mem::take).collect();
+    let mut bundle = Bundle::default();
+    for file in std::iter::once(Bytes::from(content.encode_to_vec())).chain(documents) {
+        let (id, bytes) = files.put(&mut &*file)?;
+        bundle.files.insert(id, bytes);
+        bundle.data.extend(id.0);
+    }
+    Ok(BundleReference {
+        id: files.commit(&bundle)?,
+        bytes: bundle.bytes(),
+    })
+}
+
+pub(super) fn read(
+    files: &FileStore,
+    bundle: FileId,
+    parts: Parts,
+) -> io::Result<v1::StoredReviewContent> {
+    let data = files.bundle(bundle)?.data;
+    let ids: Vec<FileId> = data.as_chunks().0.iter().copied().map(FileId).collect();
+    let mut remaining = ids.iter();
+    let mut read_next = || {
+        let id = remaining.next().ok_or(io::ErrorKind::InvalidData)?;
+        let mut file = Vec::new();
+        files.copy_to(*id, &mut file).map(|()| Bytes::from(file))
+    };
+    let mut content = v1::StoredReviewContent::decode(read_next()?).map_err(io::Error::other)?;
+    if parts == Parts::All {
+        files.fetch(&ids)?;
+        for document in documents(&mut content) {
+            *document = read_next()?;
+        }
+    }
+    Ok(content)
+}
+
+fn documents(content: &mut v1::StoredReviewContent) -> impl Iterator<Item = &mut Bytes> {
+    let texts = content.submission.iter_mut().flat_map(|it| &mut it.texts);
+    texts.map(|text| &mut text.data)
+}

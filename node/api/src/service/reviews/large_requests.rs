@@ -1,0 +1,98 @@
+//! Bounds the memory of large requests. A review arrives as a single message, which the member
+//! holds in memory before it knows the namespace to charge.
+
+use std::{
+    pin::Pin,
+    sync::{Arc, OnceLock},
+    task::{Context, Poll, ready},
+};
+
+use bytes::Bytes;
+use http_body::{Body as HttpBody, Frame};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio_util::sync::PollSemaphore;
+use tonic::{
+    Status,
+    body::Body,
+    codegen::{BoxFuture, Service, http::Request},
+    server::NamedService,
+};
+
+/// Size from which a request needs a turn.
+const LARGE_BYTES: usize = 16 << 20;
+/// Number of large requests that a member handles at a time. Further uploads pause.
+const MAX_LARGE_REQUESTS: usize = 2;
+
+/// A gRPC service whose large requests take turns.
+#[derive(Clone)]
+pub(in crate::service) struct LargeRequestLimit<S> {
+    inner: S,
+    turns: Arc<Semaphore>,
+}
+
+impl<S> LargeRequestLimit<S> {
+    pub(super) fn new(inner: S) -> Self {
+        let turns = Arc::new(Semaphore::new(MAX_LARGE_REQUESTS));
+        Self { inner, turns }
+    }
+}
+
+impl<S: NamedService> NamedService for LargeRequestLimit<S> {
+    const NAME: &'static str = S::NAME;
+}
+
+impl<S> Service<Request<Body>> for LargeRequestLimit<S>
+where
+    S: Service<Request<Body>, Future: Send + 'static>,
+{
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = BoxFuture<S::Response, S::Error>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.inner.poll_ready(context)
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let turn = Arc::new(OnceLock::new());
+        let response = self.inner.call(request.map(|body| {
+            Body::new(CountedBody {
+                body,
+                bytes: 0,
+                turns: PollSemaphore::new(Arc::clone(&self.turns)),
+                turn: Arc::clone(&turn),
+            })
+        }));
+        Box::pin(async move {
+            // The decoded message outlives the body.
+            let _turn = turn;
+            response.await
+        })
+    }
+}
+
+struct CountedBody {
+    body: Body,
+    bytes: usize,
+    turns: PollSemaphore,
+    turn: Arc<OnceLock<Option<OwnedSemaphorePermit>>>,
+}
+
+impl HttpBody for CountedBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        if self.bytes > LARGE_BYTES && self.turn.get().is_none() {
+            let permit = ready!(self.turns.poll_acquire(context));
+            self.turn.get_or_init(|| permit);
+        }
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
+        let data = frame.as_ref().and_then(|it| it.as_ref().ok()?.data_ref());
+        self.bytes += data.map_or(0, Bytes::len);
+        Poll::Ready(frame)
+    }
+}

@@ -1,0 +1,50 @@
+//! Selects the files of the file store that belong in a backup.
+
+use std::{collections::BTreeSet, io};
+
+use crate::files::{FileId, FileStore};
+
+/// The listings and files of some bundles.
+#[derive(Default)]
+pub(super) struct Selection {
+    /// The files that are intact on this member.
+    pub(super) present: Vec<FileId>,
+    pub(super) missing: u64,
+}
+
+impl Selection {
+    /// Verifies the bundles' files, and fetches those that are missing or damaged. A file that
+    /// cannot be fetched is only counted, because a backup is most valuable after such a loss.
+    pub(super) fn of(store: &FileStore, bundles: BTreeSet<FileId>) -> io::Result<Self> {
+        let mut selection = Self::default();
+        selection.add(store, &bundles)?;
+        let mut files = BTreeSet::new();
+        for id in &selection.present {
+            files.extend(store.bundle(*id)?.files.into_keys());
+        }
+        selection.add(store, &(&files - &bundles))?;
+        Ok(selection)
+    }
+
+    fn add(&mut self, store: &FileStore, ids: &BTreeSet<FileId>) -> io::Result<()> {
+        let mut absent = Vec::new();
+        for id in ids {
+            if store.local().is_intact(*id)? {
+                self.present.push(*id);
+            } else {
+                absent.push(*id);
+            }
+        }
+        if let Err(error) = store.fetch(&absent) {
+            anneal_telemetry::warn!(%error, "the backup lacks stored files");
+        }
+        for id in absent {
+            if store.contains(id) {
+                self.present.push(id);
+            } else {
+                self.missing += 1;
+            }
+        }
+        Ok(())
+    }
+}
