@@ -100,7 +100,7 @@ impl Reads {
     }
 
     /// Records the value that the members have agreed on. If that value is the result of this
-    /// process's own read, this process goes on renewing the resource.
+    /// process's own read, this process keeps renewing the resource.
     fn share(&mut self, request: &ReadRequest, value: Value) {
         let own = self.results.get_mut(&request.address);
         if let Some(own) = own.filter(|it| it.config == request.config && it.value == value) {
