@@ -94,7 +94,7 @@ fn expire_token(project: &Project, next: &str) {
 }
 
 /// Returns whether any file at or below `path` contains `text`.
-fn contains(path: &Path, text: &str) -> bool {
+pub(crate) fn contains(path: &Path, text: &str) -> bool {
     match fs::read_dir(path) {
         Ok(entries) => entries.flatten().any(|it| contains(&it.path(), text)),
         Err(_) => {
