@@ -9,6 +9,8 @@ N ?= 100000
 SIZES ?= 1000,10000,100000
 SEED ?= 1
 AUDIT_SEEDS ?= 1-30
+HOST_SEEDS ?= 1 2 3 4 5 6 7 8 9 10
+ROUNDS ?= 1
 MINUTES ?= 10
 FUZZ ?= template yaql heat hcl
 FUZZ_SECONDS ?= 120
@@ -166,7 +168,7 @@ fix: setup ## Apply rustfmt and clippy fixes
 	@$(CARGO) fmt --all
 	@$(CARGO) clippy --fix --allow-dirty --allow-staged --workspace --all-targets
 
-demo: ## Run the demo: create a stack, update it, repair drift, recover from a crash, and delete it
+demo: ## Run the demo: create a stack, update it, repair drift, recover from a crash, and survive the loss of a host
 	$(call first-build,$(DEMO))
 	@scripts/setup.sh curl
 	@$(BUILD) --profile $(DEMO) --locked -p anneal --bin anneal $(DEMO_FEATURES)
@@ -205,6 +207,12 @@ chaos: chaos-build ## Inject faults into a cluster (SEED=1 MINUTES=10 MEMBERS=3 
 		$(if $(POINTS)$(DISKS),--failpoints) $(if $(DISKS),--disks) \
 		$(if $(OPENSTACK),--openstack --image "$(IMAGE)" --flavor "$(FLAVOR)") \
 		--report "$(CARGO_TARGET_DIR)/chaos-$(SEED).json" --keep "$(CARGO_TARGET_DIR)/chaos-$(SEED)"
+
+chaos-hosts: debug-binary ## Lose, rebuild, stop and freeze separate hosts during applies, and test a rolling restart (HOST_SEEDS="1 2 3" ROUNDS=1)
+	@$(BUILD) --locked --all-features -p anneal-tests -p anneal-test-provider -p anneal-test-features \
+		--bin hosts --bin terraform-provider-rehearsal
+	@set -e; for seed in $(HOST_SEEDS); do "$(CARGO_TARGET_DIR)/debug/hosts" chaos --seed $$seed --rounds $(ROUNDS); done
+	@"$(CARGO_TARGET_DIR)/debug/hosts" rolling-restart
 
 # Runs chaos tests in the background for LONG_MINUTES, starting at SEED. See scripts/chaos-long.sh
 # to report or stop.

@@ -11,6 +11,7 @@ pub mod cloud;
 mod cluster;
 mod credentials;
 mod host_interfaces;
+pub mod hosts;
 mod interrupt;
 pub mod mutants;
 mod network;

@@ -37,6 +37,7 @@ mod rest_service;
 mod restore;
 mod rolled_back;
 mod secrets;
+mod separate_hosts;
 mod service;
 mod steps;
 mod traces;
