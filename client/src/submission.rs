@@ -124,7 +124,8 @@ pub struct Submission {
     pub stack: StackName,
     /// The operation: create, update, up (create or update as needed), patch, delete or rollback.
     pub verb: v1::Verb,
-    /// The template, or the patch document. Not sent with a delete or a rollback.
+    /// The template, or the patch document. Not sent with a rollback. A delete sends a template only
+    /// with [`SubmitOptions::keep_absent`], and takes only the edited `delete` commands from it.
     pub document: Text,
     /// Environment files. Later files override earlier files.
     pub environments: Vec<Text>,
@@ -234,7 +235,8 @@ impl Submission {
     }
 
     pub(crate) fn documents(&self, options: &PlanOptions) -> Vec<(Kind, Text)> {
-        if matches!(self.verb, v1::Verb::Delete | v1::Verb::Rollback) {
+        let edits_deletes = options.submit.keep_absent && !self.document.data.is_empty();
+        if self.verb == v1::Verb::Rollback || (self.verb == v1::Verb::Delete && !edits_deletes) {
             return Vec::new();
         }
         let document = if options.submit.is_export {

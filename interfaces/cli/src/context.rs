@@ -107,6 +107,10 @@ impl CliContext {
         self.template_limits.limits()
     }
 
+    pub(crate) fn template_limit_flags(&self) -> TemplateLimits {
+        self.template_limits
+    }
+
     pub(crate) fn namespace(&self) -> &str {
         &self.common.namespace
     }

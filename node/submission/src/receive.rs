@@ -74,7 +74,15 @@ impl ReceivedSubmission {
 
     /// Returns whether the submission must be planned before it is proposed.
     pub fn is_planned(&self) -> bool {
-        self.header.plan_id.is_some() || self.header.refresh || !self.header.replace.is_empty()
+        self.header.plan_id.is_some()
+            || self.header.refresh
+            || !self.header.replace.is_empty()
+            || self.edits_deletes()
+    }
+
+    /// Returns whether the submission deletes a stack with the `delete` commands of its document.
+    pub fn edits_deletes(&self) -> bool {
+        self.header.verb() == v1::Verb::Delete && !self.document.data.is_empty()
     }
 }
 
@@ -171,7 +179,10 @@ pub fn is_revert(header: &v1::SubmitHeader) -> bool {
 /// Rejects inputs that do not apply to the requested operation, such as parameters on a delete,
 /// instead of silently ignoring them.
 fn check_verb_fields(header: &v1::SubmitHeader, has_documents: bool) -> Result<(), SubmitError> {
-    let has_inputs = has_documents
+    // Credentials that were delegated for a deletion do not allow changing the stack.
+    let may_edit_deletes =
+        header.verb() == v1::Verb::Delete && header.keep_absent && header.delegated.is_empty();
+    let has_inputs = (has_documents && !may_edit_deletes)
         || !header.parameters.is_empty()
         || !header.imports.is_empty()
         || header.tags.is_some()

@@ -19,6 +19,34 @@ use crate::request::{
 };
 use crate::schema::TypeSchema;
 
+/// Lets a later declaration correct how an object is deleted. An object that is about to be deleted
+/// gets no update, which would otherwise store the correction.
+pub trait DeleteEditor: Sync {
+    /// Compares an object's private data with the properties that its resource now declares. Returns
+    /// `None` if the deletion is unaffected. Must not block.
+    fn edit(&self, private: &[u8], is_tainted: bool, declared: &Values) -> Option<EditedDelete>;
+}
+
+/// The result of [`DeleteEditor::edit`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct EditedDelete {
+    /// The private data to pass to the delete.
+    pub private: bytes::Bytes,
+    /// Whether the delete follows an edit, or `None` if the declaration has no edit.
+    pub follows_edit: Option<bool>,
+}
+
+impl EditedDelete {
+    /// Creates a result from its fields.
+    pub fn new(private: bytes::Bytes, follows_edit: Option<bool>) -> Self {
+        Self {
+            private,
+            follows_edit,
+        }
+    }
+}
+
 /// Creates, reads, updates and deletes the objects of one or more resource types.
 ///
 /// Three methods inspect an object. `read` fetches it by physical id, `look_up` searches for its
@@ -328,6 +356,11 @@ pub trait Provider: Send + Sync {
     /// after an operator has marked the object as healthy.
     fn untaint(&self, private: bytes::Bytes) -> bytes::Bytes {
         private
+    }
+
+    /// Returns an editor if the provider's objects are deleted in a way that users write themselves.
+    fn delete_editor(&self) -> Option<&dyn DeleteEditor> {
+        None
     }
 
     /// Transfers attachments that only one object can hold at a time, such as a server's ports,

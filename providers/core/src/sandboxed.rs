@@ -14,7 +14,7 @@ use crate::identity::{Duplicate, IdScope, IdScopeRequest, Occupant, OccupantRequ
 use crate::ignore::{AcceptRequest, Accepted};
 use crate::log_file::{Logs, LogsRequest};
 use crate::path::PropertyPath;
-use crate::provider::Provider;
+use crate::provider::{DeleteEditor, Provider};
 use crate::request::{
     Applied, ApplyRequest, ConstraintCheck, ContinueDeleteRequest, Diagnostic, ImportRequest,
     LookUpRequest, ObjectState, Observed, Plan, PlanRequest, Prior, ReadRequest, Values,
@@ -116,6 +116,10 @@ impl Provider for SandboxedProvider {
 
     fn untaint(&self, private: bytes::Bytes) -> bytes::Bytes {
         self.inner.untaint(private)
+    }
+
+    fn delete_editor(&self) -> Option<&dyn DeleteEditor> {
+        self.inner.delete_editor()
     }
 
     fn is_same_place(&self, previous: &Value, now: &Value) -> bool {

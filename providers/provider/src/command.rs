@@ -2,6 +2,7 @@
 //! commands.
 
 mod actions;
+mod edited_delete;
 mod ownership;
 mod schema;
 mod scope;
@@ -29,7 +30,7 @@ use anneal_provider_core::identity::{IdScope, IdScopeRequest, Occupant, Occupant
 use anneal_provider_core::log_file::{Logs, LogsRequest};
 use anneal_provider_core::name::physical_name;
 use anneal_provider_core::path::PropertyPath;
-use anneal_provider_core::provider::Provider;
+use anneal_provider_core::provider::{DeleteEditor, Provider};
 use anneal_provider_core::read_values::{from_private, given};
 use anneal_provider_core::request::{
     ActionKind, Applied, ApplyRequest, Diagnostic, Found, ImportRequest, LookUpRequest,
@@ -284,6 +285,10 @@ impl Provider for CommandProvider {
              run even if the object already exists"
                 .to_owned()
         })
+    }
+
+    fn delete_editor(&self) -> Option<&dyn DeleteEditor> {
+        Some(self)
     }
 
     fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {

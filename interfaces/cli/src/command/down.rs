@@ -8,7 +8,7 @@ use clap::Args;
 use super::change::BaseRevision;
 use super::configuration::{Variables, check_deletion_by_name, existing_stack, find_stack, locate};
 use super::guess::confirm_only_stack;
-use super::plan::protection::ProtectedResources;
+use super::plan::{edited_deletes, protection::ProtectedResources};
 use super::stack::snapshot::warn_of_kept_data;
 use super::target::{self, DEFAULT_TEMPLATE, Target, only_stack_name, template_stack};
 use crate::cli::{RequestTimeout, WaitLimitArgs, WaitMode};
@@ -141,7 +141,18 @@ pub(super) async fn delete(
     let (client, request) = (&session.client, RequestId::fresh());
     let protected = ProtectedResources::find(ctx, client, stack, file).await?;
     protected.check_unplanned(client, stack).await?;
+    let template = protected.template_with_commands();
+    let edited = edited_deletes::request(ctx, client, stack, template).await?;
     let watch = watch_before_delete(client, stack, wait_mode).await?;
+    if let Some(mut edited) = edited {
+        edited.submission.base_revision = base.base_revision;
+        let reply = client.apply(&edited.submission, &edited.options).await;
+        let reply = reply.map_err(failure)?;
+        edited.warn(&reply.warnings);
+        let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
+        (change.verb, change.refresh_external) = ("being deleted", false);
+        return finish_with_goal(ctx, session, change, Goal::Deleted, wait_mode).await;
+    }
     let deletion = client.delete_stack(&request, stack, base.base_revision);
     let reply = warn_of_kept_data(client, stack, None, deletion)
         .await

@@ -24,6 +24,8 @@ pub(crate) struct PlanEffects {
     /// The permits and directives of the plan. Below feature level 3, the lists of instances in the
     /// other fields are committed instead.
     pub(crate) items: Vec<PlanItem>,
+    /// Whether the items of a stack's deletion carry edited `delete` commands.
+    pub(crate) edits_deletes: bool,
     /// The steps that delay the deletion of replaced objects.
     pub(crate) order: Vec<PlannedStep>,
     /// The stateful instances that may be deleted although their resources stay.

@@ -8,6 +8,7 @@ mod accounts;
 mod cascade;
 mod change;
 mod computed;
+mod edited_delete;
 mod effects;
 mod full;
 mod groups;
@@ -183,7 +184,7 @@ impl PlanSources<'_> {
         let declared = header.in_full.then(|| PreviewDetails::of(&prepared));
         let imported = import_by_id::imported_ids(&prepared.difference);
         let refresh = self.default_refresh(header, &prepared);
-        let (record, plan) = self.plan(header, prepared, refresh)?;
+        let (record, plan) = self.plan(received, prepared, refresh)?;
         summary.plan_id = record.id();
         summary.refreshed = plan.is_refreshed;
         summary.unknown_groups = plan.unknown_groups;
@@ -219,7 +220,7 @@ impl PlanSources<'_> {
         let header = &received.header;
         let check = |refresh| {
             let owned = with_difference(prepared, prepared.difference.clone());
-            let (record, plan) = self.plan(header, owned, refresh)?;
+            let (record, plan) = self.plan(received, owned, refresh)?;
             plan.plan_error.map_or(Ok(()), Err)?;
             let reviewed = header.plan_id.as_deref().map(Reviewed::Id);
             let checked = reviewed.map_or(Ok(()), |reviewed| record.check(reviewed));
@@ -242,10 +243,11 @@ impl PlanSources<'_> {
     /// Plans every resource, and returns the plan with its record.
     fn plan(
         &self,
-        header: &v1::SubmitHeader,
+        received: &ReceivedSubmission,
         prepared: PreparedChange,
         refresh: Refresh,
     ) -> Result<(Record, StackPlan), SubmitError> {
+        let header = &received.header;
         let level = self.replica.read(StateMachine::feature_level);
         if !header.replace.is_empty() && level < Feature::ConsentRequired.since() {
             let message = "replacing a resource on request requires a higher cluster feature \
@@ -260,8 +262,10 @@ impl PlanSources<'_> {
         let nested = header.nested_update.as_ref();
         let converged = anneal_submission::is_converge(header)
             .then(|| nested.map_or(String::new(), |nested| format!("{}/", nested.path)));
+        let edits = edited_delete::compile(self.compiler, self.replica, received)?;
         let options = PlanOptions {
             refresh,
+            edits: edits.as_ref(),
             converged: converged.as_deref(),
             imports: &imports,
             replace: &header.replace,

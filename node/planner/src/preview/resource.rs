@@ -52,6 +52,7 @@ impl Planner<'_> {
                     None => {
                         let mut change = self.plan_create(definition, is_being_deleted, lookup)?;
                         change.note_held_leftover(definition, instances);
+                        self.compare_with_leftover(definition, instances, lookup, &mut change)?;
                         Ok(change)
                     }
                 },
@@ -212,6 +213,28 @@ impl Planner<'_> {
         planned_change.value_digest = Some(value_digest(&canonical(&attributes.into())));
         planned_change.properties = changed.into_iter().collect();
         Ok(planned_change)
+    }
+
+    /// Shows what has changed since the failed create whose leftover `change` replaces.
+    fn compare_with_leftover(
+        &self,
+        definition: &Definition,
+        instances: &ResourceInstances,
+        lookup: &dyn Lookup,
+        change: &mut PlannedChange,
+    ) -> Result<(), SubmitError> {
+        if let (Some((_, row, type_name)), "replace") = (&instances.current, change.action)
+            && row.consent.is_unproven
+            && *type_name == definition.type_name
+        {
+            let attempted = self.applied_body(row)?;
+            let before = evaluate(self.evaluator, &attempted, &self.values())?.properties;
+            let after = evaluate(self.evaluator, &definition.body, lookup)?;
+            let (changed, values) = (changed_properties(&before, &after), (before, after));
+            change.changes =
+                self.displayed_changes(type_name, &attempted, &changed, values, Vec::new())?;
+        }
+        Ok(())
     }
 
     /// Looks for an old, replaced instance that still exists and has the desired properties. If

@@ -7,7 +7,7 @@ use anneal_proto::v1;
 use anneal_provider_core::is_hosted;
 use anneal_statemachine::{
     command::DeletionPolicy,
-    digest::Digest,
+    digest::{Digest, value_digest},
     id::Text,
     row::ObservedState,
     view::{Phase, ResourceView},
@@ -15,6 +15,7 @@ use anneal_statemachine::{
 use anneal_submission::{PAGE, SubmitError};
 
 use super::{
+    edited_delete::Edits,
     effects::PlanEffects,
     groups,
     import_by_id::ImportedIds,
@@ -44,6 +45,8 @@ pub(super) struct PlanOptions<'a> {
     /// See [`LiveState::converged`].
     pub(super) converged: Option<&'a str>,
     pub(super) imports: &'a ImportedIds,
+    /// Present if the plan deletes a stack with the `delete` commands of a template.
+    pub(super) edits: Option<&'a Edits>,
     pub(super) monitor: Option<&'a dyn DriftMonitor>,
 }
 
@@ -120,7 +123,16 @@ impl<'a> Planner<'a> {
             (effects.observed_before).append(&mut live.observations.vanished_deposed);
         }
         let rejection = self.annotate_protected();
+        let edited = self.note_edited_deletes(options.edits, &mut effects)?;
         let mut plan = self.into_plan(options.refresh, effects, unknown_groups);
+        for (name, body) in edited {
+            plan.value_digests.push(value_digest(&body));
+            plan.varying.push(v1::PreviewResource {
+                name: name.to_string(),
+                action: "delete".to_owned(),
+                ..Default::default()
+            });
+        }
         plan.plan_error = rejection.or(plan.plan_error);
         Ok(plan)
     }

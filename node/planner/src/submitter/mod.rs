@@ -7,6 +7,7 @@ mod automatic_rollback;
 mod configuration;
 mod consent;
 mod delegation;
+mod deletion;
 mod expansion;
 mod inquiry;
 mod lanes;
@@ -32,8 +33,8 @@ use anneal_statemachine::{
 use anneal_store::replica::{Committed, Replica};
 use anneal_submission::{
     Compiler, CompilerCache, ConstraintChecks, CurrentStack, OutputReader, Pool,
-    ReceivedSubmission, StackReader, SubmitError, Unavailable, author, check_prevent_destroy,
-    from_propose_error, from_read_error, rollback_target,
+    ReceivedSubmission, StackReader, SubmitError, Unavailable, author, from_propose_error,
+    from_read_error, rollback_target,
 };
 use tokio::time::timeout;
 
@@ -43,7 +44,7 @@ pub use self::{
     rollback::RollbackTarget,
 };
 use crate::{
-    configuration::{ConfigurationPlanner, IncrementalPlans, KeptPreviews, publication},
+    configuration::{ConfigurationPlanner, IncrementalPlans, KeptPreviews},
     preview::DriftMonitor,
 };
 
@@ -212,7 +213,8 @@ impl Submitter {
         let is_pinned = context.base.is_some() || received.header.plan_id.is_some();
         for _ in 0..MAX_ATTEMPTS {
             let before = self.replica.stack(&context.namespace, &context.name);
-            match self.attempt(context, &received).await {
+            // Unoptimized callers would each copy this large future onto the stack, and overflow it.
+            match Box::pin(self.attempt(context, &received)).await {
                 Err(error) if !is_pinned && error.is_conflict() => {}
                 // The stack's deletion has just finished, so `up` must create the stack instead.
                 Err(SubmitError::Rejected(Rejection::StackNotFound { .. }))
@@ -250,11 +252,9 @@ impl Submitter {
         let change = match (&prepared.base, header.verb()) {
             (None, _) => ChangeKind::Create,
             (Some(current), v1::Verb::Delete) => {
-                let delete = Change::Delete {
-                    base: Some(current.revision),
-                    is_planned: header.plan_id.is_some(),
-                };
-                let mut outcome = self.change(context, delete).await?;
+                let removal = (current.revision, prepared.difference);
+                let deleted = self.delete(context, header, removal, effects.unwrap_or_default());
+                let mut outcome = Box::pin(deleted).await?;
                 outcome.warnings = prepared.warnings;
                 return Ok(outcome);
             }
@@ -405,11 +405,7 @@ impl Submitter {
     ) -> Result<SubmitOutcome, SubmitError> {
         self.linearize().await?;
         if matches!(change, Change::Delete { .. }) {
-            check_prevent_destroy(&self.replica, (&context.namespace, &context.name))?;
-            publication::check_deletion(&self.replica, &context.namespace, &context.name)?;
-            self.check_adopted(context)?;
-            self.check_objects(&context.namespace, &context.name)
-                .await?;
+            self.check_deletion(context).await?;
         }
         self.commit_change(context, change).await
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::edited_delete::{DeleteEdit, EDIT_UNUSED};
 use super::ownership::{
     Before, CreateCheck, OLD_ENVIRONMENT, ReadOutcome, confirm_absence, found_after_failed_create,
     lock_for_create, record_owner, release_ownership,
@@ -32,6 +33,7 @@ const UNSPECIFIED_ID: &str = "done";
 pub(super) const READ_NEEDS_ID: &str =
     "`read` cannot find an object without the output of `create`";
 
+#[derive(Clone, Copy)]
 struct Invocation<'a> {
     action: &'a str,
     program: &'a [String],
@@ -326,11 +328,12 @@ impl CommandProvider {
         prior: Prior<'_>,
         tainted: bool,
     ) -> Result<Applied, Failure> {
-        let Some(spec) = CommandSpec::from_prior_or_host(ctx, prior)? else {
+        let Some(mut spec) = CommandSpec::from_prior_or_host(ctx, prior)? else {
             return Err(Failure::refused(
                 "cannot delete the object: no `delete` command is stored for this resource",
             ));
         };
+        let edit = spec.delete_edit.take();
         // Do not delete an object that may belong to someone else. After a failed create, Anneal's
         // first release took ownership of whichever object it found. An instance in that situation
         // is tainted, and its stored spec lacks the `ours` field.
@@ -354,7 +357,7 @@ impl CommandProvider {
             physical_id: prior.physical_id.and(Some(physical_id.as_str())),
             attributes: prior.attributes.and(Some(&attributes)),
         };
-        let ended = self.run(ctx, run).await?;
+        let ended = self.run_delete(ctx, run, edit.as_ref(), prior).await?;
         if ended.termination == Termination::Exited(0) {
             release_ownership(ctx, &spec, prior.physical_id);
             RECORDS.remove(ctx);
@@ -381,10 +384,45 @@ impl CommandProvider {
         let failure = command_failure("delete", &spec, &ended, None);
         let message = if spec.may_be_outdated {
             format!("{failure}\n{OLD_ENVIRONMENT}")
+        } else if edit == Some(DeleteEdit::Unused) {
+            format!("{failure}\n{EDIT_UNUSED}")
         } else {
             failure.message
         };
         Err(Failure::left_behind(failure.class, object, message))
+    }
+
+    /// Runs the `applied` delete, its edited form, or both.
+    async fn run_delete(
+        &self,
+        ctx: &CallContext,
+        applied: Invocation<'_>,
+        edit: Option<&DeleteEdit>,
+        prior: Prior<'_>,
+    ) -> Result<CommandExit, Failure> {
+        let Some(DeleteEdit::Replaces(program) | DeleteEdit::Precedes(program)) = edit else {
+            return self.run(ctx, applied).await;
+        };
+        let edited = self.run(ctx, Invocation { program, ..applied }).await?;
+        if matches!(edit, Some(DeleteEdit::Replaces(_))) {
+            return Ok(edited);
+        }
+        let has_succeeded = edited.termination == Termination::Exited(0);
+        let is_gone = match applied.spec.effective_read() {
+            None => has_succeeded,
+            Some(_) => match self.run_read(ctx, applied.spec, prior).await {
+                Ok(ReadOutcome::Absent) => true,
+                Ok(ReadOutcome::Exists(_)) => false,
+                Ok(ReadOutcome::Inconclusive(_)) | Err(_) => has_succeeded,
+            },
+        };
+        if is_gone {
+            return Ok(edited);
+        }
+        let ended = self.run(ctx, applied).await?;
+        // If both commands fail, show the error of the one that the user can still correct.
+        let have_failed = !has_succeeded && ended.termination != Termination::Exited(0);
+        Ok(if have_failed { edited } else { ended })
     }
 
     /// Runs `read` and returns the printed attributes, or `None` if the object does not exist.

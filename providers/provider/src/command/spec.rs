@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::RECORDS;
+use super::edited_delete::DeleteEdit;
 use super::scope::mentions;
 use anneal_provider_core::call::CallContext;
 use anneal_provider_core::compare::PropertyDigests;
@@ -67,6 +68,13 @@ pub(super) struct CommandSpec {
     /// Whether an `update` has since failed with another `environment`, such as a rotated token.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) may_be_outdated: bool,
+    /// Digest of another `create` that was declared with the same `delete` when a deletion failed. A
+    /// correction of that declaration's `delete` also applies to this object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) shares_delete_with: Option<String>,
+    /// Set only in the request of one delete, and never stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) delete_edit: Option<DeleteEdit>,
 }
 
 impl CommandSpec {
@@ -91,6 +99,8 @@ impl CommandSpec {
             secret_attributes: BTreeSet::new(),
             resource: None,
             may_be_outdated: false,
+            shares_delete_with: None,
+            delete_edit: None,
         })
     }
 

@@ -245,10 +245,10 @@ async fn recompute(
 #[derive(Debug, Args)]
 #[command(
     after_help = "Shows the plan and asks for confirmation. Without a terminal and without \
-    --yes, the command changes nothing. A template is used only to determine the stack name and \
-    to check for protection: the command fails if an existing resource has `protect: true`. \
-    The deletion uses the applied parameters and `delete` commands; -p, -e and an edited command \
-    cause a warning. A directory of .tf files needs the same \
+    --yes, the command changes nothing. A template gives the stack name, any edited `delete` \
+    commands, and protection: the command fails if an existing resource has `protect: true`. \
+    The deletion uses the applied parameters; -p and -e cause a warning. \
+    A directory of .tf files needs the same \
     variables as for `anneal apply`. Invalid arguments exit with code 1."
 )]
 pub(crate) struct Destroy {

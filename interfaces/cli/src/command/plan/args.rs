@@ -6,6 +6,7 @@ use anneal_client::{Submission, SubmitOptions};
 use anneal_tfconfig::identity::Choice;
 use clap::Args;
 
+use super::edited_deletes;
 use super::protection::ProtectedResources;
 use super::request::PlanRequest;
 use crate::cli::TemplateInputs;
@@ -130,15 +131,20 @@ pub(super) async fn open_deletion(
         if !ctx.has_endpoints() {
             Embedded::refuse_copy()?;
         }
-        let mut request = PlanRequest::new(Submission::delete(stack), SubmitOptions::default());
-        if let Target::Template { file, stack } = target {
-            request.protected = Some(ProtectedResources::read(&file, &ctx.template_limits())?);
-            request.named_after = stack.is_none().then_some(file);
+        let (protected, named_after) = if let Target::Template { file, stack } = target {
+            let protected = ProtectedResources::read(&file, &ctx.template_limits())?;
+            (protected, stack.is_none().then_some(file))
         } else {
-            let found =
-                ProtectedResources::find(ctx, &session.client, request.stack(), None).await?;
-            request.protected = (!found.is_empty()).then_some(found);
-        }
+            let found = ProtectedResources::find(ctx, &session.client, &stack, None);
+            (found.await?, None)
+        };
+        let template = protected.template_with_commands();
+        let edited = edited_deletes::request(ctx, &session.client, &stack, template).await?;
+        let mut request = edited.unwrap_or_else(|| {
+            PlanRequest::new(Submission::delete(stack), SubmitOptions::default())
+        });
+        request.protected = (!protected.is_empty()).then_some(protected);
+        request.named_after = named_after;
         Ok(request)
     };
     match prepared.await {

@@ -4,6 +4,7 @@ pub(crate) mod apply;
 mod args;
 mod directory;
 mod duplicates;
+pub(super) mod edited_deletes;
 mod file;
 mod local_state;
 pub(super) mod protection;

@@ -1,5 +1,4 @@
-//! Refuses to destroy a stack if its local files protect or retain a resource, and warns if they
-//! have a `delete` script that the deletion will not run.
+//! Refuses to destroy a stack if its local files protect or retain a resource.
 //!
 //! The check runs in the CLI, because the file may contain a setting that was never
 //! submitted to the cluster.
@@ -31,8 +30,6 @@ enum Guard {
     Retain,
     /// A directory without `force`, whose contents must not be deleted.
     KeepContents,
-    /// A command's `delete` script. An edit only causes a warning.
-    DeleteWith(Value),
 }
 
 #[derive(Debug, Default)]
@@ -40,13 +37,19 @@ pub(crate) struct ProtectedResources {
     /// The guard of each guarded resource in a template and its nested templates, with its file.
     guards: BTreeMap<String, (Guard, String)>,
     blocks: ProtectedBlocks,
+    /// The template that is known to belong to the stack.
+    own_template: Option<PathBuf>,
+    mentions_commands: bool,
 }
 
 impl ProtectedResources {
     /// Reads the guarded resources from the template at `path`. A template that cannot be parsed
     /// is an error, because ignoring the file could allow a protected resource to be deleted.
     pub(super) fn read(path: &Path, limits: &Limits) -> Outcome<Self> {
-        let mut guarded = Self::default();
+        let mut guarded = Self {
+            own_template: Some(path.to_owned()),
+            ..Self::default()
+        };
         match guarded.add(path, "", limits) {
             Err(Failure::General { message, .. }) => Err(Failure::with_hint(
                 message,
@@ -113,6 +116,11 @@ impl ProtectedResources {
         self.guards.is_empty() && self.blocks.is_empty()
     }
 
+    /// Returns the stack's template if that template may declare a `delete` command.
+    pub(crate) fn template_with_commands(&self) -> Option<&Path> {
+        (self.own_template.as_deref()).filter(|_| self.mentions_commands)
+    }
+
     fn add(&mut self, path: &Path, prefix: &str, limits: &Limits) -> Outcome {
         let file = path.display().to_string();
         let document = read_document(path, limits)?;
@@ -124,6 +132,8 @@ impl ProtectedResources {
                     "cannot check {file} for protected resources: {reason}"
                 ))
             })?;
+        self.mentions_commands |=
+            String::from_utf8_lossy(&document.data).contains("Anneal::Command");
         for (name, resource) in template["resources"].as_object().into_iter().flatten() {
             let name = format!("{prefix}{name}");
             let nested = path.with_file_name(resource["type"].as_str().unwrap_or_default());
@@ -143,12 +153,6 @@ impl ProtectedResources {
             {
                 self.guards
                     .insert(name, (Guard::KeepContents, file.clone()));
-            } else if resource["type"] == "Anneal::Command"
-                && let script = &resource["properties"]["delete"]
-                && is_literal(script)
-            {
-                let guard = Guard::DeleteWith(script.clone());
-                self.guards.insert(name, (guard, file.clone()));
             }
         }
         self.follow_moves(&template, prefix);
@@ -210,8 +214,8 @@ impl ProtectedResources {
                     Some((Guard::Retain, file)) if resource.stateful && name == resource.name => {
                         ("deletion_policy: retain", file.as_str())
                     }
-                    Some((guard @ (Guard::KeepContents | Guard::DeleteWith(_)), file)) => {
-                        check_applied(client, &plan.stack, name, guard, file).await?;
+                    Some((Guard::KeepContents, file)) => {
+                        check_not_forced(client, &plan.stack, name, file).await?;
                         continue;
                     }
                     _ => continue,
@@ -230,56 +234,25 @@ impl ProtectedResources {
     }
 }
 
-/// Returns whether `script` is written out, so that it can be compared with the applied
-/// script. Only a member can evaluate a function.
-fn is_literal(script: &Value) -> bool {
-    match script {
-        Value::Array(words) => words.iter().all(Value::is_string),
-        _ => script.is_string(),
-    }
-}
-
-/// Reports that the deletion of `name` uses an applied property that `file` has changed since. Fails
-/// only if that property is `force`.
-async fn check_applied(
-    client: &Client,
-    stack: &StackName,
-    name: &str,
-    guard: &Guard,
-    file: &str,
-) -> Outcome {
-    let applied = match client.applied_properties(stack, name).await {
-        Ok(applied) => applied,
+/// Fails if the directory `name` was applied with `force`, which `file` no longer sets.
+async fn check_not_forced(client: &Client, stack: &StackName, name: &str, file: &str) -> Outcome {
+    match client.applied_properties(stack, name).await {
+        Ok(applied) if applied["force"] == true => {}
         Err(error @ Error::Unavailable(_)) => return Err(failure(error)),
         // A partly deleted stack may lack the resource, or the values that its properties need.
-        Err(_) => return Ok(()),
-    };
+        _ => return Ok(()),
+    }
     let name = text::one_line(name);
     // An object whose deletion has begun accepts no update.
-    let after_failure = format!(
-        "if a deletion has failed, delete the object by hand, and run: anneal resource resolve {} \
-         {name} --absent",
-        stack.name
-    );
-    match guard {
-        Guard::KeepContents if applied["force"] == true => Err(Failure::with_hint(
-            format!(
-                "resource {name} has `force: true` in the stack, but not in {file}; nothing was \
-                 changed"
-            ),
-            format!(
-                "a deletion uses the applied settings; apply {file} first, or undo the edit\n  \
-                 {after_failure}"
-            ),
-        )),
-        Guard::DeleteWith(script) if applied.is_object() && applied["delete"] != *script => {
-            output::warn(&format!(
-                "the `delete` command of resource {name} has changed in {file}, but a deletion runs \
-                 the command that was applied\n  to run the new command, apply {file} first\n  \
-                 {after_failure}"
-            ));
-            Ok(())
-        }
-        _ => Ok(()),
-    }
+    Err(Failure::with_hint(
+        format!(
+            "resource {name} has `force: true` in the stack, but not in {file}; nothing was changed"
+        ),
+        format!(
+            "a deletion uses the applied settings; apply {file} first, or undo the edit\n  if a \
+             deletion has failed, delete the object by hand, and run: anneal resource resolve {} \
+             {name} --absent",
+            stack.name
+        ),
+    ))
 }

@@ -79,27 +79,6 @@ fn destroy_honours_a_removed_force() {
 }
 
 #[test]
-fn destroy_warns_about_an_edited_delete_command_and_runs_the_applied_one() {
-    let template = "
-resources:
-  db: { type: Anneal::Command, properties: { create: pwd, delete: touch HOME/old } }";
-    let warning = "warning: the `delete` command of resource db has changed in shop.yaml";
-    let project = Project::deployed(template);
-    assert_eq!(project.run("plan shop.yaml --destroy", 0).stderr, "");
-    project.write_template("shop.yaml", &template.replace("/old", "/new"));
-    let result = project.run("destroy shop.yaml --yes", 0);
-    assert_contains(&result.stderr, &[warning, "apply shop.yaml first"]);
-    assert!(project.has("old") && !project.has("new"));
-
-    // The advice works.
-    project.run("up shop.yaml", 0);
-    project.write_template("shop.yaml", &template.replace("/old", "/newest"));
-    project.run("apply shop.yaml --yes", 0);
-    assert_eq!(project.run("destroy shop.yaml --yes", 0).stderr, "");
-    assert!(project.has("newest") && !project.has("new"));
-}
-
-#[test]
 fn destroy_warns_about_other_parameters_and_uses_the_applied_ones() {
     let project = Project::new(SHOP);
     project.write("other.yaml", "parameters: { folder: other }");

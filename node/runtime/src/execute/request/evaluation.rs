@@ -156,7 +156,7 @@ impl ProviderRequest {
 
     /// Returns the secrets to redact: the values of sensitive properties, and the sensitive
     /// attributes and hidden parameters from which they may be derived.
-    fn secrets(
+    pub(super) fn secrets(
         &self,
         rows: &Rows<'_>,
         values: &ResolvedValues,

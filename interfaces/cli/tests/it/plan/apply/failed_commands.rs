@@ -1,6 +1,16 @@
 //! Tests that an ordinary apply or destroy repairs a failed `Anneal::Command`.
 
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::time::Duration;
+
+use anneal_test_support::eventually;
+use serde_json::{Value, json};
+
 use crate::plan::project::{Project, assert_contains};
+use crate::program::Member;
+
+const EDITED: &str = "deleted with the edited `delete` command";
 
 const SITE: &str = "
 resources:
@@ -13,7 +23,8 @@ resources:
 
 fn failed_project(template: &str) -> Project {
     let project = Project::new(template);
-    project.run("apply shop.yaml --yes", 3);
+    let failed = project.run("apply shop.yaml --yes", 3);
+    assert_contains(&failed.stderr, &["correct the template"]);
     assert!(project.has("site") && !project.has("deletions"));
     project
 }
@@ -112,4 +123,134 @@ outputs: { id: { value: { get_resource: db } } }"#;
     project.run("apply shop.yaml --yes", 3);
     project.run("resource resolve shop db --present --wait", 0);
     assert_contains(&project.run("output shop", 0).stdout, &["5432"]);
+}
+
+#[test]
+fn leftover_is_replaced_with_the_corrected_delete_command() {
+    let project = failed_project(&SITE.replace("rm -r", "rmm -r"));
+    project.write_template("shop.yaml", &SITE.replace("tuoch", "touch"));
+    let applied = project.run("apply shop.yaml --yes", 0);
+    assert_contains(&applied.stdout, &[EDITED, "rmm -r site"]);
+    assert!(!applied.stdout.contains("not set"), "{}", applied.stdout);
+    assert!(project.has("site/index"));
+    assert_eq!(project.read("deletions"), "\n");
+}
+
+#[test]
+fn only_a_plan_destroys_a_leftover_with_the_corrected_delete_command() {
+    let project = failed_project(&SITE.replace("rm -r", "rmm -r"));
+    project.write_template("shop.yaml", SITE);
+    project.run("down shop.yaml", 3);
+    assert!(project.has("site"));
+    project.run("destroy shop.yaml --yes", 0);
+    assert!(!project.has("site"));
+}
+
+#[test]
+fn next_request_finishes_a_failed_deletion_with_the_corrected_command() {
+    let template = "
+parameters: { dir: { type: string, default: other } }
+resources:
+  site:
+    type: Anneal::Command
+    properties:
+      create: { list_join: [' ', [mkdir, { get_param: dir }]] }
+      delete: { list_join: [' ', [rmdri, { get_param: dir }]] }";
+    for (request, exists) in [("destroy --yes", false), ("down", false), ("up", true)] {
+        let project = Project::new(template);
+        project.run("up shop.yaml -p dir=site", 0);
+        project.run("destroy shop.yaml --yes --wait=1s", 4);
+        project.write_template("shop.yaml", &template.replace("rmdri", "rmdir"));
+        assert_contains(
+            &project.run("plan shop.yaml --destroy", 0).stdout,
+            &[EDITED],
+        );
+        let inputs = if exists { "-p dir=site" } else { "" };
+        project.run(&format!("{request} shop.yaml {inputs}"), 0);
+        assert_eq!(project.has("site"), exists, "{request}");
+    }
+}
+
+#[test]
+fn edited_command_is_masked_in_its_error() {
+    let template = "
+parameters: { token: { type: string, hidden: true } }
+resources:
+  site: { type: Anneal::Command, properties: { create: pwd, delete: pwd } }";
+    let project = Project::new(template);
+    project.run("up shop.yaml -p token=swordfish", 0);
+    let fails_once = "test -e tried || (touch tried; echo denied KEY >&2; exit 2)";
+    let command = format!(
+        "delete: {{ str_replace: {{ template: '{fails_once}', params: {{ KEY: {{ get_param: token }} }} }} }}"
+    );
+    project.write_template("shop.yaml", &template.replace("delete: pwd", &command));
+    let destroyed = project.run("destroy shop.yaml --yes", 0);
+    assert_contains(&(destroyed.stdout + &destroyed.stderr), &["denied ******"]);
+}
+
+#[test]
+fn destroy_keeps_the_applied_command_if_the_template_names_another_object() {
+    let template = "
+resources:
+  site: { type: Anneal::Command, properties: { create: mkdir old, delete: rmdir old } }";
+    let project = Project::deployed(template);
+    std::fs::create_dir(project.path("new")).unwrap();
+    project.write_template("shop.yaml", &template.replace("old", "new"));
+    let destroyed = project.run("destroy shop.yaml --yes", 0);
+    assert_contains(&destroyed.stdout, &["with the applied `delete` command"]);
+    assert!(project.has("new") && !project.has("old"));
+}
+
+#[test]
+fn heat_client_replaces_and_deletes_leftovers() {
+    let directory = tempfile::tempdir().unwrap();
+    let member = Member::start(directory.path(), &[]);
+    let call = |method: &str, path: &str, body: &Value| {
+        let (mut connection, body) = (
+            TcpStream::connect(&member.address).unwrap(),
+            body.to_string(),
+        );
+        let head = format!("Host: localhost\r\nContent-Length: {}", body.len());
+        write!(
+            connection,
+            "{method} /v1/default/{path} HTTP/1.0\r\n{head}\r\n\r\n{body}"
+        )
+        .unwrap();
+        let mut response = String::new();
+        connection.read_to_string(&mut response).unwrap();
+        let (_, body) = response.split_once("\r\n\r\n").unwrap();
+        serde_json::from_str::<Value>(body).unwrap_or_default()
+    };
+    let object = directory.path().join("object");
+    let request = |last_step: &str| {
+        let properties = json!({
+            "environment": { "DIR": object },
+            "create": format!("mkdir $DIR && {last_step}"),
+            "read": "test -d $DIR",
+            "delete": "rmdir $DIR",
+        });
+        let resources = json!({ "site": { "type": "Anneal::Command", "properties": properties } });
+        let template = json!({ "heat_template_version": "rocky", "resources": resources });
+        json!({ "stack_name": "shop", "template": template })
+    };
+    let created = call("POST", "stacks", &request("false"));
+    let path = format!("stacks/shop/{}", created["stack"]["id"].as_str().unwrap());
+    let until = |status: &str| {
+        eventually(status, Duration::from_secs(60), || {
+            let stack = call("GET", &path, &json!({}))["stack"].take();
+            let is_reached = stack["stack_status"] == status;
+            is_reached
+                .then(|| stack.to_string())
+                .ok_or(stack.to_string())
+        })
+    };
+    assert_contains(&until("CREATE_FAILED"), &["Resource CREATE failed"]);
+    call("PUT", &path, &request("true"));
+    until("UPDATE_COMPLETE");
+    call("PUT", &path, &request("false"));
+    until("UPDATE_FAILED");
+    assert!(object.exists());
+    call("DELETE", &path, &json!({}));
+    until("DELETE_COMPLETE");
+    assert!(!object.exists());
 }

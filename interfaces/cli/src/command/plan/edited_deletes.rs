@@ -1,0 +1,62 @@
+//! Sends a stack's template with its deletion if the template has edited a `delete` command.
+//!
+//! Only a member can evaluate the template. Other deletions carry no template, so that they work with
+//! every release and with a template that no longer compiles.
+
+use std::path::Path;
+
+use anneal_client::{Client, Error, StackName, Submission, SubmitOptions, v1};
+
+use super::request::PlanRequest;
+use crate::cli::{Parameters, TemplateInputs};
+use crate::client_error::failure;
+use crate::context::CliContext;
+use crate::exit::Outcome;
+use crate::output;
+use crate::submission::TemplateBundle;
+
+/// Returns the request that deletes `stack` with the commands of `template`, or `None` if the template
+/// makes no difference.
+pub(crate) async fn request(
+    ctx: &CliContext,
+    client: &Client,
+    stack: &StackName,
+    template: Option<&Path>,
+) -> Outcome<Option<PlanRequest>> {
+    let Some(file) = template else {
+        return Ok(None);
+    };
+    let plain = PlanRequest::new(Submission::delete(stack.clone()), SubmitOptions::default());
+    // The deletion itself reports any error.
+    let Ok(plain) = plain.fetch(client).await else {
+        return Ok(None);
+    };
+    let ignore = |reason: &str| {
+        output::warn(&format!(
+            "the deletion runs the `delete` commands that were applied, because those in {} cannot \
+             be used: {reason}",
+            file.display()
+        ));
+        Ok(None)
+    };
+    let inputs = TemplateInputs {
+        environments: Vec::new(),
+        parameters: Parameters::default(),
+        limits: ctx.template_limit_flags(),
+    };
+    let loaded = TemplateBundle::load(file, &inputs)?;
+    if let Some(problem) = loaded.problems.iter().find(|it| it.severity != "warning") {
+        return ignore(&problem.message);
+    }
+    let options = SubmitOptions {
+        keep_absent: true,
+        ..SubmitOptions::default()
+    };
+    let submission = loaded.bundle.submission(v1::Verb::Delete, stack.clone());
+    let edited = PlanRequest::new(submission, options);
+    match edited.fetch(client).await {
+        Ok(plan) => Ok((plan.summary.plan_id != plain.summary.plan_id).then_some(edited)),
+        Err(error @ Error::Unavailable(_)) => Err(failure(error)),
+        Err(error) => ignore(&error.to_string()),
+    }
+}

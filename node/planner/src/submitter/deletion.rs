@@ -1,0 +1,56 @@
+//! Commits the submission that deletes the stack of a template.
+
+use anneal_proto::v1;
+use anneal_statemachine::{
+    command::{Change, Consent, Difference, Plan},
+    id::{RequestId, Revision},
+};
+use anneal_submission::{SubmitError, check_prevent_destroy};
+
+use super::{ChangeContext, SubmitOutcome, Submitter, propose::ChangeKind};
+use crate::{configuration::publication, preview::PlanEffects};
+
+impl Submitter {
+    /// Deletes the stack, which is at revision `base`.
+    ///
+    /// The delete command cannot carry edited `delete` commands. A plan with such edits first commits
+    /// them with `removal`, which removes all resources.
+    pub(super) async fn delete(
+        &self,
+        context: &ChangeContext,
+        header: &v1::SubmitHeader,
+        (mut base, mut removal): (Revision, Difference),
+        effects: PlanEffects,
+    ) -> Result<SubmitOutcome, SubmitError> {
+        self.linearize().await?;
+        self.check_deletion(context).await?;
+        let mut context = context.clone();
+        if effects.edits_deletes {
+            removal.consent = Consent::Permits(Box::new(Plan {
+                items: effects.items,
+                ..Plan::default()
+            }));
+            let first = ChangeContext {
+                request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
+                ..context.clone()
+            };
+            let removed = self.propose(&first, ChangeKind::Update(base), removal);
+            base = removed.await?.revision;
+            context.base = Some(base);
+        }
+        let delete = Change::Delete {
+            base: Some(base),
+            // A Heat client has no plans, and Heat deletes the leftover of every failed create.
+            is_planned: header.plan_id.is_some() || header.heat_groups,
+        };
+        self.commit_change(&context, delete).await
+    }
+
+    /// Fails if the stack must not be deleted, for a reason that the state machine does not check.
+    pub(super) async fn check_deletion(&self, context: &ChangeContext) -> Result<(), SubmitError> {
+        check_prevent_destroy(&self.replica, (&context.namespace, &context.name))?;
+        publication::check_deletion(&self.replica, &context.namespace, &context.name)?;
+        self.check_adopted(context)?;
+        self.check_objects(&context.namespace, &context.name).await
+    }
+}
