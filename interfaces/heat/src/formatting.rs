@@ -143,6 +143,8 @@ pub(crate) fn resource_state(resource: &v1::Resource) -> HeatState {
     // Report an action that awaits approval as failed. Heat has no state for such an action, and
     // its clients would keep polling an action that is reported as in progress.
     match &*resource.held_action {
+        // The leftover of a failed create.
+        "replace" if resource.last_action == "create" && resource.phase == "failed" => {}
         "replace" => return HeatState::new("update", "failed"),
         "delete" => return HeatState::new("delete", "failed"),
         _ => {}

@@ -142,6 +142,18 @@ async fn hidden_parameter_defaults_are_masked_but_keep_their_values() {
     let environment = &shown["snapshot"]["data"]["environment"];
     assert_eq!(environment["parameter_defaults"], masked);
 
+    let everything = json!({ "outer": "xyzzy", "inner": "plugh", "size": 1 });
+    for (show_secrets, expected) in [(false, json!({ "size": 1 })), (true, everything)] {
+        let read = Read {
+            show_secrets,
+            ..Read::default()
+        };
+        let stack = StackName::within("default", "web");
+        let export = world.client.export_stack(&stack, read).await.unwrap();
+        let export: Value = serde_json::from_slice(&export).unwrap();
+        assert_eq!(export["environment"]["parameter_defaults"], expected);
+    }
+
     call(&world, &format!("PATCH {path}"), json!({})).await;
     let stack = until_status(&world, &path, "UPDATE_COMPLETE").await;
     assert_eq!(outputs(&stack), ["xyzzy"]);

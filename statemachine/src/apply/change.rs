@@ -275,8 +275,9 @@ impl ApplyContext<'_> {
         Ok(false)
     }
 
-    /// Permits deleting the stack's unproven leftovers, which a plan has shown. All of them are held.
-    fn confirm_leftovers(&mut self, id: StackId) {
+    /// Permits deleting the stack's unproven leftovers, all of which are held. Either a plan has shown
+    /// them, or the request came through the Heat API, which has no plans.
+    pub(super) fn confirm_leftovers(&mut self, id: StackId) {
         let held = self.state.stack(id).held.iter().copied();
         let is_unproven = |id: &InstanceId| self.state.instance(*id).row.consent.is_unproven;
         for leftover in Vec::from_iter(held.filter(is_unproven)) {

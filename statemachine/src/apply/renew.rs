@@ -17,6 +17,9 @@ impl ApplyContext<'_> {
         if !consent.covers_earlier_work() {
             return;
         }
+        if consent.is_from_heat() {
+            self.confirm_leftovers(id);
+        }
         let stack = self.state.stack(id);
         let needs_scan = !stack.converged && !stack.row.permits.is_fully_permitted;
         let must_queue = stack.has_pending_changes();

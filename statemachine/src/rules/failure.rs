@@ -425,8 +425,11 @@ fn attempted_action(state: &State, subject: RetrySubject) -> StackAction {
         RetrySubject::Instance(id) => Some(id),
         RetrySubject::Resource(id) => state.resource(id).current,
     };
-    let is_present = |id: InstanceId| state.instance(id).row.is_present();
-    if current.is_some_and(is_present) {
+    let was_created = |id: InstanceId| {
+        let row = &state.instance(id).row;
+        row.is_present() && !(row.tainted && state.has(Feature::UnprovenLeftovers))
+    };
+    if current.is_some_and(was_created) {
         StackAction::Update
     } else {
         StackAction::Create

@@ -89,13 +89,20 @@ fn ensure_updatable(stack: &HeatStack) -> Result<(), ApiError> {
 pub(crate) async fn delete(call: Call) -> ApiResult {
     let stack = call.root_stack().await?;
     let snapshots = fetch_snapshots(&call, &stack).await?;
-    let request = v1::DeleteRequest {
-        request_id: RequestId::fresh().as_str().to_owned(),
-        namespace: stack.namespace.clone(),
-        name: stack.name.clone(),
-        ..Default::default()
+    let mut stacks = call.member.stacks();
+    // Only a submission says that it comes from this API, and so releases a failed create's leftover.
+    let deleted = if stack.held > 0 && stack.language.is_empty() {
+        let submission = Submission::deletion(&stack.namespace, &stack.name);
+        stacks.submit(submission.chunks()).await.map(drop)
+    } else {
+        let request = v1::DeleteRequest {
+            request_id: RequestId::fresh().as_str().to_owned(),
+            namespace: stack.namespace.clone(),
+            name: stack.name.clone(),
+            ..Default::default()
+        };
+        stacks.delete(request).await.map(drop)
     };
-    let deleted = call.member.stacks().delete(request).await;
     deleted.map_err(ApiError::for_stack(&stack.name))?;
     for snapshot in snapshots {
         snapshot::delete_with_stack(&call, &stack, &snapshot.id).await?;

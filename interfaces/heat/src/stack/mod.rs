@@ -4,7 +4,6 @@ pub(crate) mod action;
 pub(crate) mod change;
 mod export;
 mod failed_check;
-mod hidden_defaults;
 pub(crate) mod list;
 mod nested_template;
 mod nested_update;

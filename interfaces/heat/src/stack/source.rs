@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tonic::{Code, Response, Status, Streaming};
 
 pub use super::export::to_heat_format;
-use super::{export, hidden_defaults, nested_template};
+use super::{export, nested_template};
 use crate::{
     call::{ApiResult, Call, JsonObject, json_response},
     failure::ApiError,
@@ -205,9 +205,7 @@ pub(super) async fn export_revision(
         revision,
         ..stack.reference()
     };
-    let mut export = fetch_export(call, stack, request).await?;
-    hidden_defaults::mask(&mut export);
-    Ok(export)
+    fetch_export(call, stack, request).await
 }
 
 pub(super) async fn fetch_export(

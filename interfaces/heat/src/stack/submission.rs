@@ -85,6 +85,20 @@ impl Submission {
         Ok(Self { header, texts })
     }
 
+    /// Returns the submission that deletes a stack.
+    pub(super) fn deletion(namespace: &str, name: &str) -> Self {
+        let header = v1::SubmitHeader {
+            request_id: RequestId::fresh().as_str().to_owned(),
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+            verb: v1::Verb::Delete.into(),
+            heat_groups: true,
+            ..Default::default()
+        };
+        let texts = Vec::new();
+        Self { header, texts }
+    }
+
     /// Encodes the submission as a gRPC request stream.
     pub(crate) fn chunks(self) -> impl Stream<Item = v1::SubmitChunk> + Send + 'static {
         chunks(self.header, self.texts)

@@ -3,12 +3,17 @@
 //! module.
 
 mod configuration;
+mod hidden_defaults;
 mod omitted;
 mod resource_data;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashSet},
+    sync::Arc,
+};
 
 use anneal_definition::{head_language, provider};
+use anneal_mask::MASK;
 use anneal_proto::v1;
 use anneal_provider_core::{Registry, shown_id};
 use anneal_statemachine::{
@@ -165,6 +170,12 @@ impl ExportWriter {
             "tags": user_tags(&row.options.tags),
             "environment": self.environment(&head.environment, row.parameters)?,
         });
+        if let Some(Value::Object(defaults)) = header["environment"].get_mut("parameter_defaults")
+            && !(self.show_secrets || defaults.is_empty())
+        {
+            let files = head.files.iter().map(|file| &*file.content);
+            self.conceal_defaults(defaults, &head.template, files)?;
+        }
         // Without these options, the adopting stack would repair drift that this stack leaves alone.
         if row.options.drift == DriftPolicy::Report {
             header["drift"] = "report".into();
@@ -284,6 +295,39 @@ impl ExportWriter {
             redactor.environment(&mut environment);
         }
         Ok(environment)
+    }
+
+    /// Omits each of `defaults` that the root template or any nested template hides, as `environment`
+    /// does with parameters. For Heat's API, masks the value instead.
+    fn conceal_defaults<'f>(
+        &mut self,
+        defaults: &mut Map<String, Value>,
+        head: &str,
+        files: impl Iterator<Item = &'f [u8]>,
+    ) -> Result<(), SubmitError> {
+        let mut hidden = HashSet::new();
+        hidden_defaults::add_from_json(head, &mut hidden);
+        for content in files {
+            hidden_defaults::add_from_text(&String::from_utf8_lossy(content), &mut hidden);
+        }
+        let mut seen = HashSet::new();
+        self.each_fragment(|_, _, fragment| {
+            hidden_defaults::add_from_json(&fragment.text, &mut hidden);
+            for file in &fragment.files {
+                if seen.insert(file.path.clone()) {
+                    let text = String::from_utf8_lossy(&file.content);
+                    hidden_defaults::add_from_text(&text, &mut hidden);
+                }
+            }
+            Ok(())
+        })?;
+        defaults.retain(|name, value| {
+            if hidden.contains(name) {
+                *value = MASK.into();
+            }
+            self.show_defaults || !hidden.contains(name)
+        });
+        Ok(())
     }
 
     /// Writes a file as text, as Heat's format requires. Adds the path to `written`, with the exact

@@ -159,7 +159,7 @@ impl Api {
         let has_update = found.nested.as_ref().is_some_and(|it| it.has_update);
         let (action, status) = match found.hook {
             Some(hook) => action_at_hook(hook, has_update),
-            None if history.is_scaled => ("update", container_action(None, phase, false).1),
+            None if history.is_scaled => ("update", container_action(found.action, phase, false).1),
             None => container_action(found.action, phase, is_new),
         };
         resource.hook = found.hook.map_or("", Hook::as_str).to_owned();

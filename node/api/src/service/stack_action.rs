@@ -3,7 +3,7 @@
 
 use anneal_statemachine::{
     command::{Hook, StackAction},
-    row::LastAction,
+    row::{LastAction, StackActionResult},
     view::Phase,
 };
 
@@ -58,9 +58,14 @@ pub(super) fn container_action(
     phase: Phase,
     is_new: bool,
 ) -> ActionAndStatus {
+    // After a failure or a cancellation, the remaining work waits for the next request.
+    let has_stopped = last.is_some_and(|last| {
+        last.result == Some(StackActionResult::Failed) && last.action != StackAction::Check
+    });
     let status = match phase {
         Phase::Settled => "complete",
         Phase::Failed | Phase::OnHold => "failed",
+        Phase::Waiting | Phase::Ready | Phase::Unwanted if has_stopped => "failed",
         _ => "in_progress",
     };
     if let (Some((action, _)), Phase::Settled) = (inherited_action(last), phase) {
@@ -91,8 +96,6 @@ pub(super) fn action_at_hook(hook: Hook, has_update: bool) -> ActionAndStatus {
 
 #[cfg(test)]
 mod tests {
-    use anneal_statemachine::row::StackActionResult;
-
     use super::*;
 
     fn last(action: StackAction, end: Option<StackActionResult>) -> Option<LastAction> {
@@ -121,6 +124,17 @@ mod tests {
         assert_eq!(running, ("suspend", "in_progress"));
         let earlier = ("update", "complete");
         assert_eq!(during(Phase::Waiting, earlier), earlier);
+    }
+
+    #[test]
+    fn unfinished_container_fails_with_its_stack() {
+        let status = |action, phase| {
+            container_action(last(action, Some(StackActionResult::Failed)), phase, false).1
+        };
+        assert_eq!(status(StackAction::Update, Phase::Ready), "failed");
+        assert_eq!(status(StackAction::Update, Phase::InFlight), "in_progress");
+        assert_eq!(status(StackAction::Update, Phase::Settled), "complete");
+        assert_eq!(status(StackAction::Check, Phase::Ready), "in_progress");
     }
 
     #[test]

@@ -386,6 +386,9 @@ impl Ledger {
         );
         let is_heat_rollback = is_automatic_rollback && self.is_from_heat;
         let is_whole = difference.consent.covers_earlier_work() || is_heat_rollback;
+        if is_heat_rollback || difference.consent.sender() == Some(Sender::Heat) {
+            self.shown.extend(entry.before.instances.keys());
+        }
         // A rollback to a named revision is a new change.
         let is_rollback = is_rollback && !is_whole;
         if is_heat_rollback {

@@ -26,8 +26,8 @@ pub(super) fn last_action(
     let awaits = present.and_then(|row| row.signal_wait.as_deref());
     let current_action = match (awaits, present) {
         (Some(awaits), _) if awaits.action == Action::Create => "create",
-        (_, Some(_)) => "update",
-        (_, None) => "create",
+        (_, Some(row)) if !row.tainted => "update",
+        _ => "create",
     };
     match phase {
         Phase::Unwanted => match wait {
