@@ -103,6 +103,15 @@ messages! {
         /// The only host that knew the outcome of an action was forgotten.
         CallLostWithHost { host: Text } = "call_lost_with_host"
             => ("host {host} is gone, so the outcome of the call is unknown");
+        /// The host that made a call did not return in time, or was removed or rebuilt.
+        CallTakenOver { host: Text } = "call_taken_over"
+            => ("host {host} is lost, so another host takes over its call and reads the object");
+        /// An object may be the result of a create whose outcome is unknown.
+        CandidateFound { physical_id: Text } = "candidate_found"
+            => ("the object {physical_id} may belong to this resource");
+        /// The host of a create that was taken over has returned.
+        CallHostReturned { host: Text } = "call_host_returned"
+            => ("host {host} is back, and has the result of its create");
         /// The object was removed from the state because its host was forgotten.
         ObjectLostWithHost { host: Text } = "object_lost_with_host" => ("host {host} is gone");
         /// Another instance has the same name; a refresh will determine the owner.
@@ -316,7 +325,8 @@ messages! {
         ResolveRequired { instance: u64, stack: Text, resource: Text } = "resolve_required" => (
             "cannot determine whether instance {instance} exists (see its events): check \
              manually, then run `anneal resource resolve {stack} {resource} --absent` or \
-             `anneal resource resolve {stack} {resource} --present=ID`"
+             `anneal resource resolve {stack} {resource} --present=ID`. `anneal stack resolve \
+             {stack}` lists the holds and their candidates"
         );
         /// The resource's dependencies are bound to different hosts.
         HostsDiffer { host: Text, other_host: Text } = "hosts_differ"
@@ -332,6 +342,17 @@ messages! {
             "the outcome of the {action} is unknown, because it ran on host {host}, which has no \
              live engine. Start a member on that host. If the host is permanently lost, run \
              `anneal engine forget {host}`"
+        );
+        /// The resource's host has no lease, and another host is going to take over its work.
+        TakeoverPending { host: Text, remaining_ms: u64 } = "takeover_pending" => (
+            "host {host} does not respond; another host takes over within {}",
+            duration(*remaining_ms)
+        );
+        /// A create or delete that was taken over may still be running on its host.
+        WaitingForLostCall { host: Text, remaining_ms: u64 } = "lost_call" => (
+            "waiting up to {} for host {host}, whose earlier call could still reach this object. If \
+             the host is shut down for good, remove its member with `anneal cluster remove`",
+            duration(*remaining_ms)
         );
         /// No live engine on the resource's host supports its type.
         TypeUnavailableOnHost { host: Text, type_name: Text } = "type_unavailable_on_host"

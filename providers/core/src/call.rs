@@ -4,6 +4,7 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -95,6 +96,42 @@ pub trait Progress: Send + Sync {
     /// the create. Anneal then deletes the object only if a user agrees.
     #[doc(hidden)]
     fn leftover_is_unproven(&self) {}
+
+    /// Returns the [`HostLease`](crate::host_lease::HostLease) file that says when to cancel this
+    /// call, if another host may take the call over.
+    #[doc(hidden)]
+    fn host_lease(&self) -> Option<&Path> {
+        None
+    }
+
+    /// Returns whether another host may have to settle this create, which then needs
+    /// [`Self::record_absence`].
+    #[doc(hidden)]
+    fn wants_absence_record(&self) -> bool {
+        false
+    }
+
+    /// Records in the log that no object has the identity that this create is about to use.
+    /// Finishes once the record is committed, or the assignment has ended.
+    #[doc(hidden)]
+    fn record_absence(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(async {})
+    }
+
+    /// Returns whether the create that this call probes had recorded the absence of its object.
+    #[doc(hidden)]
+    fn was_absent(&self) -> bool {
+        false
+    }
+
+    /// Reports that the object which this probe returns comes from a create that may not have
+    /// finished. The object is then treated as the leftover of a failed create.
+    #[doc(hidden)]
+    fn create_is_unfinished(&self) {}
+
+    /// Suggests an object to the operator who will resolve this inconclusive probe.
+    #[doc(hidden)]
+    fn candidate(&self, _physical_id: &str) {}
 
     /// Returns whether the resource or its stack has `protect` set.
     #[doc(hidden)]

@@ -21,6 +21,7 @@ pub mod flow_wait;
 pub mod groups;
 pub mod guard;
 mod handover;
+pub mod host_lease;
 pub mod host_lock;
 #[cfg(test)]
 mod hostile;

@@ -9,6 +9,7 @@ mod change;
 mod consent;
 mod engine;
 mod hook;
+mod host;
 mod order;
 mod plan;
 mod report;
@@ -26,6 +27,7 @@ pub use consent::{
 };
 pub use engine::{AssignItem, AssignWork, RegisterEngine, RetryPolicy};
 pub use hook::{Hook, Hooks};
+pub use host::{HostCommand, PlannedHome};
 pub use order::{PlannedStep, StepActions};
 pub use plan::{ConfigurationSteps, Directive, Plan, PlanItem, Refresh};
 pub use report::{
@@ -76,6 +78,8 @@ pub enum CommandKind {
     /// Declares a host permanently gone. The instances on that host are removed from the state,
     /// without any attempt to delete their objects.
     ForgetHost { request: RequestId, host: Text },
+    /// Records a fact about a host, or moves work away from a host.
+    Host(HostCommand),
     /// Applies a user's change to a stack.
     ChangeStack(ChangeStack),
     /// Adds a part to a change that is too large for a single log entry.
@@ -117,6 +121,8 @@ pub enum CommandKind {
         instance: Option<InstanceId>,
         /// The id of the existing object, or `None` if no object exists.
         physical_id: Option<Text>,
+        /// Whether the object comes from a create that may be unfinished, and must be replaced.
+        tainted: bool,
     },
     /// Imports existing objects into resources of a stack.
     Import {
@@ -139,8 +145,9 @@ pub enum CommandKind {
         /// if the stack repairs drift automatically.
         with_next_change: bool,
     },
-    /// Handles expired deadlines: overdue stack operations time out, and overdue uncommitted staged
-    /// changes are dropped. The command's timestamp, `state_ms`, serves as the current time.
+    /// Handles expired deadlines: overdue stack operations time out, overdue uncommitted staged
+    /// changes are dropped, and the calls of lost hosts are taken over. The command's timestamp,
+    /// `state_ms`, serves as the current time.
     FireDeadlines,
     /// Removes old revisions and events of a stack.
     ExpireHistory {
@@ -314,6 +321,7 @@ impl CommandKind {
             Self::ExpireEngine(_) => "expire_engine",
             Self::DrainEngine(_) => "drain_engine",
             Self::ForgetHost { .. } => "forget_host",
+            Self::Host(_) => "host",
             Self::ChangeStack(_) => "change_stack",
             Self::StagePart(_) => "stage_part",
             Self::CommitStaged(_) => "commit_staged",

@@ -200,6 +200,11 @@ pub enum Feature {
     UnprovenLeftovers,
     /// Drift repair is held if all objects of a plugin are missing, even if they are fewer than five.
     FewObjectsVanish,
+    /// Enables [`HostCommand`](crate::command::HostCommand). Once an engine has described its host
+    /// directory, other hosts take over its plugin calls when the host is lost.
+    CallTakeover,
+    /// Enables the file store and `StackRow::home`.
+    StoredDirectories,
 }
 
 impl Feature {
@@ -267,7 +272,9 @@ impl Feature {
             Self::WholeTemplates
             | Self::CompleteRollbacks
             | Self::UnprovenLeftovers
-            | Self::FewObjectsVanish => 4,
+            | Self::FewObjectsVanish
+            | Self::CallTakeover
+            | Self::StoredDirectories => 4,
         }
     }
 }
@@ -294,6 +301,7 @@ impl CommandKind {
             Self::RegisterEngine(engine) if !engine.retry_policies.is_empty() => {
                 Feature::WorkerPolicies.since()
             }
+            Self::Resolve { tainted: true, .. } => Feature::CallTakeover.since(),
             Self::RegisterEngine(_)
             | Self::ExpireEngine(_)
             | Self::DrainEngine(_)
@@ -326,6 +334,7 @@ impl CommandKind {
             Self::PauseCluster { .. } | Self::Rebootstrap => Feature::ClusterPause.since(),
             Self::DrainMember { .. } | Self::Audited { .. } => Feature::AuditLog.since(),
             Self::WriteRecords { .. } => Feature::Namespaces.since(),
+            Self::Host(_) => Feature::CallTakeover.since(),
             Self::RecordScans { .. } => Feature::Verification.since(),
             Self::DeclareTypes { .. } => Feature::WorkerTypes.since(),
             Self::Approve { .. } => Feature::ConsentRequired.since(),

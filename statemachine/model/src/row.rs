@@ -13,6 +13,7 @@ mod consent;
 mod desired;
 mod edges;
 mod engine;
+mod host;
 mod instance;
 pub(crate) mod outcome;
 mod permit;
@@ -34,6 +35,7 @@ pub use engine::{
     EngineRow, HOSTED, ID_SUFFIX_SEPARATOR, LeaseState, is_plugin_type, scoped_type,
     split_scoped_type,
 };
+pub use host::{CallOrigin, HOME_PLACEMENT, Home, HostDirectory, LostCall, Takeover, TakeoverPhase};
 pub use permit::{Grant, GrantSource, StackPermits};
 pub use stack::{
     Deadline, DeletedStackRow, LastAction, PendingStep, SettleCursor, Snapshot, StackActionResult,
@@ -324,6 +326,7 @@ pub struct EffectRow {
     /// The host that made the last provider call. Set only if the call can outlive its engine, in
     /// which case only that host can find out the result.
     pub host: Option<Text>,
+    pub origin: CallOrigin,
 }
 
 /// Drift that has been recorded but not repaired yet.

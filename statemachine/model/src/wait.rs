@@ -79,6 +79,18 @@ pub enum WaitReason {
         /// The host from which the call was made.
         host: Text,
     },
+    /// The required host has lost its lease, and another host is going to take over.
+    Takeover {
+        host: Text,
+        /// When that happens, in milliseconds on the state machine's clock. May be in the past.
+        at_ms: u64,
+    },
+    /// A call that was taken over may still be running on `host`.
+    LostCall {
+        host: Text,
+        /// When the call times out, in milliseconds on the state machine's clock.
+        until_ms: u64,
+    },
     /// The required host has live engines, but none of them supports the resource type.
     TypeNotOfferedOn { host: Text, type_name: Text },
     /// No live engine supports the resource type.
@@ -239,6 +251,14 @@ impl WaitReason {
             Self::CallHostLost { action, host } => Message::CallHostUnavailable {
                 action: action_name(action),
                 host,
+            },
+            Self::Takeover { host, at_ms } => Message::TakeoverPending {
+                host,
+                remaining_ms: remaining(at_ms),
+            },
+            Self::LostCall { host, until_ms } => Message::WaitingForLostCall {
+                host,
+                remaining_ms: remaining(until_ms),
             },
             Self::TypeNotOfferedOn { host, type_name } => {
                 Message::TypeUnavailableOnHost { host, type_name }

@@ -168,6 +168,7 @@ impl ApplyContext<'_> {
             .at(self.stamp.state_ms)
             .map_err(AssignRejection::Blocked)?;
         check_instance_engine(self.state, item, id)?;
+        self.take_over_if_unrecorded(id, item.engine);
         self.begin_probe(item, id);
         Ok(id)
     }

@@ -31,7 +31,7 @@ impl ApplyContext<'_> {
     }
 
     /// Handles expired deadlines. Stack operations that have run too long time out. Changes that
-    /// were uploaded in parts but not committed in time are dropped.
+    /// were uploaded in parts but not committed in time are dropped. Lost hosts are taken over.
     pub(crate) fn fire_deadlines(&mut self) -> Outcome {
         let now_ms = self.stamp.state_ms;
         let passed = |id: &StackId| {
@@ -53,6 +53,7 @@ impl ApplyContext<'_> {
         for id in stages {
             self.drop_staged(id, self.items_per_entry());
         }
+        self.fire_takeovers();
         Outcome::Fired { count }
     }
 }

@@ -2,6 +2,7 @@
 //! to that engine become `Unknown`. Lease timing is the leader's responsibility.
 
 use crate::apply::report::failed::subject_of_worker_call;
+use crate::apply::takeover::members_on;
 use crate::command::RegisterEngine;
 use crate::context::ApplyContext;
 use crate::event::EventKind;
@@ -10,7 +11,7 @@ use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
 use crate::permit::{Evidence, Permit, is_protected};
-use crate::row::{EngineRow, LeaseState};
+use crate::row::{EngineRow, LeaseState, Takeover, TakeoverPhase};
 use crate::state::{Engine, State};
 
 impl ApplyContext<'_> {
@@ -31,7 +32,13 @@ impl ApplyContext<'_> {
         let mut offers = engine.offers;
         offers.sort();
         offers.dedup();
+        let earlier = self.state.engines.get(&member).map(|earlier| &earlier.row);
+        let earlier = earlier.filter(|earlier| earlier.host == engine.host);
         let row = EngineRow {
+            takeover: earlier.map_or_else(Takeover::default, |earlier| Takeover {
+                phase: TakeoverPhase::None,
+                ..earlier.takeover.clone()
+            }),
             incarnation: self.index,
             host: engine.host,
             address: engine.address,
@@ -45,6 +52,9 @@ impl ApplyContext<'_> {
                 LeaseState::Live
             },
         };
+        if current > 0 && earlier.is_none() {
+            self.drop_lost_calls(member);
+        }
         let host = row.host.clone();
         let message = Message::EngineRegistered { member, host };
         self.state.engines.insert(member, Engine::new(row));
@@ -62,6 +72,7 @@ impl ApplyContext<'_> {
         }
         self.lose_assignments(engine.member);
         self.set_lease(engine.member, LeaseState::Expired);
+        self.schedule_takeover(engine.member);
         let engine = engine.to_string().into();
         self.emit(
             None,
@@ -157,14 +168,10 @@ impl ApplyContext<'_> {
         if let Err(rejection) = self.state.check_forget_host(host) {
             return Outcome::Rejected(rejection);
         }
-        let engines = &self.state.engines;
-        let members: Vec<u64> = engines
-            .iter()
-            .filter(|(_, engine)| engine.row.host == *host)
-            .map(|(id, _)| *id)
-            .collect();
         let in_progress = self.state.cluster.forgetting.contains(host);
-        for member in members {
+        self.untie_from(host);
+        for member in members_on(self.state, host) {
+            self.drop_lost_calls(member);
             self.state.engines.remove(&member);
             self.touch_engine(member);
         }

@@ -14,6 +14,7 @@ mod desired_state;
 mod engine;
 mod health;
 mod history;
+mod home;
 mod import;
 mod observe;
 mod operator;
@@ -29,6 +30,7 @@ mod resubmit;
 mod signal;
 mod stack_action;
 mod stage;
+mod takeover;
 mod types;
 mod verification;
 
@@ -57,6 +59,7 @@ impl ApplyContext<'_> {
             CommandKind::ForgetHost { request, host } => {
                 self.execute_once(request, |context| context.forget_host(&host))
             }
+            CommandKind::Host(command) => self.host_command(command),
             CommandKind::ChangeStack(change) => {
                 self.execute_once(change.request, |context| context.change_stack(change))
             }
@@ -80,8 +83,9 @@ impl ApplyContext<'_> {
                 resource,
                 instance,
                 physical_id,
+                tainted,
             } => self.execute_once(request, |context| {
-                context.resolve(stack, &resource, instance, physical_id)
+                context.resolve(stack, &resource, instance, physical_id, tainted)
             }),
             CommandKind::Import {
                 request,

@@ -92,6 +92,7 @@ impl ApplyContext<'_> {
         name: &Text,
         instance: Option<InstanceId>,
         physical_id: Option<Text>,
+        tainted: bool,
     ) -> Outcome {
         if (instance, &physical_id) == (None, &None)
             && let Ok(id) = self.state.find_resource(stack, name)
@@ -101,7 +102,11 @@ impl ApplyContext<'_> {
         }
         match self.check_resolve(stack, name, instance, physical_id.as_ref()) {
             Ok(id) => {
+                let is_tainted = tainted && physical_id.is_some();
                 self.apply_resolution(id, physical_id);
+                if is_tainted {
+                    self.taint_resolved(id);
+                }
                 Outcome::Accepted
             }
             Err(rejection) => Outcome::Rejected(rejection),
@@ -182,6 +187,19 @@ impl ApplyContext<'_> {
             row.effect = None;
             row.assignment = None;
         });
+    }
+
+    /// Treats a resolved object as the leftover of a failed create. Nothing proves that the object is
+    /// ours, so only a plan or an approval replaces it.
+    fn taint_resolved(&mut self, id: InstanceId) {
+        self.edit(id, |row| {
+            row.tainted = true;
+            row.observed = ObservedState::Present { healthy: false };
+            row.consent.extras.edit(|extras| extras.is_unproven = true);
+        });
+        let owner = self.state.instance(id).row.resource;
+        self.update_grants(GrantUpdate::CreateFailed(owner, self.index));
+        self.update_grants(GrantUpdate::Tainted(owner));
     }
 
     /// Records the operator's statement that the instance has no object.

@@ -20,6 +20,9 @@ impl ApplyContext<'_> {
     pub(crate) fn begin_plan(&mut self, stack: StackId, plan: &Plan) {
         self.edit_stack(stack).consent.planned_at = self.index;
         if let Some(steps) = &plan.configuration {
+            if let Some(home) = &steps.home {
+                self.plan_home(stack, home);
+            }
             if let Some(host) = &steps.host {
                 self.move_to_host(stack, host);
             }

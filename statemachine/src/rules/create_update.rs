@@ -13,6 +13,7 @@ use crate::rules::hold::hold_reason;
 use crate::rules::order::apply_order_wait;
 use crate::rules::placement::required_host;
 use crate::rules::probe::{can_repeat_create, probe_readiness};
+use crate::rules::takeover::lost_delete_wait;
 use crate::signal::{is_signalled, signal_readiness};
 use crate::state::State;
 
@@ -58,6 +59,11 @@ pub(crate) fn apply_readiness(
     }
     if let Some(at_hook) = hook_readiness(state, id, action) {
         return at_hook;
+    }
+    if action == Action::Create
+        && let Some((until_ms, reason)) = lost_delete_wait(state, id)
+    {
+        return Readiness::Later(action, until_ms, reason);
     }
     let Some(retry_state) = &resource.retry_state else {
         return signal_readiness(state, id).unwrap_or(Readiness::Now(action));

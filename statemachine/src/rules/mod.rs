@@ -28,5 +28,6 @@ pub(crate) mod repair_limit;
 mod rollback;
 pub(crate) mod settle;
 pub(crate) mod slots;
+pub(crate) mod takeover;
 pub(crate) mod timeouts;
 pub(crate) mod unsettle;

@@ -3,7 +3,7 @@
 
 use crate::id::{EngineRef, InstanceId, ResourceId, Text};
 use crate::outcome::{AssignRejection, WaitReason};
-use crate::row::LeaseState;
+use crate::row::{HOME_PLACEMENT, LeaseState};
 use crate::state::{Engine, State};
 
 /// Returns the host on which the resource must be created or updated, or `None` if any host will
@@ -14,9 +14,7 @@ pub(crate) fn required_host(state: &State, id: ResourceId) -> Result<Option<Text
         return Ok(None);
     }
     if !resource.traits().host_bound {
-        return Ok(resource
-            .policy()
-            .and_then(|policy| policy.placement.host.clone()));
+        return Ok(placement_host(state, id).cloned());
     }
     if let Some(current) = resource.current {
         let row = &state.instance(current).row;
@@ -31,9 +29,7 @@ pub(crate) fn required_host(state: &State, id: ResourceId) -> Result<Option<Text
         .filter_map(|required| state.resource(*required).current)
         .filter_map(|instance| state.instance(instance).row.host.as_ref());
     let Some(first) = hosts.next() else {
-        return Ok(resource
-            .policy()
-            .and_then(|policy| policy.placement.host.clone()));
+        return Ok(placement_host(state, id).cloned());
     };
     match hosts.find(|host| *host != first) {
         Some(other) => Err((first.clone(), other.clone())),
@@ -50,9 +46,17 @@ pub(crate) fn instance_host(state: &State, id: InstanceId) -> Option<Text> {
     if row.traits.host_bound {
         row.host.clone()
     } else {
-        let policy = state.resource(row.resource).policy();
-        policy.and_then(|policy| policy.placement.host.clone())
+        placement_host(state, row.resource).cloned()
     }
+}
+
+/// Returns the host that the resource's policy names, or the stack's home if the policy says so.
+pub(crate) fn placement_host(state: &State, id: ResourceId) -> Option<&Text> {
+    let resource = state.resource(id);
+    let host = resource.policy()?.placement.host.as_ref()?;
+    let home = state.stack(resource.row.stack).row.home.as_ref();
+    let home = home.filter(|_| &**host == HOME_PLACEMENT);
+    Some(home.map_or(host, |home| &home.host))
 }
 
 /// Returns the engine if this incarnation is live and accepts new work.

@@ -10,6 +10,7 @@ use crate::readiness::Readiness;
 use crate::row::{Action, ObservedState};
 use crate::rules::create_update::obsolete_name_holder;
 use crate::rules::failure::{failed_without_retry, retry_readiness};
+use crate::rules::takeover::lost_create_wait;
 use crate::state::State;
 
 /// Returns whether a probe of the instance may start.
@@ -58,6 +59,11 @@ pub(crate) fn probe_readiness(state: &State, id: InstanceId) -> Readiness {
     }
     if let Some(first) = first {
         return Readiness::Blocked(WaitReason::ProbeOrder(*first));
+    }
+    if late_until_ms.is_some()
+        && let Some((until_ms, reason)) = lost_create_wait(state, id)
+    {
+        return Readiness::Later(Action::Probe, until_ms, reason);
     }
     match (late_until_ms, retry_state) {
         (Some(until_ms), retry_state)

@@ -14,6 +14,7 @@ use crate::rules::failure::failed_without_retry;
 use crate::rules::phase::{failed_with_leftover, is_idle_in_fallback};
 use crate::rules::placement::{instance_host, required_host};
 use crate::rules::probe::probe_readiness;
+use crate::rules::takeover::takeover_ms;
 use crate::state::State;
 use crate::view::{Phase, Work};
 
@@ -301,6 +302,10 @@ impl StateMachine {
                             host,
                             type_name: type_name.clone(),
                         }
+                    } else if let Some(at_ms) =
+                        takeover_ms(state, state.stack(stack), offer(type_name), &host)
+                    {
+                        WaitReason::Takeover { host, at_ms }
                     } else {
                         WaitReason::HostGone(host)
                     }

@@ -11,6 +11,7 @@ mod engine;
 mod explain;
 mod graph;
 mod holders;
+mod home;
 mod queued;
 mod ready;
 mod records;

@@ -352,7 +352,8 @@ impl StateMachine {
             .stages
             .values()
             .filter_map(|stage| stage.row.expires_ms);
-        stacks.chain(stages).min()
+        let takeovers = crate::rules::takeover::next_deadline_ms(&self.state);
+        stacks.chain(stages).chain(takeovers).min()
     }
 
     /// Returns whether the leader must propose `Advance` to process queued work.

@@ -2,6 +2,7 @@
 
 use crate::StateMachine;
 use crate::id::StackId;
+use crate::rules::takeover::takeover_ms;
 use crate::state::{Stack, State};
 
 /// The overall status of a stack.
@@ -90,7 +91,10 @@ pub(crate) fn can_progress(state: &State, stack: &Stack) -> bool {
         None => {
             let reachable = |lane: &crate::state::stack::Lane| {
                 let offer = state.offer_in(&stack.row.namespace, &lane.type_name);
-                lane.count > lane.failed && state.reachable(offer, lane.host.as_deref())
+                let is_taken_over = |host| takeover_ms(state, stack, offer, host).is_some();
+                lane.count > lane.failed
+                    && (state.reachable(offer, lane.host.as_deref())
+                        || lane.host.as_ref().is_some_and(is_taken_over))
             };
             stack.lanes.iter().any(reachable) || state.is_suspension_step_due(stack)
         }

@@ -16,6 +16,7 @@ mod expiry;
 mod failing_stacks;
 mod gate;
 mod history;
+mod hosts;
 pub mod load;
 mod overdue;
 pub mod rate;
@@ -157,6 +158,8 @@ impl Dispatch {
         tasks.spawn(run_logged("wall deadlines", wall_deadlines::run(r, l)));
         let (r, l) = (replica.clone(), leadership.clone());
         tasks.spawn(run_logged("requests", advance::expire_requests(r, l)));
+        let (r, l) = (replica.clone(), leadership.clone());
+        tasks.spawn(run_logged("hosts", hosts::run(r, l)));
         let (r, l) = (replica.clone(), leadership.clone());
         tasks.spawn(run_logged("history", history::run(r, l, self.history)));
         if let Some(revisions) = self.revisions.clone() {

@@ -1,6 +1,6 @@
 //! The configuration and shared state that the runtime receives from its member.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use anneal_definition::Evaluator;
 use anneal_provider_core::Registry;
@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     dispatch::{HistoryLimits, StackGate},
-    execute::{CascadeLookup, PrepareHost},
+    execute::{CascadeLookup, HostFiles},
     host::Host,
     lease::LeaseSettings,
 };
@@ -42,6 +42,8 @@ pub struct Context {
     pub labels: Vec<(String, String)>,
     /// Heartbeat and lease durations.
     pub leases: LeaseSettings,
+    /// How long this host may be without a lease before other hosts take over its plugin calls.
+    pub takeover_after: Duration,
     /// Retention limits that the dispatcher enforces.
     pub history: HistoryLimits,
     /// An optional gate that delays the start of dispatching. No work is assigned until the
@@ -51,8 +53,8 @@ pub struct Context {
     pub stack_gate: Option<StackGate>,
     /// Callback that finds the dependents that must be replaced when an object is replaced.
     pub replaced_along: CascadeLookup,
-    /// Updates a stack's files on this host before each action that must run on this host.
-    pub prepare_host: PrepareHost,
+    /// The stacks' working directories on this host.
+    pub host_files: Arc<dyn HostFiles>,
     /// Becomes true when the member stops accepting new work.
     pub draining: watch::Receiver<bool>,
     /// Cancelled when the member shuts down.

@@ -56,9 +56,10 @@ fn is_needed(machine: &StateMachine, cluster_id: &str, applied_index: u64, key: 
     let Some((instance, effect)) = parse_key(cluster_id, key) else {
         return true;
     };
-    let instance = machine.instance(instance);
-    let pending = instance.and_then(|instance| instance.row.effect.as_ref());
-    effect > applied_index || pending.is_some_and(|it| it.key == effect)
+    let pending = (machine.instance(instance)).and_then(|instance| instance.row.effect.as_ref());
+    effect > applied_index
+        || pending.is_some_and(|it| it.key == effect)
+        || machine.is_call_lost(instance, effect)
 }
 
 /// Parses an idempotency key of the form `CLUSTER-INSTANCE-ACTION-EFFECT` into the instance id and

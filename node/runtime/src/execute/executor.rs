@@ -30,11 +30,12 @@ use super::call::{self, try_call_now};
 use super::definitions::DefinitionCache;
 use super::id_scope::{Scopes, spare_shared_object};
 use super::ledger::AssignedAction;
+use super::lost_host::LostHostProgress;
 use super::preflight::{self, ActionSnapshot, ChunkProgress, DeclineReason};
 use super::progress::{CallProgress, WaitTracker};
 use super::request::{PreparedAction, ProviderEnv, ProviderRequest};
 use super::traced::TracedAction;
-use super::{cascade, handover, outcome, servers, takeover};
+use super::{cascade, handover, host_files, outcome, servers, takeover};
 use crate::lease::Engine;
 use crate::lease::clock::BootTimeExt;
 
@@ -128,12 +129,12 @@ impl Executor {
     ) {
         let started_at = Instant::now();
         for action in actions {
-            let prepared = super::host_files::prepare_host(&self, &action.assignment).await;
+            let resource = action.assignment.resource;
+            let prepared = host_files::prepare(&self.replica, &self.env, resource).await;
             if !self.wait_for_lease(&action).await {
                 return;
             }
-            if let Err(error) = prepared {
-                let reason = format!("cannot update the stack's working directory: {error}");
+            if let Err(reason) = prepared {
                 self.report(&action, outcome::declined(reason), ReportedScope::default());
                 continue;
             }
@@ -158,6 +159,7 @@ impl Executor {
                     let result = sandbox
                         .scope(self.call_provider(*request, &guard, &mut scopes, &mut chunk))
                         .await;
+                    let result = host_files::store(&self, &action.assignment, result).await;
                     let scope = scopes.for_report(&result);
                     self.report(&action, result, scope);
                 }
@@ -178,6 +180,7 @@ impl Executor {
             Arc::clone(&guard.wait_tracker),
             scopes.clone(),
             takeover::TaggedObjects::new(self),
+            LostHostProgress::new(self, &request.snapshot.assignment),
         ));
         let mut ctx = self.context(&request, guard.cancel.clone(), Some(progress.clone()));
         let configuring = request.configure((&self.env, &self.replica), chunk, &mut ctx);
@@ -225,6 +228,7 @@ impl Executor {
         let r#type = request.snapshot.assignment.type_name.to_string();
         let action = request.snapshot.assignment.action.to_string();
         let remarks = progress.remarks(&request);
+        let candidates = progress.lost_host.candidates(&request);
         let is_delete = request.snapshot.assignment.action == Action::Delete;
         let subject = (request.snapshot.assignment.stack, instance);
         let is_drift = request.is_replaced_for_drift(&ctx, &response).await;
@@ -240,6 +244,7 @@ impl Executor {
             progress.take_physical_id().as_deref(),
         );
         adjust_result(&mut result);
+        progress.lost_host.complete(&mut result, candidates);
         if may_adopt || progress.is_adopted() {
             super::import::mark_as_adopted(&mut result);
         }

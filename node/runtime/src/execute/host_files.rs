@@ -1,29 +1,78 @@
-//! Prepares this host's files before an action runs on a resource that is pinned to the host.
+//! Keeps a stack's working directory on this host in step with the cluster: the directory is brought
+//! up to date before a call, and its changes are stored before the call's result is reported.
 
 use std::io;
 use std::sync::Arc;
 
+use anneal_statemachine::command::ActionResult;
+use anneal_statemachine::id::{ResourceId, Text};
 use anneal_statemachine::view::AssignmentView;
+use anneal_store::replica::Replica;
 use tokio::task::spawn_blocking;
 
 use super::executor::Executor;
+use super::outcome;
+use super::request::ProviderEnv;
 
-/// Brings the files that a stack keeps on this host up to date with the stack's newest revision.
-/// The arguments are the stack's namespace and name. The function blocks.
-pub type PrepareHost = Arc<dyn Fn(&str, &str) -> io::Result<()> + Send + Sync>;
+/// The working directories on this host. The methods take a stack's namespace and name, and block.
+pub trait HostFiles: Send + Sync {
+    /// Brings the stack's directory up to date.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a file cannot be fetched or written.
+    fn prepare(&self, namespace: &str, name: &str) -> io::Result<()>;
 
-/// If the resource must run on a specific host, calls [`PrepareHost`] to bring its stack's files on
-/// this host up to date.
-pub(super) async fn prepare_host(shared: &Executor, assignment: &AssignmentView) -> io::Result<()> {
-    let stack = shared.replica.read(|state| {
-        let policy = state.resource(assignment.resource)?.policy?;
-        policy.placement.host.as_ref()?;
-        let row = state.stack(assignment.stack)?.row;
-        Some((row.namespace.clone(), row.name.clone()))
-    });
-    let Some((namespace, name)) = stack else {
+    /// Stores the changes of the stack's directory on a quorum. Returns a warning for the user if
+    /// new files exist only on this host.
+    fn store(&self, namespace: &str, name: &str) -> Option<String>;
+}
+
+/// Prepares the directory of the resource's stack, if the resource is placed on a host.
+pub(crate) async fn prepare(
+    replica: &Replica,
+    env: &ProviderEnv,
+    resource: ResourceId,
+) -> Result<(), String> {
+    let Some((namespace, name)) = placed_stack(replica, resource) else {
         return Ok(());
     };
-    let prepare = Arc::clone(&shared.env.prepare_host);
-    spawn_blocking(move || prepare(&namespace, &name)).await?
+    let files = Arc::clone(&env.host_files);
+    let prepared = spawn_blocking(move || files.prepare(&namespace, &name)).await;
+    (prepared.unwrap_or_else(|panic| Err(panic.into())))
+        .map_err(|error| format!("cannot update the stack's working directory: {error}"))
+}
+
+/// Stores the files that an action may have written, and adds any warning to its `result`.
+pub(super) async fn store(
+    shared: &Executor,
+    assignment: &AssignmentView,
+    result: ActionResult,
+) -> ActionResult {
+    let has_home = (shared.replica).read(|state| state.home(assignment.stack).is_some());
+    let was_called = !matches!(
+        result,
+        ActionResult::Declined { .. }
+            | ActionResult::NeedsPermit { .. }
+            | ActionResult::NeedsReplace { .. }
+    );
+    let stack =
+        (has_home && was_called).then(|| placed_stack(&shared.replica, assignment.resource));
+    let Some((namespace, name)) = stack.flatten() else {
+        return result;
+    };
+    let files = Arc::clone(&shared.env.host_files);
+    match spawn_blocking(move || files.store(&namespace, &name)).await {
+        Ok(Some(warning)) => outcome::with_remarks(result, warning.into(), false),
+        _ => result,
+    }
+}
+
+/// Returns the namespace and name of the resource's stack, if the resource is placed on a host.
+fn placed_stack(replica: &Replica, resource: ResourceId) -> Option<(Text, Text)> {
+    replica.read(|state| {
+        state.placement_host(resource)?;
+        let row = state.stack(state.resource(resource)?.stack)?.row;
+        Some((row.namespace.clone(), row.name.clone()))
+    })
 }

@@ -11,12 +11,13 @@ pub(crate) mod duplicates;
 mod executor;
 mod external;
 mod handover;
-mod host_files;
+pub(crate) mod host_files;
 mod id_scope;
 mod import;
 mod late_create;
 mod ledger;
 pub(crate) mod local_clusters;
+mod lost_host;
 mod missing;
 mod name_holder;
 mod nested;
@@ -40,7 +41,7 @@ use tokio::task::JoinHandle;
 
 pub use self::cascade::CascadeLookup;
 use self::executor::Executor;
-pub use self::host_files::PrepareHost;
+pub use self::host_files::HostFiles;
 pub use self::request::ProviderEnv;
 use crate::lease::Engine;
 

@@ -120,6 +120,7 @@ pub(crate) fn from_probe(
         Err(failure) if failure.verdict == FailureEffect::CannotTell => {
             ActionResult::Probed(ProbeResult::Inconclusive {
                 message: failure.message.into(),
+                candidates: Vec::new(),
             })
         }
         Err(failure) => from_failure(schema, &secrets, failure),
@@ -252,7 +253,11 @@ pub(super) fn with_remarks(
         result = ActionResult::Done(Default::default());
     }
     match &mut result {
-        ActionResult::Done(done) => done.remark = Some(remarks),
+        ActionResult::Done(done) => {
+            let earlier = done.remark.take();
+            done.remark =
+                Some(earlier.map_or(remarks.clone(), |it| format!("{it}; {remarks}").into()));
+        }
         ActionResult::Failed(Failed { message, .. })
         | ActionResult::Indeterminate { message, .. }
         | ActionResult::Conflict { message, .. } => {
@@ -427,7 +432,7 @@ mod tests {
         let unknown_target = ProbeTarget::Unknown(Secrets::default());
         let found = from_probe(&schema(), unknown_target, Err(blind()));
         assert!(
-            matches!(found, ActionResult::Probed(ProbeResult::Inconclusive { message }) if &*message == "there is no way to look")
+            matches!(found, ActionResult::Probed(ProbeResult::Inconclusive { message, .. }) if &*message == "there is no way to look")
         );
         let ended = from_apply(&schema(), ActionInputs::default(), Err(blind()));
         assert!(matches!(ended, ActionResult::Indeterminate { .. }));

@@ -1,6 +1,8 @@
 //! Receives progress reports from a running provider call: the physical id, the waiting state and
 //! remarks for the user.
 
+use std::path::Path;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -11,6 +13,7 @@ use anneal_statemachine::view::AssignmentView;
 
 use super::executor::{lock, queue_report};
 use super::id_scope::Scopes;
+use super::lost_host::LostHostProgress;
 use super::request::ProviderRequest;
 use super::takeover::TaggedObjects;
 use crate::lease::Engine;
@@ -62,6 +65,7 @@ pub(super) struct CallProgress {
     wait_tracker: Arc<WaitTracker>,
     scopes: Scopes,
     tagged: TaggedObjects,
+    pub(super) lost_host: LostHostProgress,
 }
 
 impl CallProgress {
@@ -71,6 +75,7 @@ impl CallProgress {
         wait_tracker: Arc<WaitTracker>,
         scopes: Scopes,
         tagged: TaggedObjects,
+        lost_host: LostHostProgress,
     ) -> Self {
         Self {
             engine,
@@ -82,6 +87,7 @@ impl CallProgress {
             wait_tracker,
             scopes,
             tagged,
+            lost_host,
         }
     }
 
@@ -131,6 +137,30 @@ impl Progress for CallProgress {
 
     fn leftover_is_unproven(&self) {
         self.has_unproven_leftover.store(true, Ordering::Relaxed);
+    }
+
+    fn host_lease(&self) -> Option<&Path> {
+        self.lost_host.lease_file()
+    }
+
+    fn wants_absence_record(&self) -> bool {
+        self.lost_host.lease_file().is_some()
+    }
+
+    fn record_absence(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(self.lost_host.record_absence(&self.assignment))
+    }
+
+    fn was_absent(&self) -> bool {
+        self.lost_host.was_absent
+    }
+
+    fn create_is_unfinished(&self) {
+        self.lost_host.mark_unfinished();
+    }
+
+    fn candidate(&self, physical_id: &str) {
+        self.lost_host.add_candidate(physical_id);
     }
 
     fn is_rollback(&self) -> bool {

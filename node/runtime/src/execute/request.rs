@@ -6,6 +6,7 @@
 
 mod adopted;
 mod computed;
+mod edited_delete;
 mod evaluation;
 mod ignored;
 mod planned_result;
@@ -68,7 +69,7 @@ pub struct ProviderEnv {
     /// Recent results of the data sources that give providers their credentials.
     pub tokens: Arc<TokenCache>,
     pub storage: Arc<StorageGate>,
-    pub prepare_host: super::PrepareHost,
+    pub host_files: Arc<dyn super::HostFiles>,
 }
 
 /// The reason shown when an object is replaced because its provider configuration now points to a
@@ -185,6 +186,7 @@ impl ProviderRequest {
         let ended = match request.snapshot.assignment.action {
             Action::Delete => {
                 request.collect_prior_secrets(rows, progress)?;
+                request.edit_delete(rows, progress)?;
                 None
             }
             Action::Create | Action::Update => request.evaluate(rows, progress)?,

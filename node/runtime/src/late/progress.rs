@@ -1,6 +1,8 @@
 //! Masks late inputs in the remarks of a provider call. The engine masks only the secrets that the
 //! stack stores, and a remark ends up in an event.
 
+use std::path::Path;
+use std::pin::Pin;
 use std::sync::Arc;
 
 use anneal_provider_core::{CallContext, ObjectClaim, Progress};
@@ -42,6 +44,32 @@ impl Progress for MaskingProgress {
 
     fn leftover_is_unproven(&self) {
         self.inner.leftover_is_unproven();
+    }
+
+    fn host_lease(&self) -> Option<&Path> {
+        self.inner.host_lease()
+    }
+
+    fn wants_absence_record(&self) -> bool {
+        self.inner.wants_absence_record()
+    }
+
+    fn record_absence(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        self.inner.record_absence()
+    }
+
+    fn was_absent(&self) -> bool {
+        self.inner.was_absent()
+    }
+
+    fn create_is_unfinished(&self) {
+        self.inner.create_is_unfinished();
+    }
+
+    fn candidate(&self, physical_id: &str) {
+        if !self.secrets.iter().any(|it| physical_id.contains(it)) {
+            self.inner.candidate(physical_id);
+        }
     }
 
     fn is_rollback(&self) -> bool {

@@ -241,6 +241,10 @@ impl Provider for LateProvider {
         self.inner.is_same_place(previous, now)
     }
 
+    fn probes_with_partial_values(&self) -> bool {
+        self.inner.probes_with_partial_values()
+    }
+
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         self.inner.plan(request).await
     }

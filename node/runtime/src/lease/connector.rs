@@ -5,7 +5,7 @@
 //! differs.
 
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anneal_failpoint::{self as failpoint, Failpoint};
 use anneal_proto::engine::v1::{
@@ -50,6 +50,8 @@ pub struct ClusterConnector {
     engine: u64,
     leader: watch::Receiver<Option<u64>>,
     engines: watch::Receiver<u64>,
+    /// The host's takeover time. `None` for a worker, which has no host directory.
+    takeover_after: Option<Duration>,
 }
 
 impl ClusterConnector {
@@ -62,7 +64,15 @@ impl ClusterConnector {
             replica,
             hub,
             host,
+            takeover_after: None,
         }
+    }
+
+    /// Has each registration describe the host directory too.
+    #[must_use]
+    pub fn with_takeover_after(mut self, takeover_after: Option<Duration>) -> Self {
+        self.takeover_after = takeover_after;
+        self
     }
 
     /// Declares a worker's types without registering an engine, and waits until the local replica
@@ -143,10 +153,15 @@ impl LeaderConnector for ClusterConnector {
             present.map_or(0, |present| present.engine.incarnation)
         }));
         let incarnation = self.register_with(leader, request).await?;
-        Ok(EngineRef {
+        let engine = EngineRef {
             member: me,
             incarnation,
-        })
+        };
+        // The engine gets no work before it has attached, so every call records the right directory.
+        if let Some(takeover_after) = self.takeover_after {
+            super::host::describe(&self.replica, engine, takeover_after).await?;
+        }
+        Ok(engine)
     }
 
     async fn attach(

@@ -9,6 +9,8 @@ pub(crate) mod alarm;
 pub mod clock;
 pub mod connector;
 pub mod engine;
+pub(crate) mod host;
+pub mod host_reports;
 pub mod hub;
 pub mod link;
 pub mod outbox;

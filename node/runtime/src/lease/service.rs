@@ -23,7 +23,7 @@ use super::connector::{CurrentHub, not_leader_error, register};
 pub(crate) const WORKER_ID_SHIFT: u32 = 40;
 
 /// Returns the id of the member that runs a worker's engine.
-fn hosting_member(engine: u64) -> u64 {
+pub(crate) fn hosting_member(engine: u64) -> u64 {
     engine & ((1 << WORKER_ID_SHIFT) - 1)
 }
 

@@ -104,7 +104,7 @@ pub(super) fn page(
                 host: if traits.host_bound {
                     current.row.host.clone()
                 } else {
-                    resource.policy.and_then(|it| it.placement.host.clone())
+                    machine.placement_host(id).cloned()
                 },
                 batched: batched_types.contains(type_name),
             };

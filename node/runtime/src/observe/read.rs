@@ -44,6 +44,7 @@ use tokio_util::sync::CancellationToken;
 use super::limits::{READ_TIMEOUT, ReadLimit, ReadLimits};
 use super::read_only::changed_results;
 use crate::execute::duplicates::DuplicateSearch;
+use crate::execute::host_files;
 use crate::execute::request::ProviderEnv;
 use crate::lease::Engine;
 
@@ -142,6 +143,14 @@ impl DriftReader {
     async fn serve_read(&self, instance: InstanceId, is_background: bool) -> (u64, RefreshOutcome) {
         // If the lease does not arrive in time, the read below fails and reports the reason.
         let _ = tokio::time::timeout(LEASE_WAIT_TIMEOUT, self.wait_for_lease()).await;
+        let resource = (self.replica).read(|state| Some(state.instance(instance)?.row.resource));
+        if let Some(resource) = resource
+            && let Err(reason) = host_files::prepare(&self.replica, &self.env, resource).await
+        {
+            let settled = self.settled(instance);
+            let last_change = settled.map_or(0, |settled| settled.last_change);
+            return (last_change, RefreshOutcome::Failed(reason));
+        }
         match self.settled(instance) {
             Ok(mut settled) => {
                 settled.is_background = is_background;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use prost::Message;
 
 use super::{
-    DecodeError, access, change, consent, decode_strict, parts, record, report, required, signal,
+    DecodeError, access, change, consent, decode_strict, host, parts, record, report, required, signal,
 };
 use crate::types::{Entry, EntryPayload};
 
@@ -22,7 +22,11 @@ pub fn encode_command(command: &Command) -> Bytes {
     let message = proto::Command {
         state_ms: *state_ms,
         wall_ms: *wall_ms,
-        kind: Some(kind(command_kind)),
+        kind: kind(command_kind),
+        host: match command_kind {
+            CommandKind::Host(command) => Some(host::host_command(command)),
+            _ => None,
+        },
     };
     message.encode_to_vec().into()
 }
@@ -39,6 +43,10 @@ pub fn decode_command(bytes: Bytes) -> Result<Command, DecodeError> {
         state_ms: command.state_ms,
         wall_ms: command.wall_ms,
     };
+    if let Some(command) = command.host {
+        let kind = CommandKind::Host(host::read_host_command(command)?);
+        return Ok(Command { stamp, kind });
+    }
     let kind = command.kind.ok_or_else(|| DecodeError::Unknown {
         field: "command",
         value: "from a newer release".into(),
@@ -73,8 +81,10 @@ pub fn level_raised_by(entry: &Entry) -> Option<u32> {
     }
 }
 
-fn kind(kind: &CommandKind) -> Kind {
-    match kind {
+/// Returns `None` for a host command, which has its own field.
+fn kind(kind: &CommandKind) -> Option<Kind> {
+    Some(match kind {
+        CommandKind::Host(_) => return None,
         CommandKind::RegisterEngine(engine) => Kind::RegisterEngine(register_engine(engine)),
         CommandKind::ExpireEngine(engine) => Kind::ExpireEngine(parts::engine(engine)),
         CommandKind::DrainEngine(engine) => Kind::DrainEngine(parts::engine(engine)),
@@ -125,7 +135,9 @@ fn kind(kind: &CommandKind) -> Kind {
             resource,
             instance,
             physical_id,
+            tainted,
         } => Kind::Resolve(proto::Resolve {
+            tainted: *tainted,
             request: parts::request(request),
             stack: stack.0,
             resource: parts::text(resource),
@@ -252,11 +264,11 @@ fn kind(kind: &CommandKind) -> Kind {
             by: parts::text(by),
             trace: parts::optional_text(trace),
             command: Some(Box::new(proto::Command {
-                kind: Some(self::kind(audited)),
+                kind: self::kind(audited),
                 ..proto::Command::default()
             })),
         })),
-    }
+    })
 }
 
 fn read_kind(kind: Kind) -> Result<CommandKind, DecodeError> {
@@ -314,6 +326,7 @@ fn read_kind(kind: Kind) -> Result<CommandKind, DecodeError> {
             resource: resolve.resource.into(),
             instance: resolve.instance.map(InstanceId),
             physical_id: parts::read_optional_text(resolve.physical_id),
+            tainted: resolve.tainted,
         },
         Kind::Import(import) => CommandKind::Import {
             request: parts::read_request(&import.request)?,

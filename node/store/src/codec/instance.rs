@@ -4,7 +4,7 @@ use anneal_proto::log::v1 as proto;
 use anneal_statemachine::{
     id::{InstanceId, ResourceId, Token},
     row::{
-        Action, AssignmentRow, ConsentExtras, EffectRow, IdSet, InstanceConsent, InstanceExtras,
+        Action, AssignmentRow, CallOrigin, ConsentExtras, EffectRow, IdSet, InstanceConsent, InstanceExtras,
         InstanceRow, ObservedState, Output, ReportedDrift, Role, Sparse,
     },
 };
@@ -264,7 +264,7 @@ fn read_assignment(row: proto::AssignmentRow) -> Result<AssignmentRow, DecodeErr
     })
 }
 
-fn effect(row: &EffectRow) -> proto::EffectRow {
+pub(super) fn effect(row: &EffectRow) -> proto::EffectRow {
     proto::EffectRow {
         key: row.key,
         action: action(row.action),
@@ -274,10 +274,13 @@ fn effect(row: &EffectRow) -> proto::EffectRow {
         in_doubt: row.in_doubt,
         seen_absent: row.seen_absent,
         host: row.host.as_ref().map(parts::text),
+        directory: row.origin.directory,
+        deadline_ms: row.origin.deadline_ms,
+        was_absent: row.origin.was_absent,
     }
 }
 
-fn read_effect(row: proto::EffectRow) -> Result<EffectRow, DecodeError> {
+pub(super) fn read_effect(row: proto::EffectRow) -> Result<EffectRow, DecodeError> {
     Ok(EffectRow {
         key: row.key,
         action: read_action(row.action)?,
@@ -287,5 +290,10 @@ fn read_effect(row: proto::EffectRow) -> Result<EffectRow, DecodeError> {
         in_doubt: row.in_doubt,
         seen_absent: row.seen_absent,
         host: parts::read_optional_text(row.host),
+        origin: CallOrigin {
+            directory: row.directory,
+            deadline_ms: row.deadline_ms,
+            was_absent: row.was_absent,
+        },
     })
 }

@@ -9,6 +9,7 @@ mod command;
 mod consent;
 mod edges;
 mod event;
+mod host;
 mod instance;
 pub mod key;
 mod operation;
@@ -26,6 +27,7 @@ mod stack;
 
 pub use command::{decode_command, encode_command, level_raised_by};
 pub use event::{decode_events, encode_events, event_key, event_rows};
+pub use host::{host_command, read_host_command};
 pub use report::{observed, read_observed, read_report, report};
 pub use row::{decode_row, encode_row};
 

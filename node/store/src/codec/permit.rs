@@ -82,6 +82,7 @@ pub(super) fn plan(plan: &Plan) -> proto::Plan {
             order: steps.order.iter().map(consent::step).collect(),
             skip: instance_ids(&steps.skip),
             host: parts::optional_text(&steps.host),
+            home: steps.home.as_ref().map(super::host::planned_home),
         }),
     }
 }
@@ -92,6 +93,7 @@ pub(super) fn read_plan(plan: proto::Plan) -> Result<Plan, DecodeError> {
             order: consent::read_steps(steps.order)?,
             skip: read_instance_ids(steps.skip).into(),
             host: parts::read_optional_text(steps.host),
+            home: steps.home.map(super::host::read_planned_home).transpose()?,
         })
     };
     Ok(Plan {

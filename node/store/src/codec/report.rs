@@ -125,6 +125,10 @@ fn result(result: &ActionResult) -> report::Result {
         }),
         ActionResult::Probed(found) => Result::Looked(proto::Looked {
             found: Some(probe_result(found)),
+            candidates: match found {
+                ProbeResult::Inconclusive { candidates, .. } => parts::texts(candidates),
+                _ => Vec::new(),
+            },
         }),
         ActionResult::Gone => Result::Gone(proto::Nothing {}),
         ActionResult::Conflict {
@@ -180,10 +184,7 @@ fn read_result(
             message: message.into(),
             physical_id: parts::read_optional_text(physical_id),
         },
-        From::Looked(looked) => ActionResult::Probed(read_probe_result(required(
-            looked.found,
-            "the result of a probe is missing",
-        )?)?),
+        From::Looked(looked) => ActionResult::Probed(read_probe_result(looked)?),
         From::Gone(proto::Nothing {}) => ActionResult::Gone,
         From::Conflict(proto::Conflict {
             message,
@@ -204,18 +205,20 @@ fn probe_result(found: &ProbeResult) -> looked::Found {
         ProbeResult::Absent => Found::Absent(proto::Nothing {}),
         ProbeResult::MatchesTarget(found) => Found::AsAimed(reported_object(found)),
         ProbeResult::Differs(found) => Found::Otherwise(reported_object(found)),
-        ProbeResult::Inconclusive { message } => Found::CannotLook(parts::text(message)),
+        ProbeResult::Inconclusive { message, .. } => Found::CannotLook(parts::text(message)),
     }
 }
 
-fn read_probe_result(found: looked::Found) -> Result<ProbeResult, DecodeError> {
+fn read_probe_result(looked: proto::Looked) -> Result<ProbeResult, DecodeError> {
     use looked::Found;
+    let found = required(looked.found, "the result of a probe is missing")?;
     Ok(match found {
         Found::Absent(proto::Nothing {}) => ProbeResult::Absent,
         Found::AsAimed(found) => ProbeResult::MatchesTarget(read_reported_object(found)?),
         Found::Otherwise(found) => ProbeResult::Differs(read_reported_object(found)?),
         Found::CannotLook(message) => ProbeResult::Inconclusive {
             message: message.into(),
+            candidates: parts::read_texts(looked.candidates),
         },
     })
 }

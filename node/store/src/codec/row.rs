@@ -332,6 +332,7 @@ fn engine(row: &EngineRow) -> proto::EngineRow {
         labels: parts::labels(&row.labels),
         lease: lease.into(),
         retry_policies: parts::retry_policies(&row.retry_policies),
+        takeover: super::host::takeover(&row.takeover),
     }
 }
 
@@ -355,6 +356,7 @@ fn read_engine(row: proto::EngineRow) -> Result<EngineRow, DecodeError> {
         labels: parts::read_labels(row.labels),
         lease,
         retry_policies: parts::read_retry_policies(row.retry_policies),
+        takeover: super::host::read_takeover(row.takeover)?,
     })
 }
 

@@ -72,6 +72,7 @@ pub(super) fn stack(row: &StackRow) -> proto::StackRow {
         verified_ms: row.verification.verified_ms,
         unreadable: row.verification.unreadable,
         caller_credentials: parts::optional_text(&row.caller_credentials),
+        home: row.home.as_deref().map(super::host::home),
         converged_at: row.consent.converged_at,
         planned_at: row.consent.planned_at,
         drifted_at: row.consent.drifted_at,
@@ -173,6 +174,7 @@ pub(super) fn read_stack(row: proto::StackRow) -> Result<StackRow, DecodeError> 
             .map(operation::read_snapshot)
             .collect::<Result<_, _>>()?,
         caller_credentials: parts::read_optional_text(row.caller_credentials),
+        home: row.home.map(super::host::read_home).transpose()?,
     })
 }
 

@@ -25,6 +25,7 @@ pub(crate) fn all() -> Vec<Sample<Command>> {
         .chain(consent::commands())
         .chain(super::permits::commands())
         .chain(super::templates::commands())
+        .chain(super::hosts::commands())
         .map(|(name, kind)| {
             let stamp = Stamp {
                 state_ms: 11,
@@ -230,6 +231,7 @@ fn kinds() -> Vec<(&'static str, CommandKind)> {
         (
             "resolve",
             CommandKind::Resolve {
+                tainted: false,
                 request,
                 stack,
                 resource: "web".into(),
@@ -661,6 +663,7 @@ fn reports() -> Vec<ReportItem> {
         ActionResult::Probed(ProbeResult::MatchesTarget(done())),
         ActionResult::Probed(ProbeResult::Differs(done())),
         ActionResult::Probed(ProbeResult::Inconclusive {
+            candidates: Vec::new(),
             message: "no".into(),
         }),
         ActionResult::Gone,

@@ -7,6 +7,7 @@ mod consent;
 mod edges;
 pub(crate) mod entries;
 pub(crate) mod events;
+mod hosts;
 mod permits;
 mod records;
 pub(crate) mod rows;

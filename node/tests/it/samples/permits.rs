@@ -98,6 +98,7 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
         }],
         skip: vec![InstanceId(8)],
         host: Some("host-b".into()),
+        home: None,
     };
     let difference = Difference {
         consent: Consent::Permits(Box::new(Plan {
@@ -181,7 +182,7 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
     ]
 }
 
-fn worker_row() -> EngineRow {
+pub(super) fn worker_row() -> EngineRow {
     let policy = RetryPolicy {
         attempts: 7,
         delay_ms: 100,
@@ -196,6 +197,7 @@ fn worker_row() -> EngineRow {
         labels: Box::default(),
         lease: LeaseState::Live,
         retry_policies: [("web/shop::Invoice".into(), policy)].into(),
+        takeover: Default::default(),
     }
 }
 

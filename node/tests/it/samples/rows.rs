@@ -63,6 +63,7 @@ pub(crate) fn all() -> Vec<Sample<Row>> {
     all.extend(consent::rows());
     all.extend(super::permits::rows());
     all.extend(super::templates::rows());
+    all.extend(super::hosts::rows());
     all.extend(super::edges::rows());
     all.extend(super::records::rows().into_iter().map(named));
     // This exhaustive match fails to compile when a row kind is added, as a reminder to add a
@@ -385,6 +386,7 @@ fn engine(name: &'static str, lease: LeaseState) -> (&'static str, RowKey, RowVa
         labels: [("zone".into(), "b".into())].into(),
         lease,
         retry_policies: Box::default(),
+        takeover: Default::default(),
     };
     (name, RowKey::Engine(3), RowValue::Engine(row.into()))
 }
@@ -519,6 +521,7 @@ fn instances() -> Vec<Sample<Row>> {
             in_doubt: true,
             seen_absent: true,
             host: None,
+            origin: Default::default(),
         })),
         ..instance()
     };
@@ -583,6 +586,7 @@ fn instances() -> Vec<Sample<Row>> {
                     in_doubt: true,
                     seen_absent: false,
                     host: Some("a".into()),
+                    origin: Default::default(),
                 })),
                 ..instance()
             },
@@ -688,6 +692,7 @@ pub(super) fn stack(stop: Option<StopReason>, deadline: Option<Deadline>) -> Sta
         verification: Default::default(),
         consent: Default::default(),
         caller_credentials: None,
+        home: None,
     }
 }
 

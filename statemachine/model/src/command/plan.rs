@@ -93,4 +93,6 @@ pub struct ConfigurationSteps {
     pub skip: Vec<InstanceId>,
     /// The host to which every resource of the stack moves.
     pub host: Option<Text>,
+    /// Set from feature level 4 if the stack needs a working directory.
+    pub home: Option<super::PlannedHome>,
 }

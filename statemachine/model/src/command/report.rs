@@ -128,7 +128,11 @@ pub enum ProbeResult {
     /// The object exists, but is not in the state that the interrupted action was meant to produce.
     Differs(ReportedObject),
     /// The provider cannot determine the object's state.
-    Inconclusive { message: Text },
+    Inconclusive {
+        message: Text,
+        /// The ids of objects that an operator may want to check. Empty before feature level 4.
+        candidates: Vec<Text>,
+    },
 }
 
 /// The result of an action, as reported by an engine.

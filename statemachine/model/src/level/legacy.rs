@@ -3,7 +3,7 @@
 
 use crate::command::{
     ActionResult, Change, ChangeStack, CommandKind, Consent, Definition, Difference, ErrorClass,
-    Failure, Hooks, Policy, ReplacementPolicy, ReportedObject, RestrictedActions,
+    Failure, Hooks, Policy, ProbeResult, ReplacementPolicy, ReportedObject, RestrictedActions,
 };
 use crate::level::Feature;
 
@@ -38,6 +38,17 @@ impl CommandKind {
             }) = &mut self
         {
             *allow_finish = false;
+        }
+        if level < Feature::CallTakeover.since()
+            && let CommandKind::Report { items } = &mut self
+        {
+            for item in items {
+                if let ActionResult::Probed(ProbeResult::Inconclusive { candidates, .. }) =
+                    &mut item.result
+                {
+                    candidates.clear();
+                }
+            }
         }
         if level < Feature::ResultsHaveRemarks.since()
             && let CommandKind::Report { items } = &mut self

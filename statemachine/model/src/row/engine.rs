@@ -2,6 +2,7 @@
 
 use crate::command::RetryPolicy;
 use crate::id::Text;
+use crate::row::Takeover;
 
 /// The state of an engine's lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +66,7 @@ pub struct EngineRow {
     pub lease: LeaseState,
     /// The policies of the offered types that have one.
     pub retry_policies: Box<[(Text, RetryPolicy)]>,
+    pub takeover: Takeover,
 }
 
 impl EngineRow {

@@ -3,7 +3,7 @@
 use crate::command::{ConsentScope, Import, PlannedStep, StackAction, StackOptions};
 use crate::digest::Digest;
 use crate::id::{InstanceId, RequestId, ResourceId, Revision, Text};
-use crate::row::{StackConsent, StackPermits};
+use crate::row::{Home, StackConsent, StackPermits};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The persisted state of a stack.
@@ -70,6 +70,8 @@ pub struct StackRow {
     /// Provider credentials of the user who requested the running deletion or check. They replace
     /// the stack's delegated credentials, but never for a create or an update.
     pub caller_credentials: Option<Text>,
+    /// Set if the stack is a Terraform configuration that needs a working directory.
+    pub home: Option<Box<Home>>,
 }
 
 /// The recorded results of a stack's drift scans.
@@ -168,6 +170,7 @@ impl StackRow {
             permits: StackPermits::default(),
             verification: Verification::default(),
             caller_credentials: None,
+            home: None,
         }
     }
 

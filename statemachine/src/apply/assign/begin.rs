@@ -10,11 +10,12 @@ use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, Text, Token};
 use crate::message::Message;
 use crate::permit::{Create, Delete, GrantUpdate, Permit, Update};
-use crate::row::{Action, AssignmentRow, EffectRow, IdSet, InstanceRow};
+use crate::row::{Action, AssignmentRow, CallOrigin, EffectRow, IdSet, InstanceRow};
 use crate::rules::cascade::cascade_source;
 use crate::rules::delete::deletes_before_create;
 use crate::rules::probe::compute_target_fingerprint;
 use crate::rules::settle::dependency_instances;
+use crate::rules::takeover::directory_of;
 use crate::state::State;
 use crate::state::displacement::name_claimant;
 
@@ -67,6 +68,7 @@ impl ApplyContext<'_> {
         let outlives_engine = self.state.resource(id).traits().outlives_engine;
         let effect = EffectRow {
             host: call_host(self.state, item, outlives_engine),
+            origin: call_origin(self.state, item, outlives_engine),
             ..self.effect_for_attempt(
                 instance,
                 action,
@@ -151,6 +153,7 @@ impl ApplyContext<'_> {
         let outlives_engine = self.state.instance(id).row.traits.outlives_engine;
         let effect = EffectRow {
             host: call_host(self.state, item, outlives_engine),
+            origin: call_origin(self.state, item, outlives_engine),
             ..self.effect_for_attempt(id, Action::Delete, definition, None, item.not_after_ms)
         };
         let requires = self.state.instance(id).row.requires.clone();
@@ -263,6 +266,7 @@ impl ApplyContext<'_> {
                 in_doubt: false,
                 seen_absent: false,
                 host: None,
+                origin: CallOrigin::default(),
             },
         }
     }
@@ -274,4 +278,18 @@ fn call_host(state: &State, item: &AssignItem, outlives_engine: bool) -> Option<
     let engine = state.engines.get(&item.engine.member);
     let engine = engine.filter(|_| outlives_engine);
     engine.map(|engine| engine.row.host.clone())
+}
+
+/// Returns what another host needs to take over a call that outlives its engine.
+fn call_origin(state: &State, item: &AssignItem, outlives_engine: bool) -> CallOrigin {
+    let engine = state.engines.get(&item.engine.member);
+    let engine = engine.filter(|_| outlives_engine);
+    match engine.map_or(0, |engine| directory_of(&engine.row.takeover)) {
+        0 => CallOrigin::default(),
+        directory => CallOrigin {
+            directory,
+            deadline_ms: item.not_after_ms,
+            was_absent: false,
+        },
+    }
 }

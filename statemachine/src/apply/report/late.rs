@@ -72,6 +72,7 @@ impl ApplyContext<'_> {
             in_doubt: true,
             seen_absent: false,
             host: None,
+            origin: Default::default(),
         })
     }
 

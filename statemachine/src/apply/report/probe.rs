@@ -12,6 +12,7 @@ use crate::level::Feature;
 use crate::message::Message;
 use crate::permit::{Evidence, GrantUpdate, Permit, must_keep_missing};
 use crate::row::{Action, AssignmentRow, ObservedState};
+use crate::rules::takeover::lost_create_wait;
 use crate::state::State;
 
 impl ApplyContext<'_> {
@@ -37,7 +38,10 @@ impl ApplyContext<'_> {
             ProbeResult::Absent => self.on_probed_absent(id, assignment),
             ProbeResult::MatchesTarget(done) => self.on_probed_present(id, assignment, done, true),
             ProbeResult::Differs(done) => self.on_probed_present(id, assignment, done, false),
-            ProbeResult::Inconclusive { message } => self.on_probe_inconclusive(id, &message),
+            ProbeResult::Inconclusive {
+ message,
+ candidates,
+ } => self.on_probe_inconclusive(id, &message, candidates),
         }
     }
 
@@ -133,6 +137,9 @@ impl ApplyContext<'_> {
         let create = apply_effect
             .as_ref()
             .filter(|effect| effect.action == Action::Create);
+        if create.is_some() {
+            self.mark_lost_create_found(id);
+        }
         let created_at = create.map(|effect| effect.key).filter(|_| done.unhealthy);
         self.edit(id, |row| {
             row.assignment = None;
@@ -149,6 +156,9 @@ impl ApplyContext<'_> {
                 _ => row.fingerprint = None,
             }
         });
+        let is_failed_create = created_at.is_some() && self.state.has(Feature::CallTakeover);
+        let extras = &mut self.state.instance_mut(id).row.consent.extras;
+        extras.edit(|extras| extras.failed_create |= is_failed_create);
         self.record_present(id, done);
         if let Some(assigned_at) = created_at {
             self.update_grants(GrantUpdate::CreateFailed(
@@ -164,7 +174,7 @@ impl ApplyContext<'_> {
         self.emit_instance(id, EventKind::Looked, message);
     }
 
-    fn on_probe_inconclusive(&mut self, id: InstanceId, message: &Text) {
+    fn on_probe_inconclusive(&mut self, id: InstanceId, message: &Text, candidates: Vec<Text>) {
         let row = &self.state.instance(id).row;
         if row
             .effect
@@ -182,6 +192,9 @@ impl ApplyContext<'_> {
                 }
             });
             return;
+        }
+        for physical_id in candidates {
+            self.emit_instance(id, EventKind::Looked, Message::CandidateFound { physical_id });
         }
         self.await_resolution(id, Message::external(message));
     }
@@ -203,6 +216,9 @@ fn is_absence_certain(state: &State, id: InstanceId, assignment: &AssignmentRow)
     let (Some(effect), Some(quiet_from_ms)) = (&row.effect, row.effect_visible_from_ms()) else {
         return true;
     };
+    if lost_create_wait(state, id).is_some() {
+        return false;
+    }
     if row.traits.fences && row.traits.lag_ms == 0 {
         return true;
     }

@@ -32,7 +32,8 @@
 //!
 //! `params.rs` defines the faults, `step.rs` the transitions, `apply.rs` the state machine, and
 //! `invariants.rs` the properties. `recovery.rs` turns off all faults in *every* reachable state
-//! and checks that each instance is then created exactly once.
+//! and checks that each instance is then created exactly once. `takeover.rs` continues the model for
+//! plugin calls, which outlive the lease.
 //!
 //! To print the state count of each run, use `cargo test -p anneal-statemachine --test it --
 //! lease_model:: --nocapture`. Together the runs visit 5.7 million states, up to about 90 steps
@@ -47,6 +48,7 @@ mod params;
 mod recovery;
 mod state;
 mod step;
+mod takeover;
 
 use params::{Faults, InjectedBug, Params};
 use stateright::{Checker, HasDiscoveries, Model};

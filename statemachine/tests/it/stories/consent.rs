@@ -2,8 +2,9 @@
 
 use anneal_statemachine::command::{
     Approval, Change, ChangeStack, CommandKind, CommitStaged, Consent, Directive, Plan, PlanItem,
-    Refresh, Sender, StagePart,
+    PlannedHome, Refresh, Sender, StagePart,
 };
+use anneal_statemachine::digest::blob_digest;
 use anneal_statemachine::id::{InstanceId, Revision, StackId};
 use anneal_statemachine::row::ActionSet;
 
@@ -54,6 +55,17 @@ fn plan_item(text: &str) -> PlanItem {
             };
     }
     item
+}
+
+/// Marks the Terraform plan in `consent` as planned on `host`, with new files.
+pub(crate) fn set_home(consent: &mut Consent, host: &str) {
+    let Consent::Permits(plan) = consent else {
+        panic!("`home=` should follow `tf=`");
+    };
+    plan.configuration.get_or_insert_default().home = Some(PlannedHome {
+        host: host.into(),
+        upload: Some(blob_digest(host.as_bytes())),
+    });
 }
 
 /// Parses a scenario argument that specifies which destructive actions a change may perform.

@@ -7,6 +7,7 @@
 
 mod access;
 mod consent;
+mod hosts;
 mod runner;
 mod scope;
 mod script;

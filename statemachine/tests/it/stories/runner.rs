@@ -79,6 +79,8 @@ impl ScenarioRunner {
             }
             "worker" => super::workers::worker(self, &words[1..]),
             "scanned" => super::workers::scanned(self, self.stack(), &words[1..]),
+            "describe" | "release" | "store" | "move" => super::hosts::run(self, &words),
+            "home" => super::hosts::show(self),
             "expire" => {
                 let engine = self.engine(words[1]);
                 self.apply(CommandKind::ExpireEngine(engine))
@@ -339,7 +341,7 @@ impl ScenarioRunner {
         vec![format!("{} {end}", last.action.as_str())]
     }
 
-    fn stack(&self) -> StackId {
+    pub(crate) fn stack(&self) -> StackId {
         self.stack
             .expect("the scenario should have created a stack")
     }
@@ -372,7 +374,7 @@ impl ScenarioRunner {
         stack.expect("the stack should exist").row.revision
     }
 
-    fn engine(&self, member: &str) -> EngineRef {
+    pub(crate) fn engine(&self, member: &str) -> EngineRef {
         let member = member.parse().expect("the member id should be a number");
         self.machine
             .engine(member)
@@ -380,7 +382,7 @@ impl ScenarioRunner {
             .engine
     }
 
-    fn resource(&self, name: &str) -> ResourceId {
+    pub(crate) fn resource(&self, name: &str) -> ResourceId {
         let stack = self.stack();
         self.machine
             .resource_named(stack, name)
@@ -461,7 +463,9 @@ impl ScenarioRunner {
     /// assignment.
     fn report(&mut self, action: &str, name: &str, result: &[&str]) -> Vec<String> {
         let view = self.assignments.get(&(name.to_owned(), action.to_owned()));
-        let view = view.expect("the action should have been assigned").clone();
+        let Some(view) = view.cloned() else {
+            return vec!["the action was never assigned".to_owned()];
+        };
         let (result, id_scope) = scope::split(result);
         let result = self.result(&view, &result);
         self.apply(CommandKind::Report {
@@ -559,6 +563,7 @@ impl ScenarioRunner {
                 ActionResult::Probed(ProbeResult::MatchesTarget(self.reported_object(view, id)))
             }
             "cannot_look" => ActionResult::Probed(ProbeResult::Inconclusive {
+                candidates: Vec::new(),
                 message: words[1..].join(" ").into(),
             }),
             "otherwise" => {
@@ -727,6 +732,7 @@ impl ScenarioRunner {
         let request = self.request();
         let stack = self.stack();
         self.apply(CommandKind::Resolve {
+            tainted: false,
             request,
             stack,
             resource: name.into(),

@@ -5,7 +5,7 @@
 //!
 //! - `=content`. The content `in_PLACE` selects the provider's realm.
 //! - `<-` and a list of references: `dir.path` for an attribute, `dir` for the reference id.
-//! - `!after_NAME` for a dependency without a reference.
+//! - `!after_NAME` for a dependency without a reference, and `!on_HOST` for a placement.
 //! - Policies: `!protect`, `!delete_first`, `!create_first`, `!retain`, `!was_NAME` (previous
 //!   name), `!at_HOOK`, `!no_replace`, `!renewed`, `!stateless`, `!read_only`, `!ignoring`,
 //!   `!opt_in` (allows destructive repairs), and `!off` (the condition is false).
@@ -123,6 +123,10 @@ fn resource(text: &str) -> SetResource {
             depends_on.push(name.into());
             continue;
         }
+        if let Some(host) = word.strip_prefix("on_") {
+            policy.placement.host = Some(host.into());
+            continue;
+        }
         match word {
             "off" => enabled = false,
             "protect" => policy.protect = true,
@@ -221,6 +225,8 @@ pub(crate) fn difference(words: &[&str]) -> Difference {
             difference.automatic = true;
         } else if let Some(consent) = consent::parse(word) {
             difference.consent = consent;
+        } else if let Some(host) = word.strip_prefix("home=") {
+            consent::set_home(&mut difference.consent, host);
         } else if *word == "opt_in" {
             let options = difference.options.get_or_insert_with(StackOptions::default);
             options.allow_destructive_repair = true;

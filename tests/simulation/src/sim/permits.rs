@@ -107,6 +107,7 @@ impl Sim {
                 order: actions.order.clone(),
                 skip: actions.skip.iter().copied().filter(has_values).collect(),
                 host: None,
+                home: None,
             }),
             _ => return,
         };

@@ -252,7 +252,7 @@ fn host_outside_pool(state: &StateMachine, policy: &Policy, stack: StackId) -> O
         let resource = state.resource(id)?;
         let host = match resource.current.filter(|it| it.row.traits.host_bound) {
             Some(current) => current.row.host.as_ref()?,
-            None => resource.policy?.placement.host.as_ref()?,
+            None => state.placement_host(id)?,
         };
         (!pool.contains(host)).then(|| host.clone())
     })

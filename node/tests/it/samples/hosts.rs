@@ -1,0 +1,149 @@
+//! Sample commands and rows for the golden tests. The samples cover takeovers and homes at feature
+//! level 4.
+
+use anneal_statemachine::{
+    command::{
+        ActionResult, Change, CommandKind, ConfigurationSteps, Consent, Difference, HostCommand,
+        Plan, PlannedHome, ProbeResult,
+    },
+    id::{InstanceId, ResourceId, Revision, StackId, Token},
+    row::{
+        Action, CallOrigin, EffectRow, EngineRow, Home, HostDirectory, LostCall, RowKey, RowValue,
+        Takeover, TakeoverPhase,
+    },
+};
+
+use super::commands::change;
+use super::permits::{report, worker_row};
+use super::{ENGINE, Sample, digest, request, rows, sample};
+
+fn directory() -> HostDirectory {
+    HostDirectory {
+        id: 0xd1,
+        path: "/var/lib/anneal/host".into(),
+        takeover_ms: 60_000,
+    }
+}
+
+pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
+    let (stack, instance) = (StackId(9), InstanceId(5));
+    let describe = HostCommand::Describe {
+        engine: ENGINE,
+        directory: directory(),
+    };
+    let absence = HostCommand::RecordAbsence {
+        instance,
+        token: Token(71),
+    };
+    let store = HostCommand::StoreDirectory {
+        stack,
+        host: "host-a".into(),
+        previous: Some(digest(1)),
+        snapshot: digest(2),
+        has_local_files: true,
+    };
+    let move_home = HostCommand::MoveHome {
+        stack,
+        from: "host-a".into(),
+        to: "host-b".into(),
+        staying: vec![ResourceId(4)],
+    };
+    let plan = Plan {
+        configuration: Some(ConfigurationSteps {
+            home: Some(PlannedHome {
+                host: "host-a".into(),
+                upload: Some(digest(3)),
+            }),
+            ..ConfigurationSteps::default()
+        }),
+        ..Plan::default()
+    };
+    let planned = change(Change::Update {
+        base: Revision(4),
+        difference: Difference::new(Consent::Permits(Box::new(plan))),
+    });
+    let candidates = ProbeResult::Inconclusive {
+        message: "no identity".into(),
+        candidates: vec!["i-1".into()],
+    };
+    let resolve = CommandKind::Resolve {
+        request: request(),
+        stack,
+        resource: "web".into(),
+        instance: Some(instance),
+        physical_id: Some("i-1".into()),
+        tainted: true,
+    };
+    vec![
+        ("host_describe", CommandKind::Host(describe)),
+        ("host_record_absence", CommandKind::Host(absence)),
+        (
+            "host_release",
+            CommandKind::Host(HostCommand::Release(ENGINE)),
+        ),
+        ("host_store_directory", CommandKind::Host(store)),
+        ("host_move_home", CommandKind::Host(move_home)),
+        ("plan_with_home", CommandKind::ChangeStack(planned)),
+        (
+            "report_candidates",
+            report(ActionResult::Probed(candidates)),
+        ),
+        ("resolve_tainted", resolve),
+    ]
+}
+
+pub(super) fn rows() -> Vec<Sample<(RowKey, RowValue)>> {
+    let mut stack = rows::stack(None, None);
+    stack.home = Some(Box::new(Home {
+        host: "host-b".into(),
+        path: directory().path,
+        upload: Some(digest(3)),
+        snapshot: Some(digest(2)),
+        version: 80,
+        has_local_files: true,
+        origin: Some("host-a".into()),
+    }));
+    let call = LostCall {
+        instance: InstanceId(5),
+        address: ["default".into(), "shop".into(), "web".into()],
+        until_ms: 99,
+        effect: EffectRow {
+            key: 71,
+            action: Action::Create,
+            definition: digest(1),
+            target_fingerprint: None,
+            not_after_ms: 50,
+            in_doubt: true,
+            seen_absent: false,
+            host: Some("host-a".into()),
+            origin: CallOrigin {
+                directory: 0xd1,
+                deadline_ms: 99,
+                was_absent: true,
+            },
+        },
+        is_found: true,
+        is_reported: true,
+    };
+    let engine = |name, phase| {
+        let row = EngineRow {
+            takeover: Takeover {
+                directory: Some(directory()),
+                phase,
+                index: 77,
+                lost_calls: vec![call.clone()],
+            },
+            ..worker_row()
+        };
+        sample(name, (RowKey::Engine(3), RowValue::Engine(row.into())))
+    };
+    vec![
+        sample(
+            "stack_with_home",
+            (RowKey::Stack(StackId(9)), RowValue::Stack(stack.into())),
+        ),
+        engine("engine_awaited", TakeoverPhase::Pending(65_000)),
+        engine("engine_taken_over", TakeoverPhase::Done),
+        engine("engine_released", TakeoverPhase::Released),
+    ]
+}

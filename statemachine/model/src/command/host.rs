@@ -1,0 +1,46 @@
+//! Commands that let a stack's work outlive a host. All need feature level 4.
+
+use crate::digest::Digest;
+use crate::id::{EngineRef, InstanceId, ResourceId, StackId, Text, Token};
+use crate::row::HostDirectory;
+
+/// A fact that an engine reports about its host, or a decision of the leader about a host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HostCommand {
+    /// Records an engine's host directory. Also confirms that the host's lost calls are ending.
+    Describe {
+        engine: EngineRef,
+        directory: HostDirectory,
+    },
+    /// Records that no object has the identity that the assigned create is about to use.
+    RecordAbsence { instance: InstanceId, token: Token },
+    /// Releases the work of an expired engine whose member has left the cluster.
+    Release(EngineRef),
+    /// Records the files of a stack's working directory. Gives a home to a stack that an earlier
+    /// release pinned to `host`.
+    StoreDirectory {
+        stack: StackId,
+        host: Text,
+        /// The snapshot to replace. The check rejects a delayed duplicate.
+        previous: Option<Digest>,
+        snapshot: Digest,
+        has_local_files: bool,
+    },
+    /// Moves a stack's home.
+    MoveHome {
+        stack: StackId,
+        from: Text,
+        to: Text,
+        /// The resources that stay on `from`, because they store a path that `to` lacks.
+        staying: Vec<ResourceId>,
+    },
+}
+
+/// The working directory of an applied plan.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlannedHome {
+    /// The host that planned, which becomes the home of a stack that has none.
+    pub host: Text,
+    /// The bundle with the plan's files, or `None` if they are unchanged.
+    pub upload: Option<Digest>,
+}
