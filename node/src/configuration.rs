@@ -31,6 +31,7 @@ pub fn preview_without_stack(
         purpose: Purpose::Preview,
         cluster_id: "",
         host: "",
+        store: None,
         stack: None,
         publication: None,
         deleted_stack: None,

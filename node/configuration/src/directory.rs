@@ -11,6 +11,8 @@
 //!     apply/          used by engines
 //!     retained/ID/    the files that a deleted stack left in apply/, or that an upload replaced
 //!     manifest.json   the upload that apply/ contains, and the stack that owns apply/
+//!     stored.json     the bundles of the file store that apply/ contains
+//!     listing.json    the files that apply/ last had in common with the file store
 //!     destroyed.json  the stack whose destroy was requested; its events decide on the removal
 //!     lock            held during a plan
 //! ```
@@ -23,10 +25,14 @@
 //! Each revision records the id of its upload. Before an action or a plan runs, the current
 //! revision's upload is moved from `staged/` to `apply/` if necessary. A rejected submission
 //! therefore never changes `apply/`, and a crash after the commit loses nothing.
+//!
+//! From feature level 4, the directory is a cache: see [`cache`].
 
+mod cache;
 mod copies;
 mod head;
 mod layout;
+mod listing;
 mod owner;
 mod previews;
 mod space;
@@ -39,11 +45,12 @@ use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use anneal_hcl_syntax::Diagnostic;
-use anneal_planner::configuration::ConfigurationRequest;
+use anneal_planner::configuration::{ConfigurationRequest, FileId, HOME_PLACEMENT};
 use anneal_proto::v1::{self, inventory_entry::Kind};
-use anneal_submission::SubmitError;
+use anneal_submission::{SubmitError, Unavailable};
 
-use self::copies::{Copies, Upload};
+pub use self::cache::Snapshot;
+use self::copies::{Copies, Staged, Upload};
 pub(crate) use self::head::Pin;
 use self::layout::Layout;
 use self::storage::StackKey;
@@ -62,7 +69,10 @@ pub(crate) struct WorkingDirectory<'a> {
     pub(crate) pin: Option<Pin>,
     /// What functions may know about the paths in and around the upload.
     pub(crate) view: Option<UploadView>,
-    host: &'a str,
+    /// Where the actions run that need this directory: on the stack's home, or on a named host.
+    pub(crate) placement: &'a str,
+    /// By how many bytes the namespace's quota lets the stored files grow.
+    room: u64,
     copies: Option<Copies<'a>>,
 }
 
@@ -85,7 +95,8 @@ impl<'a> WorkingDirectory<'a> {
             apply_root,
             pin: None,
             view: None,
-            host: "",
+            placement: "",
+            room: 0,
             copies: None,
         })
     }
@@ -124,8 +135,11 @@ impl<'a> WorkingDirectory<'a> {
             storage: &storage,
             bytes,
             is_destroy: configuration.destroy,
+            stored: space::stored_bytes(request.store, request.policy, namespace)
+                .map_err(disk_error)?,
         };
         space::make_room(&host_directory, &directories, request.policy, &demand)?;
+        let room = space::room(request.policy, demand.stored);
         let layout = Layout::new(root, inventory, request.stack.map(|stack| &*stack.head));
         let upload = Upload {
             stack: StackKey {
@@ -140,9 +154,16 @@ impl<'a> WorkingDirectory<'a> {
             is_destroy: configuration.destroy,
             sandbox: request.sandbox,
             executables: configuration.executables.iter().map(|it| &**it).collect(),
+            store: request.store,
         };
-        let pin = request.stack.and_then(|it| Pin::stored(&it.head));
-        let local_pin = pin.as_ref().filter(|it| it.host == request.host);
+        let mut pin = request.stack.and_then(|it| Pin::stored(&it.head));
+        let has_home = request.store.is_some_and(|store| store.home.is_some());
+        if let Some(pin) = pin.as_mut().filter(|_| has_home) {
+            HOME_PLACEMENT.clone_into(&mut pin.host);
+        }
+        let local_pin = pin
+            .as_ref()
+            .filter(|it| has_home || it.host == request.host);
         let root = upload.layout.root.clone();
         let cwd = match configuration.cwd.strip_prefix("./") {
             None => root.clone(),
@@ -170,7 +191,8 @@ impl<'a> WorkingDirectory<'a> {
                 .to_string(),
             apply_root,
             pin,
-            host: request.host,
+            placement: request.store.map_or(request.host, |_| HOME_PLACEMENT),
+            room,
             copies: Some(copies),
         })
     }
@@ -260,21 +282,19 @@ impl<'a> WorkingDirectory<'a> {
 
     /// Copies the uploaded and generated files to `staged/`, and returns a `Pin` that identifies
     /// the copy. The new revision stores the `Pin`, so that its actions can find the files and move
-    /// them to `apply/`.
+    /// them to `apply/`. Also returns the new bundle of the file store, if there is one.
     pub(crate) fn stage(
         &self,
         has_actions: bool,
         has_destroy_provisioner: bool,
-    ) -> Result<Option<Pin>, SubmitError> {
-        let upload = self
-            .copies
-            .as_ref()
-            .map(|copies| copies.stage(has_actions, has_destroy_provisioner));
-        let upload = upload.transpose().map_err(disk_error)?;
-        Ok(upload.map(|upload| Pin {
-            host: self.host.to_owned(),
-            upload,
-        }))
+    ) -> Result<Option<(Pin, Option<FileId>)>, SubmitError> {
+        let Some(copies) = &self.copies else {
+            return Ok(None);
+        };
+        let staged = copies.stage(has_actions, has_destroy_provisioner, self.room);
+        let Staged { upload, bundle } = staged.map_err(disk_error)?;
+        let host = self.placement.to_owned();
+        Ok(Some((Pin { host, upload }, bundle)))
     }
 
     /// Records the root module's place in the working directory in the new revision's `head`.
@@ -333,7 +353,15 @@ fn check_relative(path: &str) -> Result<(), SubmitError> {
 
 #[expect(clippy::needless_pass_by_value, reason = "passed to `map_err`")]
 fn disk_error(error: io::Error) -> SubmitError {
-    SubmitError::Internal(format!("cannot write the working directory: {error}"))
+    let message = format!("cannot write the working directory: {error}");
+    if error.kind() != io::ErrorKind::HostUnreachable {
+        return SubmitError::Internal(message);
+    }
+    SubmitError::Unavailable(Unavailable {
+        reason: "no_quorum",
+        message,
+        ..Unavailable::default()
+    })
 }
 
 #[cfg(test)]

@@ -165,6 +165,7 @@ pub(crate) fn plan(
         modules: None,
         last_outputs: BTreeMap::new(),
         new_host: None,
+        home: None,
         summary,
         resources: steps.iter().map(Step::resource).collect(),
         document: document(&steps, stored.stack).into(),

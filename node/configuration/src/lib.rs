@@ -53,9 +53,9 @@ use anneal_submission::SubmitError;
 use anneal_terraform::FileAccess;
 
 use crate::directory::WorkingDirectory;
-pub use crate::directory::{Cleanup, WorkingDirectories};
+pub use crate::directory::{Cleanup, Snapshot, WorkingDirectories};
 use crate::edits::Edit;
-pub use crate::late::LateInputs;
+pub use crate::late::{LateInputs, SharedValues, SharingError};
 use crate::problems::Failure;
 use crate::thread::on_large_stack;
 

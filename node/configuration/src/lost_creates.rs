@@ -3,6 +3,8 @@
 //! If a member is killed during a create, the plugin still finishes the call. The stack learns the
 //! result from a probe, but with local state no probe runs before the next plan is applied. That
 //! plan would then show a create, even if the object has to be updated, replaced or deleted.
+//!
+//! An object that an operator has resolved as tainted has only an id. The plan must show its deletion.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,12 +12,15 @@ use std::sync::Arc;
 use anneal_hcl_compile::InstanceRecord;
 use anneal_hcl_config::address::ResourceMode;
 use anneal_hcl_plan::{Providers, State, StateObject, resource_schema};
-use anneal_provider_core::Seals;
+use anneal_hcl_value::Value;
+use anneal_provider_core::{Seals, shown_id};
 use anneal_terraform::CreatedObject;
+use bytes::Bytes;
 
 use crate::stored::Stored;
 
 /// Adds each object that a create has returned on this host, and that the stack does not hold yet.
+/// Also adds the tainted objects for which the stack holds only an id.
 pub(crate) fn add(
     state: &mut State,
     stored: &Stored<'_>,
@@ -24,21 +29,28 @@ pub(crate) fn add(
 ) {
     let unfinished = stored.managed().filter(|it| it.1.private.is_empty());
     let objects = unfinished.filter_map(|(address, instance)| {
-        let key = instance.lost_create.as_ref()?;
+        let tainted_id = (instance.physical_id.as_deref()).filter(|_| instance.is_tainted);
+        if tainted_id.is_none() && instance.lost_create.is_none() {
+            return None;
+        }
         let record = InstanceRecord::parse(&instance.fragment)?;
         let provider = record.provider_instance()?;
         let (source, type_name) = (&provider.config.provider, &address.resource.type_name);
         let schema =
             resource_schema(providers, source, ResourceMode::Managed, type_name).ok()??;
-        let created =
-            CreatedObject::read(host_directory, seals, key, &schema.block.implied_type())?;
+        let created = if let Some(id) = tainted_id {
+            with_only_id(&schema.block.empty(), shown_id(id))?
+        } else {
+            let (key, ty) = (instance.lost_create.as_ref()?, schema.block.implied_type());
+            CreatedObject::read(host_directory, seals, key, &ty)?
+        };
         let object = StateObject {
             provider: Arc::new(provider),
             value: record.mark(&created.state),
             schema_version: schema.version,
             private: created.private.to_vec(),
             identity: None,
-            tainted: false,
+            tainted: tainted_id.is_some(),
             create_before_destroy: record.create_before_destroy,
             skip_destroy: instance.is_retained,
             prevent_destroy: instance.prevents_destroy,
@@ -47,4 +59,16 @@ pub(crate) fn add(
         Some((address, object))
     });
     state.resources.extend(objects);
+}
+
+/// Returns an object that has the `empty` state of its type, except for its `id`.
+fn with_only_id(empty: &Value, id: &str) -> Option<CreatedObject> {
+    let mut attributes = empty.as_entries()?.clone();
+    if let Some(attribute) = attributes.get_mut("id") {
+        *attribute = Value::string(id);
+    }
+    Some(CreatedObject {
+        state: Value::object(attributes),
+        private: Bytes::new(),
+    })
 }

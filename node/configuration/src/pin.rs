@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anneal_hcl_config::Config;
-use anneal_hcl_config::address::{ProviderAddress, ResourceMode};
+use anneal_hcl_config::address::{InstanceAddress, ProviderAddress, ResourceMode};
 use anneal_hcl_plan::Plan;
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::Value;
@@ -38,6 +38,22 @@ pub(crate) fn is_needed(
     has_provisioner(config)
         || config.provider_requirements().keys().any(uses_disk)
         || arguments.any(|value| names_file(value, files, root, apply_top))
+}
+
+/// Returns the managed resources with an argument that contains the absolute path `apply_top`.
+pub(crate) fn storing_path<'a>(
+    plan: &'a Plan,
+    apply_top: &'a str,
+) -> impl Iterator<Item = &'a InstanceAddress> {
+    fn contains(value: &Value, path: &str) -> bool {
+        value.as_str().is_some_and(|text| text.contains(path))
+            || value.children().any(|child| contains(child, path))
+    }
+    let instances = plan.configs.iter();
+    let found = instances.filter(move |(address, value)| {
+        address.resource.mode == ResourceMode::Managed && contains(value, apply_top)
+    });
+    found.map(|(address, _)| address)
 }
 
 /// Warns that the plan depends on a program that sees the upload instead of the user's checkout.

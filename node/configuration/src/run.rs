@@ -267,7 +267,7 @@ impl Run<'_> {
             self.stage_directory(&loaded.config, changes.as_mut())?;
             if let Some((inputs, settings)) = self.late.zip(late) {
                 let header = self.request.header;
-                inputs.keep(&settings.apply, &header.namespace, &header.name, ephemeral);
+                inputs.keep(&settings, &header.namespace, &header.name, ephemeral)?;
             }
         } else {
             // An apply checks the backend's lock, and hands over the ephemeral values.
@@ -447,6 +447,7 @@ impl Run<'_> {
                 "this plan imports {count} {noun} from the state file."
             ));
         }
+        notes.extend(self.tied_resources_note(plan));
         let Some(stack) = self.request.stack else {
             return notes;
         };
@@ -499,7 +500,7 @@ impl Run<'_> {
         let outputs = changes.deferred_outputs.iter();
         (summary.deferred).extend(outputs.map(|name| format!("output.{name}")));
         let new_host = (changes.pins_deletions || self.directory.lost_on().is_some())
-            .then(|| self.request.host.to_owned());
+            .then(|| self.directory.placement.to_owned());
         summary.has_changes |= !summary.deferred.is_empty() || new_host.is_some();
         ConfigurationPlan {
             reusable: None,
@@ -515,6 +516,7 @@ impl Run<'_> {
             modules: None,
             last_outputs: BTreeMap::new(),
             new_host,
+            home: changes.home,
             summary,
             document,
             extra_documents: Vec::new(),

@@ -1,12 +1,10 @@
-//! Updates the working directories of Terraform configurations when their stacks change, and
-//! removes the directories of destroyed stacks.
+//! The background upkeep of the working directories of Terraform configurations.
 
 use std::{io, sync::Arc, time::Duration};
 
 use anneal_configuration::WorkingDirectories;
 use anneal_planner::configuration::StoredStacks;
 use anneal_provider::default_host_dir;
-use anneal_runtime::execute::PrepareHost;
 use anneal_statemachine::{
     event::{Event, EventKind},
     id::StackId,
@@ -19,6 +17,8 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+use super::stack_files::StackFiles;
+
 /// Minimum time between two cleanups, each of which lists all working directories.
 const MIN_CLEANUP_INTERVAL: Duration = Duration::from_secs(2);
 /// Interval between cleanups of working directories in an idle cluster, where no new log entry
@@ -28,30 +28,23 @@ const MAX_CLEANUP_INTERVAL: Duration = Duration::from_secs(600);
 /// directory.
 const PAGE_EVENTS: usize = 1024;
 
-fn directories(replica: &Replica) -> WorkingDirectories {
+pub(super) fn directories(replica: &Replica) -> WorkingDirectories {
     WorkingDirectories::new(&default_host_dir(), &replica.addressee().cluster_id)
 }
 
-/// Returns the callback that engines run before an action. The callback brings a stack's working
-/// directory up to date with the stack's newest revision.
-pub(super) fn prepare_host(replica: &Replica) -> PrepareHost {
-    let (directories, stacks) = (directories(replica), StoredStacks::new(replica.clone()));
-    Arc::new(move |namespace: &str, name: &str| directories.update(&stacks, namespace, name))
-}
-
-/// Spawns a task that periodically removes the working directories of destroyed stacks. The task
-/// ends when `stop` is cancelled.
-pub(super) fn spawn_cleanup(replica: &Replica, stop: &CancellationToken) {
+/// Spawns a task that periodically removes the working directories of destroyed stacks, and stores
+/// those that the file store lacks. The task ends when `stop` is cancelled.
+pub(super) fn spawn_upkeep(files: Arc<StackFiles>, replica: &Replica, stop: &CancellationToken) {
     let (replica, stop) = (replica.clone(), stop.clone());
     tokio::spawn(async move {
         tokio::select! {
             () = stop.cancelled() => {}
-            () = clean_up_repeatedly(&replica) => {}
+            () = clean_up_repeatedly(&files, &replica) => {}
         }
     });
 }
 
-async fn clean_up_repeatedly(replica: &Replica) {
+async fn clean_up_repeatedly(files: &Arc<StackFiles>, replica: &Replica) {
     let mut applied = replica.applied();
     loop {
         sleep(MIN_CLEANUP_INTERVAL).await;
@@ -61,6 +54,14 @@ async fn clean_up_repeatedly(replica: &Replica) {
         let text =
             problem.map(|error| format!("cannot remove unused working directories: {error}"));
         replica.alarms().set("cleanup_failed", text);
+        let files = Arc::clone(files);
+        let stored = spawn_blocking(move || files.store_missing()).await;
+        let problem = stored
+            .map_err(io::Error::from)
+            .and_then(|stored| stored)
+            .err();
+        let text = problem.map(|error| format!("cannot store a working directory: {error}"));
+        replica.alarms().set("directory_not_stored", text);
         if !is_pending.unwrap_or(false) {
             let _ = timeout(MAX_CLEANUP_INTERVAL, applied.changed()).await;
         }
@@ -76,7 +77,7 @@ async fn clean_up(replica: &Replica) -> io::Result<bool> {
         if let Err(error) = directories.assign_all(&stacks) {
             anneal_telemetry::warn!(%error, "failed to change the owner of a working directory");
         }
-        directories.scan()
+        directories.scan(&stacks)
     });
     let cleanup = cleanup.await??;
     if cleanup.is_empty() {

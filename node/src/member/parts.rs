@@ -3,32 +3,34 @@
 //!
 //! This module knows the start order of the components, but not their behaviour.
 
+mod late_inputs;
+
 use std::sync::Arc;
 
 use anneal_api::{
     access::{permit::worker_scope, revocation, sessions::Sessions},
     service,
 };
-use anneal_configuration::{Configurations, LateInputs, Settings};
+use anneal_configuration::{Configurations, Settings};
 use anneal_definition::Frontend;
 use anneal_memory::MemoryMonitor;
-use anneal_planner::{configuration::StoredStacks, preview::plan_cascade, submitter::Submitter};
-use anneal_proto::peer::v1::{LateInputRequest, LateInputResponse};
+use anneal_planner::{preview::plan_cascade, submitter::Submitter};
 use anneal_provider_core::{Registry, default_host_dir};
 use anneal_runtime::{
     dispatch::AutoReviser,
     engine::{self, Part},
     host::Host,
-    late::{self, LateEvaluator},
     plugins, worker,
 };
-use anneal_store::replica::Replica;
+use anneal_store::{files::FilesService, replica::Replica};
 use anneal_submission::{Compiler, Pool};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::service::RoutesBuilder;
 
-use super::{Config, Encryption, directories, publisher, revisions::Revisions};
+use super::{
+    Config, Encryption, directories, publisher, revisions::Revisions, stack_files::StackFiles,
+};
 
 /// State shared by all components of a member. Cheap to clone.
 #[derive(Clone)]
@@ -72,9 +74,7 @@ pub(super) async fn start(
     );
     compiler.limits = Arc::new(context.config.limits.clone());
     let memory = Pool::of(MemoryMonitor::local(context.config.memory_bytes));
-    let stacks = StoredStacks::new(context.replica.clone());
-    let limits = context.config.limits.clone();
-    let late_inputs = Arc::new(LateInputs::new(stacks, default_host_dir(), limits));
+    let late = late_inputs::Late::new(&context.replica, context.config.limits.clone());
     let configurations = Configurations::new(Settings {
         host_directory: default_host_dir(),
         allows_local_directory: context.config.allows_local_directory,
@@ -83,15 +83,14 @@ pub(super) async fn start(
         .with_memory(memory)
         .with_data_dir(&context.config.data_dir)
         .with_incremental_plans(crate::configuration::incremental_plans()?)
-        .with_configurations(Arc::new(
-            configurations.with_late_inputs(Arc::clone(&late_inputs)),
-        ));
+        .with_configurations(Arc::new(configurations.with_late_inputs(late.inputs())));
     let revisions: Arc<dyn AutoReviser> = Arc::new(Revisions(submitter.clone()));
-    let mut runtime = runtime_context(context, &submitter);
-    let evaluator = Arc::new(ConfigurationInputs(late_inputs));
-    let late = late::mount(&context.replica, evaluator, &mut runtime.providers, routes);
+    let files = StackFiles::new(&context.replica, &context.stop);
+    let mut runtime = runtime_context(context, &submitter, Arc::clone(&files));
+    let late = late.mount(&mut runtime, routes);
     let (engine, handles) = engine::start(&runtime, routes, Some(revisions))?;
     let workers = worker::mount(&runtime, routes, handles.hub, worker_scope);
+    routes.add_service(FilesService::server(context.replica.files().clone()));
     plugins::mount(&context.replica, &context.providers, routes);
     service::mount(api_context(context), routes, submitter, handles.observer);
     let notifier = anneal_notify::run(context.replica.clone());
@@ -100,29 +99,15 @@ pub(super) async fn start(
         let revoker = revocation::run(context.replica.clone(), identities);
         tokio::spawn(context.stop.clone().run_until_cancelled_owned(revoker));
     }
-    directories::spawn_cleanup(&context.replica, &context.stop);
+    directories::spawn_upkeep(files, &context.replica, &context.stop);
     Ok(vec![engine, workers, late, publisher::start(context)])
 }
 
-/// Implements the runtime's `LateEvaluator` with `LateInputs`, which evaluates Terraform arguments
-/// such as ephemeral values at call time.
-struct ConfigurationInputs(Arc<LateInputs>);
-
-impl LateEvaluator for ConfigurationInputs {
-    fn evaluate(&self, request: &LateInputRequest) -> LateInputResponse {
-        self.0.evaluate(request)
-    }
-
-    fn sweep(&self) {
-        self.0.sweep();
-    }
-
-    fn close(&self) {
-        self.0.close();
-    }
-}
-
-fn runtime_context(context: &Context, submitter: &Submitter) -> engine::Context {
+fn runtime_context(
+    context: &Context,
+    submitter: &Submitter,
+    host_files: Arc<StackFiles>,
+) -> engine::Context {
     let config = &context.config;
     engine::Context {
         storage: engine::StorageGate::new(
@@ -140,11 +125,12 @@ fn runtime_context(context: &Context, submitter: &Submitter) -> engine::Context 
         capacity: config.capacity,
         labels: config.labels.clone(),
         leases: config.leases,
+        takeover_after: config.takeover_after,
         history: config.history,
         assigns_after: config.assigns_after.clone(),
         stack_gate: config.stack_gate.clone(),
         replaced_along: plan_cascade,
-        prepare_host: directories::prepare_host(&context.replica),
+        host_files,
         draining: context.draining.subscribe(),
         stop: context.stop.clone(),
     }

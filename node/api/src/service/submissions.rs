@@ -1,7 +1,6 @@
 //! Receives submissions and previews on the leader. Other members forward them to the leader.
 //!
-//! A Terraform configuration must be planned on the host that stores its working directory, so the
-//! leader delegates planning to that host.
+//! The leader delegates the plan of a Terraform configuration to the stack's host.
 
 mod delegation;
 mod drift_monitor;
@@ -47,6 +46,27 @@ impl Api {
         &self,
         request: Request<Streaming<v1::SubmitChunk>>,
     ) -> Result<Response<v1::SubmitReply>, Status> {
+        self.until_stopped(Box::pin(self.route_submission(request)))
+            .await
+    }
+
+    /// Responds explicitly on shutdown, so that the caller can tell a shutdown from a crash, and
+    /// repeats the request on another member.
+    async fn until_stopped<T>(
+        &self,
+        work: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
+        tokio::select! {
+            biased;
+            result = work => result,
+            () = self.stop.cancelled() => Err(to_status(stopping())),
+        }
+    }
+
+    async fn route_submission(
+        &self,
+        request: Request<Streaming<v1::SubmitChunk>>,
+    ) -> Result<Response<v1::SubmitReply>, Status> {
         if let CallRoute::Forward(leader) = route_call(&self.replica, request.metadata()).await? {
             let send =
                 |channel, chunks| async move { StacksClient::new(channel).submit(chunks).await };
@@ -83,26 +103,23 @@ impl Api {
         } else {
             self.submitter.clone()
         };
-        let host = submitter.planning_host(&received.header);
-        let host = host.map_err(to_status)?;
         submitter.destruction_refusal = destruction_refusal;
-        let submit = async {
-            match host {
-                Some(host) => self.apply_on_host(&submitter, &host, received).await,
-                None => submitter.submit(received).await.map_err(to_status),
-            }
-        };
-        // Respond explicitly on shutdown, so that the client can tell a shutdown from a crash.
-        tokio::select! {
-            biased;
-            outcome = submit => outcome.inspect(|outcome| self.open_gate(outcome.stack)),
-            () = self.stop.cancelled() => Err(to_status(stopping())),
-        }
+        let submit = self.submit_anywhere(&submitter, received);
+        let outcome = self.until_stopped(submit).await;
+        outcome.inspect(|outcome| self.open_gate(outcome.stack))
     }
 
-    /// Previews a submission on the leader. Previews run on the leader because it also verifies the
-    /// plan at apply time, and both steps must read the same objects.
+    /// Previews a submission on the leader, or on the host that the leader chooses. That host also
+    /// verifies the plan at apply time, because both steps must read the same objects.
     pub(crate) async fn handle_preview(
+        &self,
+        request: Request<Streaming<v1::SubmitChunk>>,
+    ) -> Result<Response<PreviewItems>, Status> {
+        self.until_stopped(Box::pin(self.route_preview(request)))
+            .await
+    }
+
+    async fn route_preview(
         &self,
         request: Request<Streaming<v1::SubmitChunk>>,
     ) -> Result<Response<PreviewItems>, Status> {
@@ -138,9 +155,8 @@ impl Api {
         received: ReceivedSubmission,
     ) -> Result<Vec<v1::PreviewItem>, Status> {
         let submitter = self.planning_submitter().await?;
-        let host = submitter.planning_host(&received.header);
-        if let Some(host) = host.map_err(to_status)? {
-            return self.plan_on_host(&host, &received, false).await;
+        if let Some(items) = self.delegate_plan(&submitter, &received, false).await? {
+            return Ok(items);
         }
         let items = preview(&submitter, Arc::new(received)).await;
         items.map_err(to_status)

@@ -8,11 +8,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anneal_definition::Files;
 use anneal_file_lock::FileLock;
+use anneal_planner::configuration::{DirectoryStore, FileId};
 use anneal_proto::v1;
 use anneal_provider_core::Sandbox;
 
+use super::cache::Cache;
 use super::head::Pin;
 use super::layout::Layout;
+use super::listing::{Collector, PlannedFrom};
 use super::owner;
 use super::storage::{APPLY, FileMetadata, Manifest, PLAN, StackKey, Storage, file_hasher};
 use super::tree::{self, Entry, Tree};
@@ -29,6 +32,15 @@ pub(super) struct Upload<'a> {
     pub(super) is_destroy: bool,
     pub(super) sandbox: &'a Sandbox,
     pub(super) executables: BTreeSet<&'a str>,
+    /// `None` if the cluster has no file store.
+    pub(super) store: Option<&'a DirectoryStore>,
+}
+
+/// The files that a plan has staged.
+pub(super) struct Staged {
+    pub(super) upload: String,
+    /// The bundle with the files, if the log must refer to a new one.
+    pub(super) bundle: Option<FileId>,
 }
 
 pub(super) struct Copies<'a> {
@@ -57,15 +69,19 @@ impl<'a> Copies<'a> {
     /// Locks the `plan/` directory and rebuilds it from the files in `upload`.
     ///
     /// `pin` identifies the files of the stack's current revision. Pass `None` unless those files
-    /// are on this host.
+    /// are on this host or in the file store.
     pub(super) fn prepare(
         storage: Storage,
         upload: Upload<'a>,
-        pin: Option<&Pin>,
+        mut pin: Option<&Pin>,
     ) -> io::Result<Self> {
         let sandbox = upload.sandbox;
         let lock = storage.lock_plan()?;
-        if let Some(pin) = pin {
+        if let Some(store) = upload.store.filter(|store| store.home.is_some()) {
+            let updated = upload.cache(&storage).update(store);
+            // If no member has the files, the plan reports their loss and starts afresh.
+            pin = tree::if_exists(updated)?.and(pin);
+        } else if let Some(pin) = pin {
             storage.install(&pin.upload, upload.stack.id, sandbox)?;
         }
         let _files_lock = storage.lock_files_for(sandbox)?;
@@ -283,18 +299,21 @@ impl<'a> Copies<'a> {
         Ok(())
     }
 
-    /// Copies the uploaded and generated files to `staged/`, and returns their upload id. If
-    /// `apply/` already has the same files, copies nothing and returns the existing id. New
-    /// modification times count only if the plan `has_actions`, because a new id needs a revision.
+    /// Copies the uploaded and generated files to `staged/` and to the file store, where generated
+    /// files may grow by `room` bytes. If `apply/` already has the same files, copies nothing and
+    /// returns the existing id. New modification times count only if the plan `has_actions`, because
+    /// a new id needs a revision.
     pub(super) fn stage(
         &self,
         has_actions: bool,
         has_destroy_provisioner: bool,
-    ) -> io::Result<String> {
+        room: u64,
+    ) -> io::Result<Staged> {
         let previous = self.previous.as_ref();
         let previous = previous.filter(|it| it.root == self.manifest.root);
         let sandbox = self.upload.sandbox;
         let mut entries = owner::run_as(sandbox, || tree::scan(&self.plan))?;
+        let (mut whole, mut kept) = (entries.clone(), BTreeSet::new());
         let mut metadata = self.manifest.metadata.clone();
         if let Some(previous) = previous {
             let uploaded = self.manifest.paths();
@@ -304,6 +323,8 @@ impl<'a> Copies<'a> {
             // Only an action needs the uploaded version of a modified file.
             for path in self.reverted.iter().filter(|_| !has_actions) {
                 entries.remove(path);
+                whole.extend(applied.get(path).map(|entry| (path.clone(), entry.clone())));
+                kept.insert(&**path);
                 metadata.extend(
                     previous
                         .metadata
@@ -320,8 +341,12 @@ impl<'a> Copies<'a> {
                 differs || self.touched.contains(path)
             });
             is_changed |= has_actions && previous.metadata != self.manifest.metadata;
-            if !is_changed {
-                return Ok(previous.id.clone());
+            if !is_changed && !self.upload.store.map_or(Ok(false), lacks_upload)? {
+                let upload = previous.id.clone();
+                return Ok(Staged {
+                    upload,
+                    bundle: None,
+                });
             }
         }
         let manifest = Manifest {
@@ -336,7 +361,35 @@ impl<'a> Copies<'a> {
             ..self.manifest.clone()
         };
         self.storage.stage(&manifest, &entries, sandbox)?;
-        Ok(manifest.id)
+        let upload = manifest.id.clone();
+        let Some(store) = self.upload.store else {
+            return Ok(Staged {
+                upload,
+                bundle: None,
+            });
+        };
+        let collector = Collector {
+            files: &*store.files,
+            sandbox,
+            known: &self.upload.cache(&self.storage).known()?,
+            room,
+        };
+        let top = |path: &Path| {
+            if kept.contains(path) {
+                &*self.apply
+            } else {
+                &*self.plan
+            }
+        };
+        let mut listing = collector.collect(manifest, &whole, top)?;
+        entries.retain(|path, _| previous.is_some() && listing.entries.contains_key(path));
+        listing.plan = Some(PlannedFrom {
+            snapshot: store.home.as_ref().and_then(|home| home.snapshot),
+            upload: previous.map(|previous| previous.id.clone()),
+            changed: entries.into_keys().collect(),
+        });
+        let bundle = Some(listing.commit(&*store.files)?);
+        Ok(Staged { upload, bundle })
     }
 
     /// Returns whether the entry at `path` in `plan/` still equals the entry that was copied from
@@ -351,6 +404,19 @@ impl<'a> Copies<'a> {
             _ => false,
         }
     }
+}
+
+/// Returns whether the store needs an upload even if nothing has changed: the stack is from an earlier
+/// release, or its files were lost.
+fn lacks_upload(store: &DirectoryStore) -> io::Result<bool> {
+    let Some(home) = &store.home else {
+        return Ok(true);
+    };
+    let fetch = |id| {
+        let ids = store.files.bundle(id)?.files.into_keys();
+        store.files.fetch(&Vec::from_iter(ids))
+    };
+    Ok(tree::if_exists(home.upload.map_or(Ok(()), fetch))?.is_none())
 }
 
 fn digest(path: &Path, sandbox: &Sandbox) -> io::Result<blake3::Hash> {
@@ -370,6 +436,14 @@ fn relocate(path: &Path, old_root: &Path, new_root: &Path) -> PathBuf {
 }
 
 impl Upload<'_> {
+    fn cache<'a>(&'a self, storage: &'a Storage) -> Cache<'a> {
+        Cache {
+            storage,
+            stack: &self.stack,
+            sandbox: self.sandbox,
+        }
+    }
+
     fn manifest(&self) -> Manifest {
         let files = self.files.iter().map(|(path, content)| {
             let mut hasher = file_hasher(self.executables.contains(&**path));

@@ -7,8 +7,8 @@
 use serde::Deserialize;
 use serde_json::Value as Json;
 
-/// Records where a revision's actions must run, and with which files. `host` is the machine that
-/// has the stack's working directory.
+/// Records where a revision's actions must run, and with which files. `host` is the placement of
+/// the stack's resources: its home, or before feature level 4 the machine with the directory.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Pin {
     pub(crate) host: String,

@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use anneal_memory::DiskSpace;
+use anneal_planner::configuration::DirectoryStore;
 use anneal_policy::Policy;
 use anneal_submission::SubmitError;
 
@@ -21,6 +22,24 @@ pub(super) struct Demand<'a> {
     pub(super) bytes: u64,
     /// Whether the upload is for a destroy, which may use the last free space.
     pub(super) is_destroy: bool,
+    /// See [`stored_bytes`].
+    pub(super) stored: u64,
+}
+
+/// Returns the size of the namespace's files in the file store, or 0 if it has no quota.
+pub(super) fn stored_bytes(
+    store: Option<&DirectoryStore>,
+    policy: &Policy,
+    namespace: &str,
+) -> io::Result<u64> {
+    let store = store.filter(|_| policy.max_storage_bytes.is_some());
+    store.map_or(Ok(0), |store| store.files.usage(namespace))
+}
+
+/// Returns by how many bytes generated files may add to the `stored` bytes. They leave half of the
+/// quota to the replicated state, because actions stop when the quota is used up.
+pub(super) fn room(policy: &Policy, stored: u64) -> u64 {
+    (policy.max_storage_bytes).map_or(u64::MAX, |limit| (limit / 2).saturating_sub(stored))
 }
 
 /// Checks that an upload fits. First removes the `plan/` copies of idle stacks if space is short:
@@ -44,6 +63,8 @@ pub(super) fn make_room(
             let used = used.sum::<io::Result<u64>>().map_err(disk_error)?;
             Ok::<_, SubmitError>(policy.check_storage(used + growth))
         };
+        // The store also has the namespace's stacks whose home is another host.
+        policy.check_storage(demand.stored + growth / 2)?;
         if check()?.is_err() {
             remove_idle_copies(&stacks, demand.storage).map_err(disk_error)?;
             check()??;

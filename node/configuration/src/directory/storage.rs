@@ -21,7 +21,10 @@ pub(super) const PREVIEWS: &str = "previews";
 pub(super) const RETAINED: &str = "retained";
 pub(super) const MANIFEST: &str = "manifest.json";
 pub(super) const DESTROYED: &str = "destroyed.json";
+pub(super) const MARKER: &str = "stored.json";
+pub(super) const LISTING: &str = "listing.json";
 pub(super) const LOCK: &str = "lock";
+pub(super) const CACHE_LOCK: &str = "stored.lock";
 
 /// The number of path components in `configurations/CLUSTER/NAMESPACE/STACK`. The namespace's Unix
 /// user must be able to traverse each of these directories.
@@ -92,33 +95,48 @@ impl Storage {
 
     /// Creates the directory, and waits until no other plan uses `plan/`.
     pub(super) fn lock_plan(&self) -> io::Result<FileLock> {
+        self.lock(LOCK)
+    }
+
+    /// Creates the directory, and waits until nobody else exchanges `apply/` with the file store.
+    /// Take this lock after that of `plan/`, and before [`Self::lock_files`].
+    pub(super) fn lock_cache(&self) -> io::Result<FileLock> {
+        self.lock(CACHE_LOCK)
+    }
+
+    fn lock(&self, name: &str) -> io::Result<FileLock> {
         // Restrict the directory to its owner, because the files inside may contain secrets.
         let mut builder = DirBuilder::new();
         builder.recursive(true).mode(0o700);
         loop {
             builder.create(&self.0)?;
-            let Some(lock) = tree::if_exists(create_private(&self.path(LOCK)))? else {
+            let Some(lock) = tree::if_exists(create_private(&self.path(name)))? else {
                 continue;
             };
             let lock = FileLock::exclusive(lock)?;
-            if self.is_lock_file(&lock)? {
+            if self.is_lock_file(&lock, name)? {
                 return Ok(lock);
             }
         }
     }
 
-    /// Locks `plan/`, unless a plan or a cleanup is using it. Fails if the lock file is missing.
+    /// Locks `plan/`, unless a plan or a cleanup is using it. Fails if the directory is missing.
     pub(super) fn try_lock_plan(&self) -> io::Result<Option<FileLock>> {
-        match FileLock::try_exclusive(File::open(self.path(LOCK))?)? {
-            Some(lock) if self.is_lock_file(&lock)? => Ok(Some(lock)),
+        // A host that has only rebuilt `apply/` has no lock file.
+        let file = match tree::if_exists(File::open(self.path(LOCK)))? {
+            Some(file) => file,
+            None => create_private(&self.path(LOCK))?,
+        };
+        match FileLock::try_exclusive(file)? {
+            Some(lock) if self.is_lock_file(&lock, LOCK)? => Ok(Some(lock)),
             _ => Ok(None),
         }
     }
 
     /// Returns whether `lock` is still the lock file on disk. A cleanup may have removed the file
     /// since `lock` was opened.
-    fn is_lock_file(&self, lock: &FileLock) -> io::Result<bool> {
-        let current = tree::if_exists(fs::metadata(self.path(LOCK)))?;
+    fn is_lock_file(&self, lock: &FileLock, name: &str) -> io::Result<bool> {
+        let current = tree::if_exists(fs::metadata(self.path(name)))?;
         Ok(current.map(|it| it.ino()) == Some(lock.file().metadata()?.ino()))
     }
 
@@ -179,12 +197,7 @@ impl Storage {
         };
         let previous = self.manifest()?.unwrap_or_default();
         if previous.id != id {
-            if ![0, stack].contains(&previous.stack.id) {
-                if self.may_hold_backup(&previous, sandbox) {
-                    tree::remove(&self.path(DESTROYED))?;
-                }
-                self.retain(previous.stack.id, sandbox)?;
-            }
+            self.retain_deleted(&previous, stack, sandbox)?;
             let (apply, files) = (self.path(APPLY), staged.join("files"));
             owner::create(&apply, sandbox)?;
             owner::assign(&files, sandbox)?;
@@ -267,11 +280,28 @@ impl Storage {
         })
     }
 
-    /// Saves the files that the deleted stack `id` left in `apply/`, before a new stack of the same
-    /// name replaces them. They may belong to objects that were retained or abandoned.
-    ///
-    /// The files are copied, because running plugins have their working directory in `apply/`.
-    fn retain(&self, id: u64, sandbox: &Sandbox) -> io::Result<()> {
+    /// Saves the files that a deleted stack left in `apply/`, before the new `stack` of the same name
+    /// replaces them. They may belong to objects that were retained or abandoned.
+    pub(super) fn retain_deleted(
+        &self,
+        previous: &Manifest,
+        stack: u64,
+        sandbox: &Sandbox,
+    ) -> io::Result<()> {
+        if [0, stack].contains(&previous.stack.id) {
+            return Ok(());
+        }
+        if self.may_hold_backup(previous, sandbox) {
+            tree::remove(&self.path(DESTROYED))?;
+        }
+        self.retain(previous.stack.id, sandbox)?;
+        // An install that is repeated after a crash must not save the new stack's files.
+        write_json(&self.path(MANIFEST), &Manifest::default())
+    }
+
+    /// Copies `apply/` to the retained files of the stack `id`. The files are not moved, because
+    /// running plugins have their working directory in `apply/`.
+    pub(super) fn retain(&self, id: u64, sandbox: &Sandbox) -> io::Result<()> {
         let (apply, retained) = (self.path(APPLY), self.path(RETAINED));
         if apply.is_dir() {
             owner::create(&retained, sandbox)?;
@@ -280,8 +310,7 @@ impl Storage {
                 copy_all(&apply, &self.retained(id), &tree::scan(&apply)?, sandbox)
             })?;
         }
-        // An install that is repeated after a crash must not save the new stack's files.
-        write_json(&self.path(MANIFEST), &Manifest::default())
+        Ok(())
     }
 
     pub(super) fn retained(&self, id: u64) -> PathBuf {
@@ -305,13 +334,7 @@ impl Storage {
         let uploaded = next.paths();
         let is_kept = |path: &Path| uploaded.contains(path) || staged.contains_key(path);
         for path in candidates.iter().rev().filter(|it| !is_kept(it)) {
-            let path = apply.join(path);
-            if path.is_dir() && !path.is_symlink() {
-                // Ignore the error: a directory that still contains generated files is kept.
-                let _ = fs::remove_dir(path);
-            } else {
-                tree::remove(&path)?;
-            }
+            tree::remove_unless_filled(&apply.join(path))?;
         }
         Ok(())
     }
@@ -372,7 +395,7 @@ pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T
     Ok(bytes.map(|it| serde_json::from_slice(&it)).transpose()?)
 }
 
-fn write_json(path: &Path, value: &impl Serialize) -> io::Result<()> {
+pub(super) fn write_json(path: &Path, value: &impl Serialize) -> io::Result<()> {
     Options::new(Durability::Content)
         .temporary(path.with_extension("new"))
         .write(path, &serde_json::to_vec(value)?)

@@ -85,6 +85,16 @@ pub(super) fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
+/// Removes an entry, unless it is a directory that still has entries.
+pub(super) fn remove_unless_filled(path: &Path) -> io::Result<()> {
+    if path.is_dir() && !path.is_symlink() {
+        let _ = fs::remove_dir(path);
+        Ok(())
+    } else {
+        remove(path)
+    }
+}
+
 /// Creates a directory and its parents below `top`, replacing any file or link in their place.
 pub(super) fn create_directory(top: &Path, path: &Path) -> io::Result<()> {
     let mut current = top.to_owned();
@@ -106,14 +116,27 @@ fn replace(
     path: &Path,
     create: impl FnOnce(&Path) -> io::Result<()>,
 ) -> io::Result<()> {
-    create_directory(top, path.parent().unwrap_or(Path::new("")))?;
-    let (temporary, target) = (top.join(TEMPORARY), top.join(path));
+    let temporary = top.join(TEMPORARY);
     remove(&temporary)?;
     create(&temporary)?;
+    finish(top, path)
+}
+
+/// Creates a temporary file in `top`, which [`finish`] moves into place.
+pub(super) fn begin_file(top: &Path) -> io::Result<File> {
+    let temporary = top.join(TEMPORARY);
+    remove(&temporary)?;
+    File::create_new(temporary)
+}
+
+/// Renames the temporary entry of `top` to `path`.
+pub(super) fn finish(top: &Path, path: &Path) -> io::Result<()> {
+    create_directory(top, path.parent().unwrap_or(Path::new("")))?;
+    let target = top.join(path);
     if fs::symlink_metadata(&target).is_ok_and(|it| it.is_dir()) {
         remove(&target)?;
     }
-    fs::rename(temporary, target)
+    fs::rename(top.join(TEMPORARY), target)
 }
 
 pub(super) fn write(

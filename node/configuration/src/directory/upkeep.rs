@@ -10,15 +10,20 @@ use anneal_planner::configuration::StoredStacks;
 use anneal_submission::stored_head;
 use anneal_terraform::{CONFIGURATIONS_DIR, directory_name};
 
+use super::cache::{Cache, Marker, Snapshot};
 use super::head::Pin;
+use super::listing::{MAX_FILE_BYTES, MAX_GENERATED_BYTES};
 use super::storage::{
-    APPLY, DESTROYED, LOCK, MANIFEST, Manifest, PLAN, PREVIEWS, RETAINED, STAGED, StackKey,
-    Storage, read_json,
+    APPLY, CACHE_LOCK, DESTROYED, LISTING, LOCK, MANIFEST, MARKER, Manifest, PLAN, PREVIEWS,
+    RETAINED, STAGED, StackKey, Storage, read_json,
 };
-use super::tree;
+use super::{space, tree};
 
 /// How long the files of a preview or of an uncommitted apply are kept. A commit takes seconds.
 const UNUSED_FILES_TTL: Duration = Duration::from_secs(3600);
+
+/// Maximum number of files that a warning names.
+const NAMED_FILES: usize = 10;
 
 /// Returns whether the stack with the given id was deleted without leaving any object behind.
 type WasDestroyed<'a> = &'a dyn Fn(u64) -> io::Result<bool>;
@@ -81,30 +86,59 @@ impl WorkingDirectories {
         Ok(stacks)
     }
 
-    /// Brings a stack's working directory up to date before an action runs. Installs the files
-    /// staged for the newest revision, and makes the namespace's Unix user their owner.
+    /// Brings a stack's working directory up to date before an action runs. Installs or fetches the
+    /// files of the newest revision, and makes the namespace's Unix user their owner.
     ///
     /// # Errors
     ///
     /// Returns an error if the stack cannot be read, or the directory cannot be written.
     pub fn update(&self, stacks: &StoredStacks, namespace: &str, name: &str) -> io::Result<()> {
         let storage = self.storage(namespace, name);
-        if storage.path(STAGED).exists() {
-            install_committed(&storage, stacks, namespace, name)?;
-        }
+        install_committed(&storage, stacks, namespace, name)?;
         storage.assign(&stacks.sandbox(namespace))?;
         match stacks
             .reader()
             .stack(namespace, name)
             .filter(|it| it.deleting)
         {
-            Some(stack) => storage.mark_destroyed(&StackKey {
-                namespace: namespace.to_owned(),
-                name: name.to_owned(),
-                id: stack.id.0,
-            }),
+            Some(stack) => storage.mark_destroyed(&key(namespace, name, stack.id.0)),
             None => Ok(()),
         }
+    }
+
+    /// Stores the changes of a stack's directory on a quorum, and calls `record` to put them into the
+    /// log. Returns a warning that names the files which have begun to exist only on this host.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a file cannot be read or stored, or if `record` fails.
+    pub fn store(
+        &self,
+        stacks: &StoredStacks,
+        (namespace, name): (&str, &str),
+        record: impl FnOnce(u64, Snapshot) -> io::Result<()>,
+    ) -> io::Result<Option<String>> {
+        let storage = self.storage(namespace, name);
+        let Some(id) = stacks.find(namespace, name).filter(|_| storage.0.exists()) else {
+            return Ok(None);
+        };
+        let (policy, sandbox) = stacks.isolation(id).map_err(io::Error::other)?;
+        let read = || {
+            stacks
+                .directory(id)
+                .ok_or(io::ErrorKind::Unsupported.into())
+        };
+        let room = || {
+            let stored = space::stored_bytes(Some(&read()?), &policy, namespace)?;
+            Ok(space::room(&policy, stored))
+        };
+        let cache = Cache {
+            storage: &storage,
+            stack: &key(namespace, name, id),
+            sandbox: &sandbox,
+        };
+        let local_files = cache.capture(read, room, |snapshot| record(id, snapshot))?;
+        Ok(local_files_warning(&local_files))
     }
 
     /// Changes the owner of every working directory to its namespace's current Unix user.
@@ -127,15 +161,21 @@ impl WorkingDirectories {
         result
     }
 
-    /// Lists the directories that may contain obsolete files.
+    /// Lists the directories that may contain obsolete files, according to `stacks`.
     ///
     /// # Errors
     ///
     /// Returns an error if a directory cannot be read.
-    pub fn scan(&self) -> io::Result<Cleanup> {
+    pub fn scan(&self, stacks: &StoredStacks) -> io::Result<Cleanup> {
         let mut candidates = Vec::new();
         for namespace in self.list("")? {
             for storage in subdirectories(&namespace)?.into_iter().map(Storage) {
+                // An earlier home of a stack does not see the stack's destroy.
+                if let Some(Marker { stack, .. }) = read_json(&storage.path(MARKER))?
+                    && stacks.find(&stack.namespace, &stack.name).is_none()
+                {
+                    storage.mark_destroyed(&stack)?;
+                }
                 let destroyed = read_json(&storage.path(DESTROYED))?;
                 let staged = subdirectories(&storage.path(STAGED))?;
                 let is_unused = !storage.path(MANIFEST).exists() && is_expired(&storage.path(LOCK));
@@ -226,7 +266,7 @@ impl Candidate {
         let Some(_plan_lock) = storage.try_lock_plan()? else {
             return Ok(true);
         };
-        let _lock = storage.lock_files()?;
+        let _locks = (storage.lock_cache()?, storage.lock_files()?);
         let marked = read_json::<StackKey>(&storage.path(DESTROYED))?;
         if let Some(destroyed) = destroyed.filter(|stack| marked.as_ref() == Some(*stack)) {
             let sandbox = stacks.sandbox(&destroyed.namespace);
@@ -246,10 +286,15 @@ impl Candidate {
                 // Fails harmlessly while the files of other stacks are retained.
                 let _ = fs::remove_dir(storage.path(RETAINED));
             }
+            let marker = read_json::<Marker>(&storage.path(MARKER))?;
+            if marker.is_some_and(|marker| marker.stack == *destroyed) {
+                tree::remove(&storage.path(MARKER))?;
+                tree::remove(&storage.path(LISTING))?;
+            }
             tree::remove(&storage.path(DESTROYED))?;
         }
         if !storage.path(MANIFEST).exists() && !storage.path(STAGED).exists() {
-            for name in [PLAN, PREVIEWS, DESTROYED, LOCK] {
+            for name in [PLAN, PREVIEWS, DESTROYED, CACHE_LOCK, LOCK] {
                 tree::remove(&storage.path(name))?;
             }
             // Fails harmlessly if the directory is not empty, for example because a new plan has
@@ -270,9 +315,48 @@ fn install_committed(
     let Some((id, head)) = stack.and_then(|it| Some((it.id.0, it.head?))) else {
         return Ok(());
     };
+    if let Some(store) = stacks.directory(id).filter(|store| store.home.is_some()) {
+        let cache = Cache {
+            storage,
+            stack: &key(namespace, name, id),
+            sandbox: &stacks.sandbox(namespace),
+        };
+        return cache.update(&store);
+    }
+    if !storage.path(STAGED).exists() {
+        return Ok(());
+    }
     let head = stored_head(stacks.reader(), head).map_err(io::Error::other)?;
     Pin::stored(&head.template).map_or(Ok(()), |pin| {
         storage.install(&pin.upload, id, &stacks.sandbox(namespace))
+    })
+}
+
+fn key(namespace: &str, name: &str, id: u64) -> StackKey {
+    StackKey {
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+        id,
+    }
+}
+
+fn local_files_warning(paths: &[String]) -> Option<String> {
+    let mut names = Vec::from_iter(
+        paths
+            .iter()
+            .take(NAMED_FILES)
+            .map(|path| format!("{path:?}")),
+    );
+    let omitted = paths.len() - names.len();
+    names.extend((omitted > 0).then(|| format!("and {omitted} more")));
+    (!paths.is_empty()).then(|| {
+        format!(
+            "these files exist only on this host, and are lost with it: {}. The cluster stores \
+             generated files of up to {} MiB each and {} MiB per stack, within half of the namespace's quota",
+            names.join(", "),
+            MAX_FILE_BYTES >> 20,
+            MAX_GENERATED_BYTES >> 20
+        )
     })
 }
 

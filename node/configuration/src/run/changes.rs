@@ -9,7 +9,7 @@ use anneal_hcl_config::address::ModuleInstance;
 use anneal_hcl_plan::{DeferralReason, Plan, ResourceChange};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Severity};
 use anneal_planner::configuration::{
-    BlockGraph, InstanceAction, PlannedInstance, Purpose, RefreshedInstance,
+    BlockGraph, InstanceAction, PlannedHome, PlannedInstance, Purpose, RefreshedInstance,
 };
 
 use super::{Run, Session};
@@ -33,11 +33,12 @@ pub(super) struct Changes {
     pub(super) blocks: BlockGraph,
     pub(super) deferred_outputs: BTreeSet<String>,
     pub(super) interiors: BTreeMap<ModuleInstance, CompiledInterior>,
-    /// Whether the actions need the stack's working directory, and so must run on this host.
+    /// Whether the actions need the stack's working directory, and so must run where it is.
     pub(super) is_pinned: bool,
     /// Whether the plan's deletions must be sent to this host's new files explicitly. Neither a
     /// removed resource nor a destroy has a new definition that could name the files.
     pub(super) pins_deletions: bool,
+    pub(super) home: Option<PlannedHome>,
 }
 
 impl Run<'_> {
@@ -115,7 +116,7 @@ impl Run<'_> {
                 true,
             )
         {
-            options.host = Some(self.request.host.to_owned());
+            options.host = Some(self.directory.placement.to_owned());
             options.directory.clone_from(&self.directory.apply_root);
             compilation = self.declare(session, plan, &options)?;
         }
@@ -161,6 +162,7 @@ impl Run<'_> {
             deferred_outputs,
             interiors,
             is_pinned: options.host.is_some(),
+            home: None,
         })
     }
 
@@ -240,7 +242,10 @@ impl Run<'_> {
                 if pinned.is_some()
                     || pin::is_needed(config, plan, &self.files, plan_root, top) =>
             {
-                (Some(self.request.host.to_owned()), Some(apply_root.clone()))
+                (
+                    Some(self.directory.placement.to_owned()),
+                    Some(apply_root.clone()),
+                )
             }
             Some(_) => (None, None),
         };

@@ -1,7 +1,8 @@
 //! The effects of a plan on the stack's working directory.
 
 use anneal_hcl_config::{Config, ProvisionerWhen};
-use anneal_planner::configuration::InstanceAction;
+use anneal_hcl_plan::Plan;
+use anneal_planner::configuration::{HOME_PLACEMENT, InstanceAction, PlannedHome};
 use anneal_submission::SubmitError;
 
 use super::Run;
@@ -20,7 +21,7 @@ impl Run<'_> {
         runs_applied_files && self.directory.lost_on().is_none()
     }
 
-    /// If the stack is pinned to this host, copies the files that the apply needs to `staged/`.
+    /// If the stack needs its directory, stages the files that the apply needs.
     /// Records the host and the upload id in the new revision, so that its actions can find the
     /// files. Also records where the root module lies, which later plans must keep.
     pub(super) fn stage_directory(
@@ -35,6 +36,7 @@ impl Run<'_> {
             compiled: Some(compiled),
             is_pinned,
             instances,
+            home,
             ..
         }) = changes
         else {
@@ -44,23 +46,50 @@ impl Run<'_> {
         if !*is_pinned {
             return Ok(());
         }
-        let pin = if self.keeps_directory(config) {
-            self.directory.pin.clone()
+        let staged = if self.keeps_directory(config) {
+            self.directory.pin.clone().map(|pin| (pin, None))
         } else {
             let mut actions = instances.iter().map(|instance| &instance.action);
             let has_actions = actions.any(|action| !matches!(action, InstanceAction::Unchanged));
             self.directory
                 .stage(has_actions, has_destroy_provisioner(config))?
         };
-        if let Some(pin) = pin {
-            pin.store(&mut compiled.head.text);
+        let Some((pin, bundle)) = staged else {
+            return Ok(());
+        };
+        // A refresh-only plan evaluates no path anew.
+        if pin.host == HOME_PLACEMENT && (bundle.is_some() || !self.configuration.refresh_only) {
+            *home = Some(PlannedHome {
+                host: self.request.host.into(),
+                upload: bundle.map(Into::into),
+            });
         }
+        pin.store(&mut compiled.head.text);
         Ok(())
+    }
+
+    /// Returns a note about the resources that could not follow the stack to another host.
+    pub(super) fn tied_resources_note(&self, plan: &Plan) -> Option<String> {
+        self.request.store.filter(|store| !store.has_equal_paths)?;
+        let (_, apply) = self.directory.copies()?;
+        let mut tied = pin::storing_path(plan, apply);
+        let (first, others) = (tied.next()?, tied.count());
+        let subject = match others {
+            0 => format!("{first} stores an absolute path"),
+            _ => format!("{first} and {others} more store absolute paths"),
+        };
+        Some(format!(
+            "{subject} of host {}, and cannot move if that host is lost.\nGive all hosts the same \
+             host directory, or use a relative path.",
+            self.request.host
+        ))
     }
 
     pub(super) fn lost_directory_note(&self) -> Option<String> {
         let (old, new) = (self.directory.lost_on()?, self.request.host);
-        let cause = if old == new {
+        let cause = if old == HOME_PLACEMENT {
+            "no reachable member has the stack's stored files".to_owned()
+        } else if old == new {
             format!("the stack's working directory is missing on host {old}")
         } else {
             format!("the stack's working directory was on host {old}, which was removed")

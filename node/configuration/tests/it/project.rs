@@ -150,6 +150,7 @@ impl Project {
             }),
             cluster_id: CLUSTER,
             host: HOST,
+            store: None,
             stack: self.stack.as_ref(),
             publication: None,
             deleted_stack: self.deleted_stack,

@@ -1,8 +1,18 @@
 //! Selects the host on which a configuration is planned.
 
+use std::time::Duration;
+
 use anneal_policy::{Policy, Violation};
-use anneal_statemachine::{row::LeaseState, view::EngineView};
+use anneal_proto::v1;
+use anneal_statemachine::{
+    id::StackId,
+    row::{HOSTED, LeaseState},
+    view::EngineView,
+};
 use anneal_store::replica::Replica;
+
+/// Time for an election, the expiry of a lease and the move of a home.
+const TAKEOVER_MARGIN: Duration = Duration::from_secs(30);
 
 /// A remote host that must compute a stack's plan instead of this member's host.
 #[derive(Clone, Debug)]
@@ -10,6 +20,18 @@ pub struct PlanningHost {
     pub id: String,
     /// The id and address of each member on the host. Members with a live engine come first.
     pub members: Vec<(u64, String)>,
+    pub tie: Tie,
+}
+
+/// Why a stack is planned on its host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tie {
+    /// Another host could plan as well.
+    None,
+    /// The host is the stack's home. If the host is lost, the home moves within this time.
+    Home(Duration),
+    /// Only this host has the stack's working directory, or is known to be able to plan.
+    Host,
 }
 
 /// Chooses where to plan a stack. Returns `None` to plan locally.
@@ -36,7 +58,45 @@ pub(crate) fn planning_host(
         Some(PlanningHost {
             id: id.to_owned(),
             members: members.collect(),
+            tie: Tie::Host,
         })
+    })
+}
+
+/// Spreads the stacks over the live hosts that `policy` allows, other than the `unreachable` ones.
+/// A stack keeps its host while that host is live, so that an apply finds its preview there.
+pub(crate) fn spread(
+    replica: &Replica,
+    policy: &Policy,
+    header: &v1::SubmitHeader,
+    unreachable: &[String],
+) -> Option<String> {
+    let membership = replica.membership();
+    replica.read(|state| {
+        let able = state.engines().filter(|it| {
+            it.row.lease == LeaseState::Live
+                && it.row.offers(HOSTED)
+                && membership.get_node(&it.engine.member).is_some()
+                && policy.allows_engine(&it.row.labels)
+                && !unreachable.iter().any(|host| **host == *it.row.host)
+        });
+        let hosts = able.map(|it| &*it.row.host);
+        let weight = |host: &&str| {
+            let key = [&*header.namespace, &*header.name, *host].join("\0");
+            *blake3::hash(key.as_bytes()).as_bytes()
+        };
+        hosts.max_by_key(weight).map(str::to_owned)
+    })
+}
+
+/// Returns the stack's home, if it has one.
+pub(crate) fn home_of(replica: &Replica, stack: StackId) -> Option<(String, Tie)> {
+    replica.read(|state| {
+        let host = &state.home(stack)?.host;
+        let engines = state.engines().filter(|it| it.row.host == *host);
+        let times = engines.filter_map(|it| Some(it.row.takeover.directory.as_ref()?.takeover_ms));
+        let takeover = Duration::from_millis(times.max().unwrap_or_default());
+        Some((host.to_string(), Tie::Home(takeover + TAKEOVER_MARGIN)))
     })
 }
 

@@ -15,7 +15,7 @@ use anneal_provider_core::{ObjectState, Sandbox, Seals, Values};
 use anneal_submission::{OutputReader, SubmitError};
 use bytes::Bytes;
 
-use super::{ModuleRecords, OmittedModules};
+use super::{DirectoryStore, ModuleRecords, OmittedModules, PlannedHome};
 
 /// Plans and compiles Terraform configurations.
 pub trait ConfigurationPlanner: Send + Sync {
@@ -36,8 +36,8 @@ pub trait ConfigurationPlanner: Send + Sync {
     fn confirm(&self, request: &ConfigurationRequest<'_>, inputs: &(dyn Any + Send + Sync))
     -> bool;
 
-    /// Returns the host that holds the stack's working directory, or `None` if the stack needs no
-    /// such directory. `head` is the stack's stored source, without its resources.
+    /// Returns the host that holds the working directory of a stack without a home, or `None` if the
+    /// stack needs no such directory. `head` is the stack's stored source, without its resources.
     fn pinned_host(&self, head: &str) -> Option<String>;
 }
 
@@ -52,6 +52,8 @@ pub struct ConfigurationRequest<'a> {
     pub cluster_id: &'a str,
     /// The id of this member's host.
     pub host: &'a str,
+    /// `None` if the cluster has no file store.
+    pub store: Option<&'a DirectoryStore>,
     /// `None` if the stack does not exist.
     pub stack: Option<&'a StoredStack>,
     /// `None` if the stack does not exist.
@@ -248,6 +250,8 @@ pub struct ConfigurationPlan {
     /// The host to which the stack's objects move, because its working directory was lost, or
     /// because the plan's deletions need newly uploaded files.
     pub new_host: Option<String>,
+    /// The working directory of an apply, if it is stored.
+    pub home: Option<PlannedHome>,
     /// The plan's summary. Only the action counts, `plan_id`, `has_changes`, `deferred`,
     /// `refreshed` and the warnings are filled in.
     pub summary: v1::PreviewSummary,

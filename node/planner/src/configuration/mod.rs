@@ -6,13 +6,14 @@
 //! `retained` and `running` deal with the unfinished work of earlier applies. `edits` prepares the
 //! plans that change only the state.
 //!
-//! `host` chooses where to plan: a stack with a working directory is planned on the host of that
-//! directory. `incremental` and `omitted` let plans of large stacks skip unchanged modules.
+//! `host` chooses where to plan: a stack with a working directory is planned on its home.
+//! `directory` gives access to that directory's stored files. `incremental` and `omitted` let plans of large stacks skip unchanged modules.
 //! `reuse` lets an apply commit the change that its preview prepared.
 
 mod actions;
 mod blocks;
 mod declare;
+mod directory;
 mod edits;
 mod host;
 mod identity;
@@ -32,8 +33,11 @@ mod stacks;
 mod stored;
 
 pub use anneal_proto::stored::v1::ModuleRecords;
-pub use host::PlanningHost;
-pub(crate) use host::planning_host;
+pub use anneal_statemachine::{command::PlannedHome, row::HOME_PLACEMENT};
+pub use anneal_store::files::{Bundle, FileId};
+pub use directory::{DirectoryStore, FileStorage, StoredHome};
+pub use host::{PlanningHost, Tie};
+pub(crate) use host::{home_of, planning_host, spread};
 pub use interface::{
     Attempt, BlockGraph, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest,
     Incremental, IncrementalPlans, InstanceAction, PlannedEdit, PlannedInstance, Purpose,

@@ -93,7 +93,13 @@ pub(super) fn to_plan(
     }));
     items.extend(plan.edit.as_ref().and_then(|edit| edit.item()));
     let (order, skip, host) = (actions.order, actions.skip, actions.host);
-    let configuration = Some(ConfigurationSteps { order, skip, host });
+    let home = plan.home.clone();
+    let configuration = Some(ConfigurationSteps {
+        order,
+        skip,
+        host,
+        home,
+    });
     Plan {
         items,
         configuration,

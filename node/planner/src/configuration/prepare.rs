@@ -18,8 +18,8 @@ use anneal_submission::{
 };
 
 use super::{
-    Attempt, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest, Incremental,
-    IncrementalPlans, InstanceAction, OmittedModules, Purpose, StoredStack,
+    Attempt, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest, DirectoryStore,
+    Incremental, IncrementalPlans, InstanceAction, OmittedModules, Purpose, StoredStack,
     actions::{
         check_deletions_are_planned, check_retention_is_supported,
         check_unfinished_deletions_are_targeted, planned_actions,
@@ -142,7 +142,11 @@ impl ConfigurationSources<'_> {
         incremental: Option<Incremental<'_>>,
     ) -> Result<Attempt<PreparedConfiguration>, SubmitError> {
         let (replica, received, header) = (self.replica, job.received, &job.received.header);
-        let pinned = stack.and_then(|it| self.planner.pinned_host(&it.head));
+        let store = DirectoryStore::of(replica, job.base.as_ref().map(|base| base.id));
+        // Any host can plan a stack that has a home.
+        let has_home = store.as_ref().is_some_and(|store| store.home.is_some());
+        let pinned =
+            (stack.filter(|_| !has_home)).and_then(|it| self.planner.pinned_host(&it.head));
         if planning_host(replica, pinned.as_deref(), self.monitor.host()).is_some() {
             // The leader sent the plan to this host, but another host is now responsible. The stack
             // or the cluster's membership must have changed in the meantime.
@@ -165,6 +169,7 @@ impl ConfigurationSources<'_> {
             purpose: job.purpose,
             cluster_id: &replica.addressee().cluster_id,
             host: self.monitor.host(),
+            store: store.as_ref(),
             stack,
             publication: (job.base.as_ref()).map(|base| PublicationRecord::new(replica, base.id)),
             deleted_stack,

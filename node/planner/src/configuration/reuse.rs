@@ -30,8 +30,8 @@ use prost::Message as _;
 use tokio::{runtime::Handle, task::AbortHandle};
 
 use super::{
-    ConfigurationChange, ConfigurationPlan, ConfigurationRequest, ConfigurationSources, Purpose,
-    StoredStack, identity, planning_host, stacks::isolation,
+    ConfigurationChange, ConfigurationPlan, ConfigurationRequest, ConfigurationSources,
+    DirectoryStore, Purpose, StoredStack, identity, planning_host, stacks::isolation,
 };
 
 /// Maximum estimated size of all kept changes in bytes, which is enough to create about 50,000
@@ -160,6 +160,7 @@ impl ConfigurationSources<'_> {
         let (now, sandbox) = self.conditions(header);
         let stack = now.base.as_ref().map(|base| outline(replica, base));
         let stack = stack.transpose().map_err(|_| "unreadable stack")?;
+        let store = DirectoryStore::of(replica, now.base.as_ref().map(|base| base.id));
         let request = ConfigurationRequest {
             header,
             files: &received.files,
@@ -167,6 +168,7 @@ impl ConfigurationSources<'_> {
             purpose,
             cluster_id: &replica.addressee().cluster_id,
             host: &now.host,
+            store: store.as_ref(),
             stack: stack.as_ref(),
             publication: None,
             deleted_stack: now.predecessor,

@@ -12,7 +12,7 @@ use anneal_submission::{
     CurrentStack, StackReader, SubmitError, current_stack, stored_head, stored_parameters,
 };
 
-use super::{StoredStack, stored};
+use super::{DirectoryStore, StoredStack, stored};
 
 /// The stacks in a member's replica.
 pub struct StoredStacks(Replica);
@@ -63,6 +63,11 @@ impl StoredStacks {
     /// Returns the id of a stack, if the stack exists.
     pub fn find(&self, namespace: &str, name: &str) -> Option<u64> {
         self.0.stack(namespace, name).map(|stack| stack.id.0)
+    }
+
+    /// Returns the stored files of a stack, or `None` if the cluster has no file store.
+    pub fn directory(&self, id: u64) -> Option<DirectoryStore> {
+        DirectoryStore::of(&self.0, Some(StackId(id)))
     }
 
     pub fn is_converged(&self, id: u64) -> bool {

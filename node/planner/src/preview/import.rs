@@ -144,7 +144,10 @@ pub async fn preview_import(
             "the import would be rejected: {} cannot be changed in place",
             paths.join(", ")
         );
-        return Ok(failed(message));
+        return Ok(v1::CheckReply {
+            read: 1,
+            ..failed(message)
+        });
     }
     // Report only declared properties: undeclared ones are left unchanged, and ownership tags are
     // not properties.

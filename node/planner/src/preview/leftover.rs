@@ -329,10 +329,7 @@ fn pending_adoptions_after(
         if let Some(definition) = definition
             && select(resource.name, is_pending)
         {
-            let policy = resource
-                .desired
-                .and_then(|desired| desired.policy.as_deref());
-            let host = policy.and_then(|policy| policy.placement.host.clone());
+            let host = state.placement_host(resource.id).cloned();
             waiting.push((resource.name.clone(), definition, host));
         }
     }

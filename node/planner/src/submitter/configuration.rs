@@ -5,6 +5,7 @@ use std::sync::Arc;
 use anneal_plan::Plan;
 use anneal_proto::v1::{self, plan_document::Kind};
 use anneal_statemachine::{
+    StateMachine,
     command::{Change, CommandKind, Consent, Difference, Directive, PlanItem, ScanResult},
     id::{RequestId, Revision, StackId},
     level::Feature,
@@ -147,7 +148,10 @@ impl Submitter {
         (stack, mut base): (StackId, Revision),
         difference: Difference,
     ) -> Result<SubmitOutcome, SubmitError> {
+        let has_moved =
+            |state: &StateMachine| state.home(stack).is_some_and(|it| it.origin.is_some());
         if does_more_than_delete(&difference.consent)
+            || self.replica.read(has_moved)
             || difference.parameters.is_some()
             || self.replica.read(|state| state.protected(stack)) > 0
         {
@@ -213,7 +217,12 @@ fn does_more_than_delete(consent: &Consent) -> bool {
         Consent::Permits(plan) => {
             plan.items.iter().any(forgets)
                 || plan.configuration.iter().any(|steps| {
-                    steps.host.is_some() || steps.order.iter().any(|step| step.deletes_first())
+                    steps.host.is_some()
+                        || steps
+                            .home
+                            .as_ref()
+                            .is_some_and(|home| home.upload.is_some())
+                        || steps.order.iter().any(|step| step.deletes_first())
                 })
         }
         Consent::Actions(it) => {

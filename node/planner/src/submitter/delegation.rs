@@ -1,6 +1,6 @@
-//! Applies a Terraform configuration whose working directory is not on the leader's host.
+//! Applies a Terraform configuration that another host than the leader's plans.
 //!
-//! A member on the directory's host verifies the plan and returns the change as an encoded command,
+//! A member on that host verifies the plan and returns the change as an encoded command,
 //! which the leader commits. The leader can decode the command because both members support the
 //! cluster's feature level.
 
@@ -12,18 +12,18 @@ use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
 use anneal_statemachine::{
     command::{Change, Command, CommandKind, Stamp},
     id::StackId,
+    level::Feature,
 };
 use anneal_store::codec::{decode_command, encode_command};
 use anneal_submission::{ReceivedSubmission, StackReader as _, SubmitError, stored_head};
 use bytes::{Buf as _, Bytes};
 
 use super::{ChangeContext, SubmitOutcome, Submitter};
-use crate::configuration::{ConfigurationChange, PlanningHost};
+use crate::configuration::{ConfigurationChange, PlanningHost, Tie, home_of, spread};
 
 impl Submitter {
-    /// Returns the host to which planning must be delegated, because the working directory of the
-    /// Terraform configuration is on that host. Returns `None` if this member can plan the
-    /// submission.
+    /// Returns the host that plans a Terraform configuration, or `None` if this member plans the
+    /// submission. A stack without a working directory avoids the `unreachable` hosts.
     ///
     /// # Errors
     ///
@@ -31,20 +31,32 @@ impl Submitter {
     pub fn planning_host(
         &self,
         header: &v1::SubmitHeader,
+        unreachable: &[String],
     ) -> Result<Option<PlanningHost>, SubmitError> {
-        let (Some(_), Some(planner), Some(monitor)) =
+        let (Some(settings), Some(planner), Some(monitor)) =
             (&header.configuration, &self.configurations, &self.monitor)
         else {
             return Ok(None);
         };
         let stack = self.replica.stack(&header.namespace, &header.name);
-        let head = stack.and_then(|it| it.head);
-        let head = head.map(|it| stored_head(&self.replica, it)).transpose()?;
-        let pinned = head.and_then(|it| planner.pinned_host(&it.template));
-        let own_host = monitor.host();
         let policy = self.replica.read(|it| Policy::of(it, &header.namespace));
-        PlanningHost::select(&self.replica, &policy, pinned.as_deref(), own_host)
-            .map_err(SubmitError::Policy)
+        let mut preferred = stack.as_ref().and_then(|it| home_of(&self.replica, it.id));
+        if let Some(head) = stack.and_then(|it| it.head).filter(|_| preferred.is_none()) {
+            let pinned = planner.pinned_host(&stored_head(&self.replica, head)?.template);
+            preferred = pinned.map(|host| (host, Tie::Host));
+        }
+        // Before the file store, a plan could tie a stack to its host for ever.
+        if preferred.is_none()
+            && settings.local_directory.is_empty()
+            && self.replica.feature_level() >= Feature::StoredDirectories.since()
+        {
+            let host = spread(&self.replica, &policy, header, unreachable);
+            preferred = host.map(|host| (host, Tie::None));
+        }
+        let (id, tie) = preferred.unzip();
+        let host = PlanningHost::select(&self.replica, &policy, id.as_deref(), monitor.host());
+        let tie = tie.unwrap_or(Tie::Host);
+        Ok((host.map_err(SubmitError::Policy)?).map(|host| PlanningHost { tie, ..host }))
     }
 
     /// Plans a Terraform configuration on behalf of the leader, and checks the result against the
@@ -59,8 +71,14 @@ impl Submitter {
         received: Arc<ReceivedSubmission>,
     ) -> Result<Vec<v1::PreviewItem>, SubmitError> {
         let change = self.verify_configuration(&received).await?;
+        let verified = change.verified_ms.map(|observed_ms| {
+            Item::Summary(v1::PreviewSummary {
+                observed_ms,
+                ..v1::PreviewSummary::default()
+            })
+        });
         let encoded = encode(&ChangeContext::of(&received)?, change);
-        let parts = document_parts(Kind::Record, &encoded);
+        let parts = document_parts(Kind::Record, &encoded).chain(verified);
         Ok(parts.map(|it| v1::PreviewItem { item: Some(it) }).collect())
     }
 
@@ -76,13 +94,15 @@ impl Submitter {
         items: Vec<v1::PreviewItem>,
     ) -> Result<SubmitOutcome, SubmitError> {
         let context = ChangeContext::of(received)?;
-        let mut encoded = Vec::new();
+        let (mut encoded, mut verified_ms) = (Vec::new(), None);
         for item in items {
-            if let Some(Item::Document(part)) = item.item {
-                encoded.extend_from_slice(&part.data);
+            match item.item {
+                Some(Item::Document(part)) => encoded.extend_from_slice(&part.data),
+                Some(Item::Summary(summary)) => verified_ms = Some(summary.observed_ms),
+                _ => {}
             }
         }
-        let change = decode(encoded.into()).ok_or_else(|| {
+        let change = decode(encoded.into(), verified_ms).ok_or_else(|| {
             SubmitError::Internal(
                 "cannot decode the plan received from another cluster member".to_owned(),
             )
@@ -115,7 +135,7 @@ impl Submitter {
 
 /// Encodes a verified change for the leader. The layout is one byte each for `deletes_stack` and
 /// `is_destructive`, the big-endian stack id (0 for a new stack), and the encoded command. Members
-/// of all releases share this layout, which has no room for `verified_ms`.
+/// of all releases share this layout, so `verified_ms` travels in a summary.
 fn encode(context: &ChangeContext, change: ConfigurationChange) -> Vec<u8> {
     let difference = change.difference;
     let (id, command) = match change.base {
@@ -130,7 +150,7 @@ fn encode(context: &ChangeContext, change: ConfigurationChange) -> Vec<u8> {
     [&flags[..], &id.to_be_bytes(), &command].concat()
 }
 
-fn decode(mut bytes: Bytes) -> Option<ConfigurationChange> {
+fn decode(mut bytes: Bytes, verified_ms: Option<u64>) -> Option<ConfigurationChange> {
     let deletes_stack = bytes.try_get_u8().ok()? != 0;
     let is_destructive = bytes.try_get_u8().ok()? != 0;
     let id = StackId(bytes.try_get_u64().ok()?);
@@ -147,6 +167,6 @@ fn decode(mut bytes: Bytes) -> Option<ConfigurationChange> {
         difference,
         deletes_stack,
         is_destructive,
-        verified_ms: None,
+        verified_ms,
     })
 }

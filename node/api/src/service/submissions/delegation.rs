@@ -1,12 +1,13 @@
-//! Plans a Terraform configuration on the host of the stack's working directory.
+//! Plans a Terraform configuration on another host than the leader's.
 //!
 //! The leader sends the submission to a member on that host, as a `Preview` call with the header
 //! [`STEP`]. That member only plans. For an apply, the leader commits the resulting change.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use anneal_planner::{
-    configuration::{PlanningHost, publication::PublicationRecord},
+    configuration::{PlanningHost, Tie, publication::PublicationRecord},
     submitter::{SubmitOutcome, Submitter, preview},
 };
 use anneal_proto::v1::{self, stacks_client::StacksClient, submit_chunk::Chunk, text_part::Kind};
@@ -15,6 +16,7 @@ use anneal_store::replica::Replica;
 use anneal_submission::{ReceivedSubmission, StackReader as _};
 use bytes::Bytes;
 use prost::Message as _;
+use tokio::time::sleep;
 use tonic::{Code, Request, Status, metadata::MetadataValue, transport::Channel};
 
 use super::ForwardedChunks;
@@ -34,6 +36,19 @@ const STEP: &str = "anneal-plan-step";
 const OBSERVED_MS: &str = "anneal-observed-ms";
 /// Maximum size of the data in one chunk, in bytes.
 const CHUNK_BYTES: usize = 1 << 20;
+
+/// Interval at which a plan checks whether its stack's home is back or has moved.
+const HOME_POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a plan is repeated after its member has died, which the plan itself may have caused.
+const MAX_INTERRUPTIONS: usize = 1;
+
+/// The result of asking a host for a plan.
+enum Answer {
+    Plan(Vec<v1::PreviewItem>),
+    /// The connection broke during the plan.
+    Interrupted,
+    None,
+}
 
 /// The leader's request to plan a configuration on another member.
 #[derive(Clone, Copy)]
@@ -93,16 +108,16 @@ impl Api {
         items.map_err(to_status)
     }
 
-    /// Asks a member on `host` to plan again and check the result against the reviewed plan. Then
-    /// commits the change that the member returns.
-    pub(super) async fn apply_on_host(
+    /// Commits a submission. If another host plans it, that host checks its plan against the
+    /// reviewed one, and returns the change.
+    pub(super) async fn submit_anywhere(
         &self,
         submitter: &Submitter,
-        host: &PlanningHost,
         received: ReceivedSubmission,
     ) -> Result<SubmitOutcome, Status> {
-        match self.plan_on_host(host, &received, true).await {
-            Ok(items) => {
+        match self.delegate_plan(submitter, &received, true).await {
+            Ok(None) => submitter.submit(received).await.map_err(to_status),
+            Ok(Some(items)) => {
                 let outcome = submitter.commit_delegated(&received, items).await;
                 outcome.map_err(to_status)
             }
@@ -115,13 +130,43 @@ impl Api {
         }
     }
 
+    /// Plans on the stack's host, or on its successor if that host is lost. Returns `None` if this
+    /// member must plan.
+    pub(super) async fn delegate_plan(
+        &self,
+        submitter: &Submitter,
+        received: &ReceivedSubmission,
+        is_apply: bool,
+    ) -> Result<Option<Vec<v1::PreviewItem>>, Status> {
+        let (header, mut unreachable) = (&received.header, Vec::new());
+        let (mut first_failure, mut interruptions) = (None, 0);
+        loop {
+            let host = submitter.planning_host(header, &unreachable);
+            let Some(host) = host.map_err(to_status)? else {
+                return Ok(None);
+            };
+            match self.plan_on_host(&host, received, is_apply).await? {
+                Answer::Plan(items) => return Ok(Some(items)),
+                Answer::Interrupted => interruptions += 1,
+                Answer::None => {}
+            }
+            let waited = first_failure.get_or_insert_with(Instant::now).elapsed();
+            match host.tie {
+                _ if interruptions > MAX_INTERRUPTIONS => return Err(interrupted(&header.name)),
+                Tie::None => unreachable.push(host.id),
+                Tie::Home(limit) if waited < limit => sleep(HOME_POLL_INTERVAL).await,
+                _ => return Err(host_unreachable(&header.name, &host)),
+            }
+        }
+    }
+
     /// Sends a submission to the first member on `host` that responds.
-    pub(super) async fn plan_on_host(
+    async fn plan_on_host(
         &self,
         host: &PlanningHost,
         received: &ReceivedSubmission,
         is_apply: bool,
-    ) -> Result<Vec<v1::PreviewItem>, Status> {
+    ) -> Result<Answer, Status> {
         let header = &received.header;
         let stack = self.replica.stack(&header.namespace, &header.name);
         let record = (stack.as_ref()).map(|stack| PublicationRecord::new(&self.replica, stack.id));
@@ -131,6 +176,7 @@ impl Api {
             observed_ms: stack
                 .and_then(|stack| observed_ms(&self.replica, observer.as_ref(), stack.id)),
         };
+        let mut answer = Answer::None;
         for (member, address) in &host.members {
             let send = move |channel, request| request_plan(channel, request, delegation);
             let member = (*member, address.as_str());
@@ -138,7 +184,7 @@ impl Api {
                 Ok(items) => {
                     // The plan may have found a conflict resolved, which only the leader can record.
                     (record.iter()).for_each(|record| record.request_retry(is_apply));
-                    return Ok(items.into_inner());
+                    return Ok(Answer::Plan(items.into_inner()));
                 }
                 Err(error) if is_from_member(&error) => {
                     // The plan may have found a conflict, which only the leader can record.
@@ -147,10 +193,14 @@ impl Api {
                 }
                 Err(error) => {
                     anneal_telemetry::debug!(%address, %error, "the planning member is unreachable");
+                    // The transport reports failed connects and keep-alive timeouts as `Unavailable`.
+                    if error.code() != Code::Unavailable {
+                        answer = Answer::Interrupted;
+                    }
                 }
             }
         }
-        Err(host_unreachable(&header.name, host))
+        Ok(answer)
     }
 }
 
@@ -169,20 +219,34 @@ async fn request_plan(
     Ok(tonic::Response::new(items))
 }
 
-/// Returns whether `error` came from the remote member rather than from the transport. Only a
+/// Returns whether `error` came from a running member rather than from the transport. Only a
 /// member's errors have a `reason` in their details.
 fn is_from_member(error: &Status) -> bool {
-    v1::ErrorDetail::decode(error.details()).is_ok_and(|detail| !detail.reason.is_empty())
+    let detail = v1::ErrorDetail::decode(error.details());
+    detail.is_ok_and(|detail| !["", "stopped", "wrong_member"].contains(&&*detail.reason))
+}
+
+fn interrupted(stack: &str) -> Status {
+    let message = format!(
+        "the members that planned stack {stack} stopped during the plan. Check their logs and their \
+         memory, then try again"
+    );
+    status(Code::FailedPrecondition, "host_unreachable", &message)
 }
 
 fn host_unreachable(stack: &str, host: &PlanningHost) -> Status {
     let members: Vec<_> = host.members.iter().map(|it| it.0.to_string()).collect();
     let (id, members) = (&host.id, members.join(", "));
+    let advice = match host.tie {
+        Tie::Host => format!(
+            "If the host is lost, run `anneal cluster remove MEMBER` and `anneal engine forget {id}`; \
+             the next apply then starts with an empty directory on another host"
+        ),
+        _ => "If the host is lost, the stack moves as soon as another engine can run it".to_owned(),
+    };
     let message = format!(
         "the working directory of stack {stack} is on host {id}, but that host's cluster member \
-         ({members}) does not respond. Start the member and try again. If the host is lost, run \
-         `anneal cluster remove MEMBER` and `anneal engine forget {id}`; the next apply then \
-         starts with an empty directory on another host"
+         ({members}) does not respond. Start the member and try again. {advice}"
     );
     status(Code::FailedPrecondition, "host_unreachable", &message)
 }

@@ -1,12 +1,12 @@
 //! Tests how a leader change or a host failure affects a stack's working directory.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anneal_test_configurations::{Project, ROOT};
 use anneal_test_support::{TEST_TIMEOUT, eventually};
 
-use super::Cluster;
+use super::{Cluster, MEMBERS};
 
 /// More than a Raft log entry or a file of a template may hold.
 const ARCHIVE_BYTES: u64 = 41 << 20;
@@ -32,26 +32,36 @@ output "cwd" {
 }
 "#;
 
-/// Returns a cluster in which the stack's working directory is on a follower's host. The project is
-/// applied while member 0 leads, which places the directory on host 0. Member 1 then becomes the
-/// leader.
-fn pinned_to_follower() -> Cluster {
+/// Returns a cluster with an applied stack, and the index of the stack's home, which is a follower.
+fn at_home_on_follower() -> (Cluster, usize) {
     let project = Project::new("");
     let farewell = project.path("../farewell").display().to_string();
     project.write("main.tf", &SOURCE.replace("@FAREWELL@", &farewell));
     project.write("note.txt", "one\n");
     project.write("empty.txt", "");
     let cluster = Cluster::start(project);
-    cluster.make_leader(0);
-    assert!(apply(&cluster).starts_with(cluster.project.path("../host-0")));
-    cluster.make_leader(1);
-    cluster
+    let home = host_of(&cluster, &apply(&cluster));
+    cluster.make_leader((home + 1) % MEMBERS);
+    (cluster, home)
 }
 
-/// Runs `anneal apply` against member 2, a follower. Returns the working directory in which the
-/// cluster ran the root module.
+fn host_of(cluster: &Cluster, directory: &Path) -> usize {
+    let top = |host| cluster.project.path(&format!("../host-{host}"));
+    (0..MEMBERS)
+        .find(|host| directory.starts_with(top(*host)))
+        .unwrap()
+}
+
+/// Drains or undrains every member, so that no host can take the stack's work.
+fn on_all_members(cluster: &Cluster, verb: &str) {
+    for member in &cluster.members {
+        cluster.anneal().ok(&["cluster", verb, member.address()]);
+    }
+}
+
+/// Runs `anneal apply`, and returns the working directory in which the root module was planned.
 fn apply(cluster: &Cluster) -> PathBuf {
-    cluster.through(2).ok(&["apply", "--yes"]);
+    cluster.anneal().ok(&["apply", "--yes"]);
     directory(cluster)
 }
 
@@ -69,7 +79,7 @@ fn without_log(directory: PathBuf) -> PathBuf {
     directory
 }
 
-fn wait_until_removed(directory: &std::path::Path) {
+fn wait_until_removed(directory: &Path) {
     let stack = directory.ancestors().find(|it| it.join("lock").exists());
     let stack = stack.unwrap_or(directory);
     eventually("the directory is removed", TEST_TIMEOUT, || {
@@ -79,7 +89,7 @@ fn wait_until_removed(directory: &std::path::Path) {
 
 #[test]
 fn directory_stays_on_its_host_until_the_stack_is_destroyed() {
-    let cluster = pinned_to_follower();
+    let (cluster, _) = at_home_on_follower();
     let first = directory(&cluster);
     cluster.assert_no_changes();
     cluster.project.write("note.txt", "two\n");
@@ -130,83 +140,74 @@ fn first_provisioner_of_a_stack_runs_where_its_files_are() {
 }
 
 #[test]
-fn plan_names_a_host_that_is_down_and_resumes_when_the_host_returns() {
-    let mut cluster = pinned_to_follower();
-    cluster.project.write("note.txt", "two\n");
+fn files_follow_the_stack_to_another_host_and_back() {
+    let (mut cluster, home) = at_home_on_follower();
     let archive = fs::File::create(cluster.project.path("lambda.zip")).unwrap();
     archive.set_len(ARCHIVE_BYTES).unwrap();
-    cluster.anneal().ok(&["plan", "-out=saved"]);
-    cluster.kill(0);
-    for command in [&["plan"][..], &["apply", "--yes", "saved"]] {
-        let failed = cluster.anneal().run(command);
-        assert_eq!(failed.code, 1, "{failed:#?}");
-        for advice in ["Start the member", "anneal engine forget host-0"] {
-            assert!(failed.err.contains(advice), "{failed:#?}");
-        }
-    }
-    cluster.restart(0);
-    cluster.anneal().ok(&["apply", "--yes", "saved"]);
-    assert_eq!(log(&cluster), "one\ntwo\n");
-    let archive = fs::metadata(directory(&cluster).join("lambda.zip")).unwrap();
-    assert_eq!(archive.len(), ARCHIVE_BYTES);
-}
-
-#[test]
-fn directory_of_a_removed_host_starts_empty_after_a_review() {
-    let mut cluster = pinned_to_follower();
     cluster.project.write("note.txt", "two\n");
-    cluster.anneal().ok(&["plan", "-out=saved"]);
-    cluster.kill(0);
-    cluster.remove(0);
-    let unreviewed = cluster.anneal().run(&["apply", "--yes", "saved"]);
-    assert!(unreviewed.err.contains("was lost"), "{unreviewed:#?}");
+    let first = apply(&cluster);
 
-    // Remove `b` by setting `count = 0`. The stack's working directory was on the lost host, so the
-    // stack gets an empty directory on another host. The deletion of `b` must run on that new host.
-    let source = cluster.project.read("main.tf");
-    let header = "resource \"terraform_data\" \"b\" {";
-    let source = source.replace(header, &format!("{header}\n  count = 0"));
-    cluster.project.write("main.tf", &source);
-    let plan = cluster.anneal().ok(&["plan"]).out;
-    for fact in ["host-0, which was removed", "empty directory on host host-"] {
-        assert!(plan.contains(fact), "{plan}");
+    // The plan waits for the home to move.
+    cluster.members[home].kill();
+    cluster.project.write("note.txt", "three\n");
+    let second = apply(&cluster);
+    assert_ne!(host_of(&cluster, &second), home);
+    assert_eq!(log(&cluster), "one\ntwo\nthree\n");
+    assert_eq!(
+        fs::metadata(second.join("lambda.zip")).unwrap().len(),
+        ARCHIVE_BYTES
+    );
+
+    // The apply has made the second host the home. Without it, the first host catches up.
+    cluster.restart(home);
+    for member in (0..MEMBERS).filter(|member| *member != home) {
+        let address = cluster.members[member].address();
+        cluster.anneal().ok(&["cluster", "drain", address]);
     }
-    assert!(!apply(&cluster).starts_with(cluster.project.path("../host-0")));
-    assert_eq!(log(&cluster), "two\n");
-    assert_eq!(cluster.project.read("../farewell"), "two\n");
-    cluster.assert_no_changes();
+    cluster.project.write("note.txt", "four\n");
+    eventually("the stack is back", TEST_TIMEOUT, || {
+        (apply(&cluster) == first)
+            .then_some(())
+            .ok_or(String::new())
+    });
+    assert_eq!(log(&cluster), "one\ntwo\nthree\nfour\n");
+
+    // Every host that has had the directory removes it.
+    let [first, second] = [first, second].map(without_log);
+    cluster.anneal().ok(&["destroy", "--yes"]);
+    wait_until_removed(&first);
+    wait_until_removed(&second);
 }
 
 #[test]
-fn destroy_that_loses_its_host_finishes_on_another_host() {
-    let mut cluster = pinned_to_follower();
-    let anneal = cluster.anneal();
-    anneal.ok(&["cluster", "drain", cluster.members[0].address()]);
+fn committed_destroy_runs_its_provisioner_on_another_host() {
+    let (mut cluster, home) = at_home_on_follower();
+    on_all_members(&cluster, "drain");
+    cluster.project.write("note.txt", "two\n");
     cluster.submit("destroy");
-    cluster.kill(0);
-    cluster.remove(0);
+    cluster.members[home].kill();
     assert!(!cluster.project.path("../farewell").exists());
-    anneal.ok(&["destroy", "--yes"]);
-    assert_eq!(cluster.project.read("../farewell"), "one\n");
+    on_all_members(&cluster, "undrain");
+    cluster.wait_until_idle();
+    assert_eq!(cluster.project.read("../farewell"), "two\n");
 }
 
 #[test]
-fn files_of_a_committed_apply_survive_a_crash_of_their_host() {
-    let mut cluster = pinned_to_follower();
-    let anneal = cluster.anneal();
-    anneal.ok(&["cluster", "drain", cluster.members[0].address()]);
-    cluster.project.write("note.txt", "two\n");
-    cluster.submit("apply");
-    cluster.kill(0);
-    anneal.ok(&["cluster", "undrain", cluster.members[0].address()]);
-    cluster.restart(0);
-    cluster.wait_until_idle();
-    assert_eq!(log(&cluster), "one\ntwo\n");
+fn plan_names_the_resources_that_store_a_path_of_one_host() {
+    let source = r#"resource "terraform_data" "free" { input = "./note.txt" }
+        resource "terraform_data" "tied" { input = abspath("note.txt") }"#;
+    let cluster = Cluster::start(Project::new(source));
+    cluster.project.write("note.txt", "");
+    let plan = cluster.anneal().ok(&["plan"]).out;
+    assert!(
+        plan.contains("terraform_data.tied stores an absolute path"),
+        "{plan}"
+    );
 }
 
 #[test]
 fn only_the_accepted_one_of_two_plans_changes_the_directory() {
-    let cluster = pinned_to_follower();
+    let (cluster, _) = at_home_on_follower();
     let notes = ["two", "three"];
     for note in notes {
         cluster.project.write("note.txt", note);
@@ -221,12 +222,10 @@ fn only_the_accepted_one_of_two_plans_changes_the_directory() {
     assert_eq!(log(&cluster), format!("one\n{accepted}"));
 }
 
-/// Waits for host 0 to run its background cleanup of working directories, then asserts that the
-/// generated file `log.txt` still exists. The cleanup has run once the marker file `destroyed.json`
-/// is gone.
-fn assert_kept_by_cleanup(directory: &std::path::Path) {
+/// Waits until the cleanup has seen the stack's deletion, and asserts that it has kept the files.
+fn assert_kept_by_cleanup(directory: &Path) {
     let stack = directory.ancestors().find(|it| it.join("lock").exists());
-    let marker = stack.expect("the directory exists").join("destroyed.json");
+    let marker = stack.expect("the directory exists").join("stored.json");
     eventually("the cleanup has run", TEST_TIMEOUT, || {
         (!marker.exists()).then_some(()).ok_or(String::new())
     });
@@ -235,40 +234,30 @@ fn assert_kept_by_cleanup(directory: &std::path::Path) {
 
 #[test]
 fn directory_of_an_abandoned_stack_is_kept() {
-    let cluster = pinned_to_follower();
+    let (cluster, _) = at_home_on_follower();
     let abandoned = without_log(directory(&cluster));
     let anneal = cluster.anneal();
     anneal.ok(&["stack", "abandon", ROOT, "--wait"]);
-
-    // Check that the background cleanup spares the abandoned stack's working directory. To know
-    // when the cleanup has run, create and delete a second stack, and wait until that stack's
-    // directory is removed.
-    cluster.make_leader(0);
-    anneal.ok(&["apply", "--yes", "--stack", "other"]);
-    let other = anneal.ok(&["output", "--stack", "other", "-raw", "cwd"]);
-    without_log(other.out.clone().into());
-    anneal.ok(&["stack", "delete", "other", "--wait"]);
-    wait_until_removed(other.out.as_ref());
-    assert!(abandoned.join("note.txt").exists());
+    assert_kept_by_cleanup(&abandoned);
 }
 
 #[test]
 fn directory_is_kept_if_an_unfinished_destroy_is_abandoned_while_its_host_is_down() {
-    let mut cluster = pinned_to_follower();
+    let (mut cluster, home) = at_home_on_follower();
     let abandoned = without_log(directory(&cluster));
     let anneal = cluster.anneal();
-    anneal.ok(&["cluster", "drain", cluster.members[0].address()]);
+    on_all_members(&cluster, "drain");
     cluster.submit("destroy");
-    cluster.kill(0);
+    cluster.kill(home);
     anneal.ok(&["stack", "abandon", ROOT, "--wait"]);
-    anneal.ok(&["cluster", "undrain", cluster.members[0].address()]);
-    cluster.restart(0);
+    on_all_members(&cluster, "undrain");
+    cluster.restart(home);
     assert_kept_by_cleanup(&abandoned);
 }
 
 #[test]
 fn directory_is_kept_if_the_destroyed_stack_has_forgotten_an_object() {
-    let cluster = pinned_to_follower();
+    let (cluster, _) = at_home_on_follower();
     let kept = without_log(directory(&cluster));
     let source = cluster.project.read("main.tf");
     let rest = &source[source.find("resource \"terraform_data\" \"b\"").unwrap()..];

@@ -1,0 +1,318 @@
+//! Keeps `apply/` in step with the stack's stored files.
+//!
+//! The log names two bundles: the *upload*, which is the directory as the last applied plan saw it,
+//! and the *snapshot*, which is the directory as the last action left it. Together they give the
+//! directory that any host must have. A host changes only the files that differ between that
+//! directory and the last one it knew, so files that it has not stored yet are kept.
+
+#[cfg(test)]
+mod tests;
+
+use std::fs::Permissions;
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
+
+use anneal_planner::configuration::{DirectoryStore, FileId, StoredHome};
+use anneal_provider_core::Sandbox;
+use serde::{Deserialize, Serialize};
+
+use super::listing::{Collector, Listing, Stored};
+use super::owner;
+use super::storage::{
+    APPLY, LISTING, MANIFEST, MARKER, Manifest, PREVIEWS, STAGED, StackKey, Storage, read_json,
+    write_json,
+};
+use super::tree::{self, Entry, Tree};
+
+/// Records which stored files `apply/` has.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct Marker {
+    pub(super) stack: StackKey,
+    cluster_id: String,
+    /// The [`StoredHome::version`].
+    version: u64,
+    upload: Option<FileId>,
+    /// The snapshot in the log, and then those that this host has taken since. The log may still
+    /// accept any of them.
+    snapshots: Vec<FileId>,
+    /// The digest of a scan of `apply/` that has nothing new to store.
+    fingerprint: String,
+}
+
+/// A snapshot that is stored on a quorum, and that the log must now refer to.
+pub struct Snapshot {
+    pub id: FileId,
+    pub previous: Option<FileId>,
+    pub has_local_files: bool,
+}
+
+/// A stack's directory on this host, with the store from which it is rebuilt.
+pub(super) struct Cache<'a> {
+    pub(super) storage: &'a Storage,
+    pub(super) stack: &'a StackKey,
+    pub(super) sandbox: &'a Sandbox,
+}
+
+impl Cache<'_> {
+    /// Brings `apply/` up to date with `store`. Does nothing if the stack has no home.
+    pub(super) fn update(&self, store: &DirectoryStore) -> io::Result<()> {
+        if self.is_current(store)? {
+            return Ok(());
+        }
+        let _lock = self.storage.lock_cache()?;
+        self.update_locked(store)
+    }
+
+    fn is_current(&self, store: &DirectoryStore) -> io::Result<bool> {
+        let Some(home) = &store.home else {
+            return Ok(true);
+        };
+        // Another member on this host may have a newer replica.
+        let marker = self.marker()?;
+        Ok(
+            marker
+                .is_some_and(|it| it.cluster_id == store.cluster_id && it.version >= home.version),
+        )
+    }
+
+    fn update_locked(&self, store: &DirectoryStore) -> io::Result<()> {
+        let Some(home) = &store.home else {
+            return Ok(());
+        };
+        if self.is_current(store)? {
+            return Ok(());
+        }
+        let found = self.marker()?;
+        let is_restored = (found.as_ref()).is_some_and(|it| it.cluster_id != store.cluster_id);
+        let mut marker = found.unwrap_or_default();
+        let position = home.snapshot.map_or(Some(0), |id| {
+            marker.snapshots.iter().position(|known| *known == id)
+        });
+        // A restored log may be older than the directory.
+        let has_snapshot = position.is_some() && !(is_restored && home.version < marker.version);
+        if !has_snapshot || marker.upload != home.upload {
+            let load = |id| Listing::load(&*store.files, id);
+            let upload = home.upload.map(load).transpose()?;
+            let listing = match upload {
+                Some(upload) if has_snapshot && self.install_staged(&upload)? => upload,
+                upload => self.restore(store, combine(store, home, upload)?, is_restored)?,
+            };
+            marker.fingerprint = fingerprint(&listing.tree());
+            self.remember(listing)?;
+        }
+        match position.filter(|_| has_snapshot) {
+            Some(position) => drop(marker.snapshots.drain(..position)),
+            None => marker.snapshots = Vec::from_iter(home.snapshot),
+        }
+        (marker.version, marker.upload) = (home.version, home.upload);
+        self.write_marker(store, marker)
+    }
+
+    /// Stores the changes of `apply/`. `read` returns the current store, and `record` puts a snapshot
+    /// into the log. Returns the files that have begun to exist only on this host.
+    pub(super) fn capture(
+        &self,
+        read: impl Fn() -> io::Result<DirectoryStore>,
+        room: impl FnOnce() -> io::Result<u64>,
+        record: impl FnOnce(Snapshot) -> io::Result<()>,
+    ) -> io::Result<Vec<String>> {
+        let _lock = self.storage.lock_cache()?;
+        let store = read()?;
+        self.update_locked(&store)?;
+        let Some(manifest) = self.manifest()? else {
+            return Ok(Vec::new());
+        };
+        let apply = self.storage.path(APPLY);
+        let entries = owner::run_as(self.sandbox, || tree::scan(&apply))?;
+        let (mut marker, scanned) = (self.marker()?.unwrap_or_default(), fingerprint(&entries));
+        let is_stored = |home: &StoredHome| home.snapshot.is_none_or(|id| store.files.contains(id));
+        if marker.fingerprint == scanned && store.home.as_ref().is_some_and(is_stored) {
+            return Ok(Vec::new());
+        }
+        let known = self.known()?;
+        let collector = Collector {
+            files: &*store.files,
+            sandbox: self.sandbox,
+            known: &known,
+            room: room()?,
+        };
+        let listing = collector.collect(manifest, &entries, |_| &apply)?;
+        let id = listing.commit(&*store.files)?;
+        marker.snapshots.push(id);
+        self.write_marker(&store, marker.clone())?;
+        record(Snapshot {
+            id,
+            previous: store.home.as_ref().and_then(|home| home.snapshot),
+            has_local_files: !listing.local_files.is_empty(),
+        })?;
+        write_json(&self.storage.path(LISTING), &listing)?;
+        marker.fingerprint = scanned;
+        self.write_marker(&store, marker)?;
+        Ok(Vec::from_iter(&listing.local_files - &known.local_files))
+    }
+
+    /// Returns the listing that `apply/` last had in common with the store.
+    pub(super) fn known(&self) -> io::Result<Listing> {
+        let known = match self.marker()? {
+            Some(_) => read_json(&self.storage.path(LISTING))?,
+            None => None,
+        };
+        Ok(known.unwrap_or_default())
+    }
+
+    /// Records that `apply/` has `listing`. The next snapshot reports this host's local files.
+    fn remember(&self, mut listing: Listing) -> io::Result<()> {
+        (listing.plan, listing.manifest.stack) = (None, self.stack.clone());
+        listing.local_files.clear();
+        write_json(&self.storage.path(LISTING), &listing)
+    }
+
+    /// Returns the manifest of `apply/`, if that directory exists and belongs to the stack.
+    fn manifest(&self) -> io::Result<Option<Manifest>> {
+        let manifest = self.storage.manifest()?;
+        Ok(manifest.filter(|it| it.stack == *self.stack && self.storage.path(APPLY).is_dir()))
+    }
+
+    fn marker(&self) -> io::Result<Option<Marker>> {
+        let marker = read_json::<Marker>(&self.storage.path(MARKER))?;
+        Ok(marker.filter(|it| it.stack == *self.stack && self.storage.path(APPLY).is_dir()))
+    }
+
+    fn write_marker(&self, store: &DirectoryStore, marker: Marker) -> io::Result<()> {
+        let marker = Marker {
+            stack: self.stack.clone(),
+            cluster_id: store.cluster_id.clone(),
+            ..marker
+        };
+        write_json(&self.storage.path(MARKER), &marker)
+    }
+
+    /// Installs `upload` from the files that its plan has staged on this host, if it has. Those
+    /// include the files that are too large for the store.
+    fn install_staged(&self, upload: &Listing) -> io::Result<bool> {
+        let (id, installed) = (&upload.manifest.id, self.manifest()?.map(|it| it.id));
+        let base = upload.plan.as_ref().and_then(|plan| plan.upload.as_ref());
+        if base.is_none() || base == installed.as_ref() {
+            self.storage.install(id, self.stack.id, self.sandbox)?;
+        }
+        Ok(self.manifest()?.is_some_and(|manifest| manifest.id == *id))
+    }
+
+    /// Makes `apply/` contain `target`. Can be repeated after a crash.
+    fn restore(
+        &self,
+        store: &DirectoryStore,
+        target: Listing,
+        keeps_copy: bool,
+    ) -> io::Result<Listing> {
+        let (storage, sandbox, apply) = (self.storage, self.sandbox, self.storage.path(APPLY));
+        let mut known = self.known()?;
+        let files = target.entries.values().filter_map(Stored::file);
+        store
+            .files
+            .fetch(&Vec::from_iter(files.map(|file| file.0)))?;
+        let _lock = storage.lock_files_for(sandbox)?;
+        let previous = storage.manifest()?.unwrap_or_default();
+        let is_foreign = previous.stack.id != self.stack.id;
+        storage.retain_deleted(&previous, self.stack.id, sandbox)?;
+        if keeps_copy {
+            storage.retain(self.stack.id, sandbox)?;
+            known = Listing::default();
+        }
+        owner::create(&apply, sandbox)?;
+        let existing = owner::run_as(sandbox, || tree::scan(&apply))?;
+        for (path, entry) in existing.iter().rev() {
+            let was_stored = known
+                .entries
+                .get(path)
+                .is_some_and(|it| it.entry() == *entry);
+            let is_obsolete = is_foreign || was_stored || previous.files.contains_key(path);
+            if is_obsolete && !target.entries.contains_key(path) {
+                owner::run_as(sandbox, || tree::remove_unless_filled(&apply.join(path)))?;
+            }
+        }
+        for (path, stored) in &target.entries {
+            let is_present = existing.contains_key(path) && known.entries.get(path) == Some(stored);
+            if !is_present {
+                self.write(store, &apply, path, stored)?;
+            }
+        }
+        tree::remove(&storage.path(PREVIEWS))?;
+        let manifest = Manifest {
+            stack: self.stack.clone(),
+            ..target.manifest.clone()
+        };
+        write_json(&storage.path(MANIFEST), &manifest)?;
+        storage.discard(&storage.path(STAGED).join(&manifest.id))?;
+        Ok(target)
+    }
+
+    fn write(
+        &self,
+        store: &DirectoryStore,
+        apply: &Path,
+        path: &Path,
+        stored: &Stored,
+    ) -> io::Result<()> {
+        let sandbox = self.sandbox;
+        let Stored::File {
+            id, modified, mode, ..
+        } = stored
+        else {
+            let copy = || tree::copy(&PathBuf::new(), apply, path, &stored.entry(), sandbox);
+            return owner::run_as(sandbox, copy);
+        };
+        // The namespace's user cannot read the store.
+        let mut file = owner::run_as(sandbox, || tree::begin_file(apply))?;
+        store.files.copy_to(*id, &mut file)?;
+        owner::run_as(sandbox, || {
+            file.set_modified(UNIX_EPOCH + *modified)?;
+            file.set_permissions(Permissions::from_mode(*mode))?;
+            // Starting a program fails while its file is open for writing.
+            drop(file);
+            tree::finish(apply, path)
+        })
+    }
+}
+
+/// Returns the directory that the stack's `upload` and its snapshot describe together.
+fn combine(
+    store: &DirectoryStore,
+    home: &StoredHome,
+    upload: Option<Listing>,
+) -> io::Result<Listing> {
+    let included = upload.as_ref().and_then(|it| it.plan.as_ref()?.snapshot);
+    let newer = home.snapshot.filter(|id| Some(*id) != included);
+    let snapshot = newer.map(|id| Listing::load(&*store.files, id));
+    match (snapshot.transpose()?, upload) {
+        (Some(snapshot), Some(upload)) => Ok(snapshot.with_upload(upload)),
+        (snapshot, upload) => (snapshot.or(upload)).ok_or_else(|| io::ErrorKind::NotFound.into()),
+    }
+}
+
+fn fingerprint(entries: &Tree) -> String {
+    let mut hasher = blake3::Hasher::new();
+    for (path, entry) in entries {
+        hasher.update(path.as_os_str().as_encoded_bytes());
+        match entry {
+            Entry::Directory => hasher.update(b"\0d"),
+            Entry::Link(target) => hasher
+                .update(b"\0l")
+                .update(target.as_os_str().as_encoded_bytes()),
+            Entry::File {
+                bytes,
+                modified,
+                mode,
+            } => {
+                let modified = modified.duration_since(UNIX_EPOCH).unwrap_or_default();
+                (hasher.update(b"\0f").update(&bytes.to_le_bytes()))
+                    .update(&modified.as_nanos().to_le_bytes())
+                    .update(&mode.to_le_bytes())
+            }
+        };
+        hasher.update(b"\0");
+    }
+    hasher.finalize().to_string()
+}

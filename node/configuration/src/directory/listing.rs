@@ -1,0 +1,207 @@
+//! Describes a copy of a stack's files in terms of the cluster's file store.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+
+use anneal_planner::configuration::{Bundle, FileId, FileStorage};
+use anneal_provider_core::Sandbox;
+use serde::{Deserialize, Serialize};
+
+use super::owner;
+use super::storage::Manifest;
+use super::tree::{self, Entry, Tree};
+
+/// Maximum size of a generated file that is stored, in bytes.
+pub(super) const MAX_FILE_BYTES: u64 = 256 << 20;
+/// Maximum total size of a stack's generated files that are stored, in bytes.
+pub(super) const MAX_GENERATED_BYTES: u64 = 1 << 30;
+
+/// A whole working directory: the data of a bundle. This is a stored format.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct Listing {
+    /// The upload that the directory contains.
+    pub(super) manifest: Manifest,
+    pub(super) entries: BTreeMap<PathBuf, Stored>,
+    /// The files that exist only on the host that wrote the listing.
+    pub(super) local_files: BTreeSet<String>,
+    /// Set if this is the directory after a plan, rather than after an action.
+    pub(super) plan: Option<PlannedFrom>,
+}
+
+/// What a plan has started from, and what it has changed.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct PlannedFrom {
+    /// The snapshot whose files the listing includes.
+    pub(super) snapshot: Option<FileId>,
+    /// The upload to which `changed` applies, or `None` if the listing replaces everything.
+    pub(super) upload: Option<String>,
+    pub(super) changed: BTreeSet<PathBuf>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Stored {
+    Directory,
+    Link(PathBuf),
+    File {
+        id: FileId,
+        bytes: u64,
+        /// The time since the Unix epoch.
+        modified: Duration,
+        mode: u32,
+    },
+}
+
+impl Stored {
+    pub(super) fn entry(&self) -> Entry {
+        match self {
+            Self::Directory => Entry::Directory,
+            Self::Link(target) => Entry::Link(target.clone()),
+            &Self::File {
+                bytes,
+                modified,
+                mode,
+                ..
+            } => Entry::File {
+                bytes,
+                modified: UNIX_EPOCH + modified,
+                mode,
+            },
+        }
+    }
+
+    pub(super) fn file(&self) -> Option<(FileId, u64)> {
+        match self {
+            Self::File { id, bytes, .. } => Some((*id, *bytes)),
+            _ => None,
+        }
+    }
+}
+
+/// Adds the files of a directory to the store.
+pub(super) struct Collector<'a> {
+    pub(super) files: &'a dyn FileStorage,
+    pub(super) sandbox: &'a Sandbox,
+    /// An earlier listing. A file with the same path, size, time and mode is not read again.
+    pub(super) known: &'a Listing,
+    /// By how many bytes the namespace's quota lets the generated files grow.
+    pub(super) room: u64,
+}
+
+impl Collector<'_> {
+    /// Lists `entries`, each of which lies in the directory that `top` returns for it.
+    pub(super) fn collect<'t>(
+        &self,
+        manifest: Manifest,
+        entries: &Tree,
+        top: impl Fn(&Path) -> &'t Path,
+    ) -> io::Result<Listing> {
+        let mut budget =
+            (self.known.generated_bytes().saturating_add(self.room)).min(MAX_GENERATED_BYTES);
+        let mut listing = Listing {
+            manifest,
+            ..Listing::default()
+        };
+        // Small files come first, so that a build's output cannot displace a key.
+        let mut entries = Vec::from_iter(entries);
+        entries.sort_by_key(|(_, entry)| size(entry));
+        for (path, entry) in entries {
+            let uploaded = listing.manifest.files.contains_key(path);
+            let is_unchanged =
+                self.known.entries.get(path).map(Stored::entry).as_ref() == Some(entry);
+            let bytes = size(entry);
+            let fits = if uploaded {
+                bytes <= MAX_GENERATED_BYTES || is_unchanged
+            } else {
+                bytes <= budget.min(MAX_FILE_BYTES)
+            };
+            let has_text_target = !matches!(entry, Entry::Link(it) if it.to_str().is_none());
+            if !(fits && has_text_target && path.to_str().is_some()) {
+                listing.local_files.insert(path.display().to_string());
+            } else if let Some(stored) = tree::if_exists(self.store(top(path), path, entry))? {
+                budget -= if uploaded { 0 } else { bytes };
+                listing.entries.insert(path.clone(), stored);
+            }
+        }
+        Ok(listing)
+    }
+
+    fn store(&self, top: &Path, path: &Path, entry: &Entry) -> io::Result<Stored> {
+        let (modified, mode) = match entry {
+            Entry::Directory => return Ok(Stored::Directory),
+            Entry::Link(target) => return Ok(Stored::Link(target.clone())),
+            Entry::File { modified, mode, .. } => (modified, *mode),
+        };
+        let known = self
+            .known
+            .entries
+            .get(path)
+            .filter(|it| it.entry() == *entry);
+        let known = known.and_then(Stored::file);
+        let (id, bytes) = if let Some(file) = known.filter(|(id, _)| self.files.contains(*id)) {
+            file
+        } else {
+            let open = || tree::open(&top.join(path), self.sandbox);
+            self.files.put(&mut owner::run_as(self.sandbox, open)?)?
+        };
+        Ok(Stored::File {
+            id,
+            bytes,
+            modified: modified.duration_since(UNIX_EPOCH).unwrap_or_default(),
+            mode,
+        })
+    }
+}
+
+fn size(entry: &Entry) -> u64 {
+    match entry {
+        Entry::File { bytes, .. } => *bytes,
+        _ => 0,
+    }
+}
+
+impl Listing {
+    pub(super) fn load(files: &dyn FileStorage, id: FileId) -> io::Result<Self> {
+        Ok(serde_json::from_slice(&files.bundle(id)?.data)?)
+    }
+
+    /// Stores the listing and its files on a quorum, and returns the id of their bundle.
+    pub(super) fn commit(&self, files: &dyn FileStorage) -> io::Result<FileId> {
+        files.commit(&Bundle {
+            files: self.entries.values().filter_map(Stored::file).collect(),
+            data: serde_json::to_vec(self)?,
+        })
+    }
+
+    pub(super) fn tree(&self) -> Tree {
+        let entries = self.entries.iter();
+        (entries.map(|(path, stored)| (path.clone(), stored.entry()))).collect()
+    }
+
+    /// Returns the directory that results when a plan's `upload` is installed into this snapshot,
+    /// which an action has taken after that plan started.
+    pub(super) fn with_upload(mut self, upload: Self) -> Self {
+        if self.manifest.id == upload.manifest.id {
+            return self;
+        }
+        let Some(plan) = upload.plan.as_ref().filter(|plan| plan.upload.is_some()) else {
+            return upload;
+        };
+        let uploaded = self.manifest.files.keys();
+        for dropped in uploaded.filter(|path| !upload.manifest.files.contains_key(*path)) {
+            self.entries.remove(dropped);
+        }
+        let changed = upload.entries.into_iter();
+        (self.entries).extend(changed.filter(|(path, _)| plan.changed.contains(path)));
+        self.manifest = upload.manifest;
+        self
+    }
+
+    fn generated_bytes(&self) -> u64 {
+        let entries = self.entries.iter();
+        let generated = entries.filter(|(path, _)| !self.manifest.files.contains_key(*path));
+        generated.filter_map(|(_, it)| Some(it.file()?.1)).sum()
+    }
+}
