@@ -179,7 +179,7 @@ impl Provider for BuiltinProvider {
                 return Ok(Observed::present(object, Vec::new()));
             }
         }
-        if aim.action == ActionKind::Create {
+        if aim.action == ActionKind::Create && request.prior.physical_id.is_none() {
             return Ok(Observed::absent());
         }
         // The result of an update or delete was lost. Read the object, but never report an update

@@ -57,6 +57,8 @@ pub(crate) struct InstalledPlugin {
     pub(crate) validated: CheckedDigests,
     /// Digests of the stored states that an upgrade by this provider leaves unchanged.
     pub(crate) current_states: CheckedDigests,
+    /// The types whose lookup before a create has crashed the plugin.
+    pub(crate) crashing_lookups: CheckedDigests,
     pub(crate) empty_plans: EmptyPlans,
 }
 
@@ -117,6 +119,7 @@ impl InstalledPlugin {
             decoded: Mutex::default(),
             validated: CheckedDigests::default(),
             current_states: CheckedDigests::default(),
+            crashing_lookups: CheckedDigests::default(),
             empty_plans: EmptyPlans::default(),
         })
     }

@@ -7,6 +7,7 @@ mod reuse;
 mod router;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use anneal_provider_core::{
     AcceptRequest, Accepted, ActionKind, Applied, ApplyRequest, CallContext, Failure,
@@ -218,6 +219,7 @@ impl PluginProvider {
                 realm,
                 is_hcl: false,
                 provider_meta: None,
+                has_crashed: AtomicBool::new(false),
             })
         })
     }
@@ -456,7 +458,7 @@ impl Provider for PluginProvider {
         let is_lost_create = request
             .aim
             .is_some_and(|aim| aim.action == ActionKind::Create);
-        if request.prior.physical_id.is_some() || !is_lost_create {
+        if !is_lost_create {
             let response = match self.for_call(ctx, request.type_name, None, None).await? {
                 CallTarget::Resource(resource) => {
                     resource.wait_for_lost_call(&ctx.idempotency_key).await?
@@ -471,8 +473,10 @@ impl Provider for PluginProvider {
                 .await;
         }
         let wanted = request.aim.and_then(|aim| aim.properties);
+        let has_object = request.prior.physical_id.is_some();
         let mut resource = match self.for_call(ctx, request.type_name, None, wanted).await? {
             CallTarget::Resource(resource) => resource,
+            CallTarget::DataSource(source) if has_object => return Ok(source.probe(request)),
             CallTarget::DataSource(_) => return Ok(Observed::absent()),
         };
         // Search in the realm (region, project or account) to which the interrupted create was
@@ -489,6 +493,14 @@ impl Provider for PluginProvider {
             if let CallTarget::Resource(object) = object {
                 resource = object;
             }
+        }
+        // A late report has supplied an id, or another host has found the object and tainted it.
+        // Only the create's own response knows better.
+        if has_object {
+            return match resource.recorded_create(ctx, wanted).await? {
+                Some(object) => resource.observe(object, wanted).await,
+                None => self.refresh(ctx, request, None, false).await,
+            };
         }
         match resource.lost_create(ctx, wanted).await? {
             Some(object) => resource.observe(object, wanted).await,

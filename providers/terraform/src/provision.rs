@@ -149,12 +149,13 @@ impl<'a> Provisioning<'a> {
         secret_attributes: &[String],
     ) -> Result<(), String> {
         let conditions = PlanConditions::of(&ctx.config).map_err(|failure| failure.message)?;
+        let directory = reserved::directory(&ctx.config, &ctx.host_dir);
         let request = ProvisionRequest {
             when: self.when,
             provisioners: self.provisioners,
             attributes,
             secret_attributes,
-            directory: reserved::directory(&ctx.config),
+            directory: directory.as_deref(),
             hides_sensitive_output: conditions.hides_sensitive_output,
         };
         // Start a new log, so that a client that follows a deletion does not get the output of the
@@ -202,8 +203,7 @@ impl<'a> Provisioning<'a> {
 pub(crate) enum LostProvisioning {
     /// The resource has no creation-time provisioners, or all of them succeeded.
     Complete,
-    /// No creation-time provisioner was started. Also used if Anneal can no longer tell whether the
-    /// resource had provisioners.
+    /// No creation-time provisioner was started.
     NotStarted,
     /// The provisioners failed or may have been interrupted, for the given reason.
     Failed(String),
@@ -222,19 +222,40 @@ impl LostProvisioning {
             Some(Progress::Failed(message)) => return Ok(Self::Failed(message)),
             None => {}
         }
-        let left_out = aim.certain.map_or(&[][..], |it| it.left_out);
-        if left_out.iter().any(|name| name == METADATA) {
-            return Ok(Self::NotStarted);
-        }
-        let properties = aim.properties.or(aim.certain.map(|it| it.properties));
-        let selected = properties.map(|it| Provisioning::select(runner, it, ProvisionWhen::Create));
-        Ok(match selected.transpose()?.flatten() {
-            None => Self::Complete,
-            Some(_) if ctx.host_bound => Self::NotStarted,
+        Ok(match may_have_provisioners(runner, aim)? {
+            false => Self::Complete,
+            true if ctx.host_bound => Self::NotStarted,
             // The create ran on another host, whose progress record cannot be read from here.
             // Assume that the provisioners were interrupted.
-            Some(_) => interrupted(),
+            true => interrupted(),
         })
+    }
+}
+
+/// Returns whether the create that `aim` describes has, or may have, creation-time provisioners.
+fn may_have_provisioners(
+    runner: Option<&Arc<dyn Provisioners>>,
+    aim: Aim<'_>,
+) -> Result<bool, Failure> {
+    // In partial properties, a value that is no longer known is null or missing.
+    if let Some(partial) = aim.certain
+        && partial.left_out.iter().any(|name| name == METADATA)
+    {
+        let metadata = partial.properties.get(METADATA).and_then(Json::as_object);
+        if metadata.is_none_or(|it| it.get("provisioners").is_some_and(Json::is_null)) {
+            return Ok(true);
+        }
+    }
+    let properties = aim.properties.or(aim.certain.map(|it| it.properties));
+    let selected = properties.map(|it| Provisioning::select(runner, it, ProvisionWhen::Create));
+    Ok(selected.transpose()?.flatten().is_some())
+}
+
+/// Returns the guard that fails every update of a tainted object until a plan replaces the object.
+pub(crate) fn until_replaced(cause: impl Into<String>) -> ReplaceGuard {
+    ReplaceGuard {
+        request: EVERY_REQUEST.to_owned(),
+        cause: cause.into(),
     }
 }
 
@@ -247,26 +268,31 @@ pub(crate) fn taint(observed: &mut Observed, cause: String) -> Result<(), Failur
     // Skip an object that is already tainted: its create failed before any provisioner ran, so the
     // engine may retry automatically.
     if let Some(mut stored) = stored.filter(|it| !it.is_tainted) {
-        let request = EVERY_REQUEST.to_owned();
-        (stored.is_tainted, stored.guard) = (true, Some(ReplaceGuard { request, cause }));
+        (stored.is_tainted, stored.guard) = (true, Some(until_replaced(cause)));
         found.made.private = stored.encode_to_vec().into();
         found.as_aimed = false;
     }
     Ok(())
 }
 
-/// Marks a probed object if the interrupted delete had started its destroy-time provisioners.
+/// Marks a probed object if the interrupted delete may have started its destroy-time provisioners.
 pub(crate) async fn mark_interrupted_delete(
+    runner: Option<&Arc<dyn Provisioners>>,
     ctx: &CallContext,
+    prior: Prior<'_>,
     observed: &mut Observed,
 ) -> Result<(), Failure> {
-    match observed {
-        Observed::Present(found) if journal::read(ctx).await?.is_some() => {
-            let (request, cause) = (DESTROY_REQUEST.to_owned(), String::new());
-            set_guard(&mut found.made, Some(ReplaceGuard { request, cause }))
-        }
-        _ => Ok(()),
+    let Observed::Present(found) = observed else {
+        return Ok(());
+    };
+    // Only the host that ran the delete knows how far it got.
+    let may_have_started = journal::read(ctx).await?.is_some()
+        || (!ctx.host_bound && Provisioning::for_delete(runner, ctx, prior)?.is_some());
+    if !may_have_started {
+        return Ok(());
     }
+    let (request, cause) = (DESTROY_REQUEST.to_owned(), String::new());
+    set_guard(&mut found.made, Some(ReplaceGuard { request, cause }))
 }
 
 /// Returns whether [`mark_interrupted_delete`] has marked the object.
@@ -279,7 +305,7 @@ pub(crate) fn was_delete_interrupted(prior: Prior<'_>) -> Result<bool, Failure> 
 /// the object's mark, so that the next apply runs them.
 pub(crate) fn end_interrupted_delete(mut object: ObjectState) -> Result<Applied, Failure> {
     set_guard(&mut object, None)?;
-    let message = "the deletion was interrupted after a destroy provisioner had started. To run the \
+    let message = "the deletion was interrupted, and a destroy provisioner may have run. To run the \
                    provisioner again and delete the object, apply again";
     Err(Failure::left_behind(FailureClass::Permanent, object, message).without_retry())
 }
@@ -292,8 +318,8 @@ fn set_guard(object: &mut ObjectState, guard: Option<ReplaceGuard>) -> Result<()
     Ok(())
 }
 
-/// Rejects an update of an object whose creation-time provisioners failed or were interrupted.
-/// [`taint`] marks such objects, and the user must replace them.
+/// Rejects an update of an object that has the guard of [`until_replaced`], because its create or a
+/// provisioner did not finish.
 pub(crate) fn check_updatable(prior: Prior<'_>) -> Result<(), Failure> {
     let guard = StoredObject::from_private(prior.private)?.and_then(|stored| stored.guard);
     match guard.filter(|guard| guard.request == EVERY_REQUEST) {

@@ -4,6 +4,7 @@
 //! state contains many values that the provider has added or normalized.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anneal_provider_core::{
     Applied, CallContext, Failure, FailureClass, PlannedAction, PropertyPath, Values, shown_id,
@@ -11,6 +12,7 @@ use anneal_provider_core::{
 use bytes::Bytes;
 
 use crate::call_error::CallError;
+use crate::client::{ApplyCall, CallLease};
 use crate::diagnostics::{
     apply_failure, call_failure, error_summary, format_problems, provider_failure,
 };
@@ -29,13 +31,16 @@ use crate::wire::{
 
 mod accept;
 mod account;
+mod candidates;
 mod current;
 mod existing;
 mod guard;
 mod identity;
-mod listed;
+mod leftover;
+mod lookup;
 mod lost;
 mod read;
+mod repeatable;
 mod report;
 mod result;
 mod retry;
@@ -71,6 +76,8 @@ pub(crate) struct Resource<'a> {
     /// Whether the resource belongs to a Terraform configuration.
     pub(crate) is_hcl: bool,
     pub(crate) provider_meta: Option<DynamicValue>,
+    /// Whether the plugin has exited during one of this resource's read-only calls.
+    pub(crate) has_crashed: AtomicBool,
 }
 
 /// The decoded state of an existing object, with the provider's private data.
@@ -110,6 +117,8 @@ impl Resource<'_> {
 
     /// Converts the error from a read-only call, and drops the session if the connection is broken.
     fn call_failure(&self, error: &CallError) -> Failure {
+        let has_crashed = matches!(error, CallError::Gone { begun: true, .. });
+        self.has_crashed.fetch_or(has_crashed, Ordering::Relaxed);
         self.sessions.drop_if_broken(&self.session, error);
         call_failure(self.provider(), error)
     }
@@ -340,6 +349,7 @@ impl Resource<'_> {
         let config = self.config(properties, &[])?;
         self.validate(&config).await?;
         let planned = self.plan(None, config).await?;
+        self.record_absence(&planned).await;
         let response = self.apply(key, &planned).await?;
         self.create_result(key, &planned, &response)
     }
@@ -507,12 +517,17 @@ impl Resource<'_> {
         // safe because the previous attempt has either failed or had its outcome checked by a
         // probe.
         let _ = self.session.client.acknowledge(key).await;
-        if self.ctx.is_some_and(|ctx| !ctx.may_act()) {
+        let running = &self.sessions.running;
+        if (self.ctx).is_some_and(|ctx| !ctx.may_act() || running.is_stopping(ctx)) {
             let message = "the action was cancelled, timed out or lost its lease before the provider was called";
             return Err(Failure::nothing_done(FailureClass::Aborted, message));
         }
-        let realm = self.realm.to_stored();
-        let response = self.session.client.apply_in(&realm, key, &request).await;
+        let call = ApplyCall {
+            key,
+            realm: &self.realm.to_stored(),
+            lease: (self.ctx.filter(|_| !planned.prior.is_null())).and_then(CallLease::of),
+        };
+        let response = (running.apply(self.ctx, &self.session.client, &call, &request)).await;
         response.map_err(|error| {
             self.sessions.drop_if_broken(&self.session, &error);
             apply_failure(self.provider(), &error)

@@ -20,7 +20,9 @@ use crate::provision::{self, LostProvisioning, ProvisionWhen, Provisioners, Prov
 use crate::realm::Realm;
 use crate::relative_paths;
 use crate::reserved::{self, is_builtin};
+use crate::running::Resume;
 use crate::session::CallEnvironment;
+use crate::stored::StoredObject;
 
 const BLOCKED_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -72,12 +74,24 @@ impl Router {
         aim: Aim<'_>,
     ) -> Result<Observed, Failure> {
         let provider = self.route(&ctx.config);
+        let has_object = request.prior.physical_id.is_some();
+        // The host of a create has returned, but the stack already uses an object, whose values may
+        // differ from those in the create's response.
+        if has_object
+            && StoredObject::from_private(request.prior.private)?.is_some_and(|it| !it.is_tainted)
+        {
+            return provider.read(ctx, request).await;
+        }
         let cause = match LostProvisioning::find(self.provisioners.as_ref(), ctx, aim).await? {
-            LostProvisioning::Complete => return provider.look(ctx, request).await,
+            LostProvisioning::Complete => {
+                let observed = provider.look(ctx, request).await?;
+                report_unfinished_create(ctx, aim, &observed)?;
+                return Ok(observed);
+            }
             // The interrupted create had no effect: built-in types create nothing externally, and
             // no provisioner has started. Report the object as absent, so that the engine repeats
             // the create.
-            LostProvisioning::NotStarted if is_builtin(&ctx.config) => {
+            LostProvisioning::NotStarted if is_builtin(&ctx.config) && !has_object => {
                 return Ok(Observed::absent());
             }
             LostProvisioning::NotStarted => {
@@ -90,14 +104,40 @@ impl Router {
         // longer known.
         let none = Values::new();
         let fallback = is_builtin(&ctx.config).then_some(&none);
-        let aim = Some(Aim {
-            properties: aim.properties.or(fallback),
-            ..aim
-        });
+        let properties = aim.properties.or(fallback);
+        let aim = Some(Aim { properties, ..aim });
         let mut observed = provider.look(ctx, ReadRequest { aim, ..request }).await?;
+        // Without properties, a type such as `null_resource` has no object to taint. Its create is
+        // safe to repeat, but its provisioners are not.
+        let is_absent = matches!(observed, Observed::Absent { .. });
+        if is_absent && properties.is_none() && !ctx.host_bound && !has_object {
+            return Err(Failure::cannot_tell(format!(
+                "a provisioner may have run on a host that is gone. To decide, run `anneal stack \
+                 resolve {}`",
+                ctx.stack
+            )));
+        }
         provision::taint(&mut observed, cause)?;
         Ok(observed)
     }
+}
+
+/// Keeps the engine from replacing a template's tainted object before the next submission. In a
+/// Terraform configuration, only a plan replaces an object.
+fn report_unfinished_create(
+    ctx: &CallContext,
+    aim: Aim<'_>,
+    observed: &Observed,
+) -> Result<(), Failure> {
+    if let (Observed::Present(found), Some(progress)) = (observed, &ctx.progress)
+        && !reserved::is_hcl(&ctx.config, aim.properties)
+        && let Some(stored) = StoredObject::from_private(&found.made.private)?
+        && stored.is_tainted
+        && stored.guard.is_none()
+    {
+        progress.create_is_unfinished();
+    }
+    Ok(())
 }
 
 #[async_trait]
@@ -128,6 +168,11 @@ impl Provider for Router {
         !Realm::from_config(made_under).contradicts(&Realm::from_config(now))
     }
 
+    fn probes_with_partial_values(&self) -> bool {
+        // Whether a lost create has provisioners must be known even without their arguments.
+        true
+    }
+
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         self.route(request.config).plan(request).await
     }
@@ -148,6 +193,7 @@ impl Provider for Router {
             }
         }
         let mut after_create = None;
+        let mut resume = Resume::of(request);
         match request {
             ApplyRequest::Create { properties, .. } => {
                 relative_paths::warn(ctx, type_name, properties);
@@ -181,12 +227,16 @@ impl Provider for Router {
                         self.plugins.secret_attributes(ctx, type_name).await?
                     };
                     provisioning.before_delete(ctx, prior, &secret).await?;
+                    resume = Resume::AfterProbe;
                 }
             }
         }
-        let applied = self.route(&ctx.config).apply(ctx, request).await?;
+        let running = &self.plugins.sessions.running;
+        let applied = self.route(&ctx.config).apply(ctx, request).await;
+        let applied = applied.map_err(|failure| running.after_failure(ctx, resume, failure))?;
         if let (Some(provisioning), Applied::Done(object)) = (after_create, &applied) {
-            provisioning.after_create(ctx, object).await?;
+            let provisioners = provisioning.after_create(ctx, object);
+            running.provision(ctx, object, provisioners).await?;
         }
         if matches!(applied, Applied::Deleted | Applied::Gone) {
             CommandLog::remove(ctx);
@@ -223,7 +273,8 @@ impl Provider for Router {
             .aim
             .is_some_and(|aim| aim.action == ActionKind::Delete)
         {
-            provision::mark_interrupted_delete(ctx, &mut observed).await?;
+            let runner = self.provisioners.as_ref();
+            provision::mark_interrupted_delete(runner, ctx, request.prior, &mut observed).await?;
         }
         Ok(observed)
     }

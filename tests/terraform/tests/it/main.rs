@@ -5,5 +5,6 @@ mod cloud;
 mod cluster;
 mod host;
 mod hosts;
+mod lost;
 mod plugins;
 mod types;

@@ -8,6 +8,7 @@ use anneal_test_configurations::{Project, ROOT};
 use anneal_test_support::{TEST_TIMEOUT, eventually};
 
 use super::{Cluster, MEMBERS};
+use crate::transient::contains;
 
 /// A chain of three resources with two calls that a test can stall. Each call blocks while the file
 /// in its `while_file` exists. The create of `b` blocks after creating the object, and the delete
@@ -40,10 +41,10 @@ locals {
 "#;
 
 const CREATES: [&str; 3] = ["create a", "create b", "create c"];
-/// The changes that the cloud should record when Anneal loses the response to `create b` and then
-/// adopts the object.
+/// The changes that the cloud should record when Anneal loses the response to `create b`, and an
+/// operator resolves the object as present.
 ///
-/// The cloud does not store all arguments of `b`, so the adopted object differs from the
+/// The cloud does not store all arguments of `b`, so the resolved object differs from the
 /// configuration. Anneal corrects the difference with `update b`.
 const ADOPTION: [&str; 4] = ["create a", "create b", "update b", "create c"];
 const DELETES: [&str; 3] = ["delete c", "delete b", "delete a"];
@@ -168,14 +169,22 @@ fn lose_host_during_create(cluster: &mut Cluster) -> Vec<String> {
     stalled.changes
 }
 
+/// The changes that the cloud should record when the object of the lost `create b` is tainted.
+const REPLACEMENT: [&str; 5] = ["create a", "create b", "delete b", "create b", "create c"];
+
 #[test]
-fn object_of_a_lost_host_is_found_and_adopted() {
+fn object_of_a_lost_host_is_tainted_and_replaced_by_the_next_apply() {
     let mut cluster = Cluster::start(project());
     let mut changes = lose_host_during_create(&mut cluster);
-    // A new plan would race with the probe, and could not show the update of the adopted object.
-    cluster.wait_until_idle();
+    // A new plan would race with the probe, and could not show the replacement.
+    eventually("the object is tainted", TEST_TIMEOUT, || {
+        let shown = cluster.anneal().run(&["stack", "explain", ROOT]).out;
+        shown.contains("tainted").then_some(()).ok_or(shown)
+    });
+    assert_eq!(cluster.project.cloud.take_changes(), [""; 0]);
+    cluster.anneal().ok(&["apply", "--yes"]);
     changes.extend(cluster.project.cloud.take_changes());
-    assert_eq!(changes, ADOPTION);
+    assert_eq!(changes, REPLACEMENT);
     cluster.assert_no_changes();
 }
 
@@ -234,4 +243,82 @@ fn concurrent_applies_create_each_object_once() {
         assert!(output.status.success(), "{output:#?}");
     }
     assert_eq!(cluster.project.cloud.take_changes(), CREATES);
+}
+
+/// Two resources share a password. The ephemeral resource yields the contents of `../login`.
+const SHARED_PASSWORD: &str = r#"
+variable "suffix" { ephemeral = true }
+ephemeral "rehearsal_login" "shared" { file = "@TOP@/login" }
+locals { password = "${ephemeral.rehearsal_login.shared.token}${var.suffix}" }
+
+resource "rehearsal_thing" "a" {
+  name       = "a"
+  password   = local.password
+  fault      = "hang@create"
+  while_file = "@TOP@/gates/create a"
+}
+
+resource "rehearsal_thing" "b" {
+  name     = "b"
+  password = local.password
+  refs     = [rehearsal_thing.a.id]
+}
+
+output "lengths" { value = [rehearsal_thing.a.password_length, rehearsal_thing.b.password_length] }
+"#;
+
+#[test]
+fn ephemeral_password_survives_the_planning_member_and_a_rolling_restart() {
+    let project = Project::new("").with_provider();
+    let top = project.path("../").display().to_string();
+    project.write("main.tf", &SHARED_PASSWORD.replace("@TOP@", &top));
+    project.write("terraform.tfvars", "suffix = \"hunter2\"");
+    project.write("../login", "swordfish");
+    project.write("../mode", "keep_password");
+    // A member is the parent of the plugins that plan and evaluate.
+    let variables = format!("REHEARSAL_LOGIN=1 REHEARSAL_CALLS='{top}/calls-'$PPID");
+    project.install_provider("1.0.0", &variables);
+    let mut cluster = Cluster::start(project);
+
+    let mut stalled = Stalled::start(&cluster, "apply", "create a");
+    cluster.anneal().ok(&["stack", "pause", ROOT]);
+    stalled.kill_command();
+    fs::remove_file(cluster.project.path(&stalled.gate)).unwrap();
+    cluster.wait_for(["engine", "list"], |engines| {
+        (engines.iter().all(|it| it["in_flight"] == 0)).then_some(())
+    });
+    cluster
+        .project
+        .write("../login", "a later, longer password");
+    let planner = cluster.members.iter().position(|member| {
+        let calls = cluster.project.path(&format!("../calls-{}", member.pid()));
+        contains(&calls, "OpenEphemeralResource")
+    });
+    let planner = planner.unwrap();
+
+    // `restart` kills a member that is still running.
+    cluster.restart(planner);
+    for member in (0..MEMBERS).filter(|member| *member != planner) {
+        cluster.members[member].terminate(TEST_TIMEOUT);
+        cluster.restart(member);
+    }
+    cluster.kill(planner);
+    cluster.anneal().run(&["stack", "resume", ROOT]);
+    cluster.wait_until_idle();
+
+    let length = format!("login:{top}/login:swordfishhunter2").len();
+    let lengths = cluster.anneal().ok(&["output", "-json", "lengths"]).out;
+    let lengths: Vec<usize> = serde_json::from_str(&lengths).unwrap();
+    assert_eq!(lengths, [length, length]);
+    for member in 0..MEMBERS {
+        let places = [
+            format!("../member-{member}"),
+            format!("../member-{member}.log"),
+            format!("../host-{member}"),
+        ];
+        for path in places.map(|place| cluster.project.path(&place)) {
+            let has_secret = contains(&path, "swordfish") || contains(&path, "hunter2");
+            assert!(!has_secret, "{}", path.display());
+        }
+    }
 }

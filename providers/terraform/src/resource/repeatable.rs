@@ -1,0 +1,77 @@
+//! Repeats the lost creates of providers that have no remote objects.
+
+use anneal_provider_core::{CallContext, Failure, Values};
+use serde_json::Value as Json;
+
+use super::{ExistingObject, Resource};
+use crate::session::selected_provider;
+
+/// The namespaces under which the public registries serve [`LOCAL_PROVIDERS`].
+const NAMESPACES: [&str; 2] = ["hashicorp", "opentofu"];
+
+/// The providers whose creates only compute values, wait, or overwrite a file at a declared path.
+/// A second create leaves nothing of the first behind.
+const LOCAL_PROVIDERS: [&str; 8] = [
+    "archive",
+    "cloudinit",
+    "local",
+    "null",
+    "random",
+    "template",
+    "time",
+    "tls",
+];
+
+/// Returns whether every create of the provider that `config` selects is safe to repeat.
+pub(super) fn is_repeatable(config: &Json) -> bool {
+    selected_provider(config).is_ok_and(|provider| {
+        let source = provider.source;
+        let is_in_public_registry = source.counterpart().is_some();
+        is_in_public_registry
+            && NAMESPACES.contains(&source.namespace())
+            && LOCAL_PROVIDERS.contains(&source.kind())
+    })
+}
+
+impl Resource<'_> {
+    /// Settles a lost create that is safe to repeat. Returning `None` makes the engine repeat it.
+    pub(super) async fn repeat_create(
+        &self,
+        ctx: &CallContext,
+        wanted: Option<&Values>,
+    ) -> Result<Option<ExistingObject>, Failure> {
+        // For a call on another host, the engine would first wait until that call can no longer be
+        // running. It would also run the provisioners again, whereas an object can be tainted.
+        let Some(wanted) = wanted.filter(|_| !ctx.host_bound) else {
+            return Ok(None);
+        };
+        // The engine's own create reports a configuration that cannot be planned.
+        let Ok(planned) = self.plan(None, self.config(wanted, &[])?).await else {
+            return Ok(None);
+        };
+        let response = self.apply(&ctx.idempotency_key, &planned).await?;
+        self.created_object(ctx, Some(wanted), &response).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_the_official_providers_are_repeatable() {
+        for (source, expected) in [
+            ("hashicorp/random", true),
+            ("registry.opentofu.org/hashicorp/tls", true),
+            ("hashicorp/aws", false),
+            ("acme/random", false),
+            ("registry.example.com/hashicorp/random", false),
+        ] {
+            let program = json!({"source": source, "version": "1.0.0", "sha256": ""});
+            let config = json!({"$program": program});
+            assert_eq!(is_repeatable(&config), expected, "{source}");
+        }
+    }
+}
