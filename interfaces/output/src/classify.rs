@@ -33,12 +33,38 @@ pub fn awaits_engine(reason: &[v1::CodedMessage]) -> bool {
     })
 }
 
+/// Returns whether a resource of a stuck stack would continue by itself if it had an engine. A delay
+/// is reported in place of a missing engine.
+pub fn needs_only_engine(resource: &v1::Resource) -> bool {
+    let is_delay =
+        |it: &v1::CodedMessage| matches!(&*it.code, "backing_off" | "waiting_for_late_effect");
+    reasons(resource).any(|reason| awaits_engine(reason) || reason.first().is_some_and(is_delay))
+}
+
+/// Returns the wait reason of a resource whose call is being taken over from a lost host, or which
+/// waits until such a call can no longer be running.
+pub fn takeover_wait(resource: &v1::Resource) -> Option<&v1::CodedMessage> {
+    let mut parts = reasons(resource).flatten();
+    parts.find(|it| matches!(&*it.code, "takeover_pending" | "lost_call"))
+}
+
+/// Returns the reasons of a resource and of its deposed instances.
+fn reasons(resource: &v1::Resource) -> impl Iterator<Item = &[v1::CodedMessage]> {
+    let deposed = resource.deposed.iter().map(|it| &it.reason_details[..]);
+    std::iter::once(&resource.reason_details[..]).chain(deposed)
+}
+
 /// Whether a `created` event is about an imported object.
 pub fn is_import(event: &v1::Event) -> bool {
     match event.code.as_str() {
         "" => event.text.starts_with("taken over"),
         code => code == codes::IMPORTED,
     }
+}
+
+/// Whether the event says that other hosts take over the call of a lost host.
+pub fn is_takeover(event: &v1::Event) -> bool {
+    event.code == "call_taken_over"
 }
 
 /// Whether the provider added a remark to a successful create or update.

@@ -11,7 +11,7 @@ use anneal_client::v1;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::time::timeout;
 
-use super::classify::{has_remark, is_import};
+use super::classify::{has_remark, is_import, is_takeover};
 use super::running::RunningActions;
 use super::{is_interactive, note, text};
 use crate::address::with_addresses;
@@ -197,6 +197,14 @@ impl Progress {
         match self {
             Self::Bar(bar) => bar.bar.suspend(|| note(text)),
             _ => note(text),
+        }
+    }
+
+    /// Reports a delay. The JSON stream gets a diagnostic, because its readers ignore standard error.
+    pub fn warn(&self, text: &str) {
+        match self {
+            Self::Stream { .. } => stream::warning(text),
+            _ => self.notice(&format!("warning: {text}")),
         }
     }
 
@@ -390,6 +398,7 @@ fn is_notable(event: &v1::Event) -> bool {
     match event.kind.as_str() {
         "failed" | "on_hold" | "halted" | "drifted" | "unknown" | "retrying" => true,
         "approval_required" | "approved" => true,
+        _ if is_takeover(event) => true,
         // A successful action is notable only if the provider attached a message to the result.
         "created" | "updated" => has_remark(event),
         "instance_deleted" => event.argument("remark").is_some(),
@@ -410,6 +419,7 @@ struct EventLines {
 impl EventLines {
     fn line(&mut self, event: &v1::Event) -> Option<String> {
         match event.kind.as_str() {
+            _ if is_takeover(event) => return Some(self.columns.line(event)),
             // The command's result says how the change ended, and a refresh is only a step towards
             // the next event of its resource.
             "converged" | "stuck" | "deleted" | "looked" => return None,

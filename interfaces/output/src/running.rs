@@ -10,6 +10,7 @@ use anneal_client::v1;
 
 use super::text;
 use crate::address::with_addresses;
+use crate::classify::takeover_wait;
 
 /// Maximum number of actions listed, to fit on a terminal.
 const MAX_LISTED_ACTIONS: usize = 6;
@@ -21,6 +22,8 @@ pub(super) struct RunningActions {
     actions: Vec<RunningAction>,
     /// Names of the failed resources that are waiting for a retry.
     retried: Vec<String>,
+    /// Names of the resources that are waiting for the call of a lost host.
+    interrupted: Vec<String>,
 }
 
 #[derive(Debug, Clone)]
@@ -40,8 +43,13 @@ impl RunningActions {
             .map(|it| ((&*it.resource, &*it.action), it.since))
             .collect();
         self.retried.clear();
+        self.interrupted.clear();
         for mut resource in resources {
             resource.name = with_addresses(&resource.name).into();
+            if takeover_wait(&resource).is_some() {
+                self.interrupted.push(text::cell(&resource.name));
+                continue;
+            }
             if resource.action.is_empty() {
                 if resource.retry_at_ms > 0 {
                     self.retried.push(resource.name);
@@ -84,7 +92,15 @@ impl RunningActions {
                 self.actions.len() - MAX_LISTED_ACTIONS
             ));
         }
+        if let Some(interrupted) = self.interrupted_text() {
+            lines.extend(["\n    ", &interrupted]);
+        }
         lines
+    }
+
+    fn interrupted_text(&self) -> Option<String> {
+        let names = join_truncated(&self.interrupted);
+        (!names.is_empty()).then(|| format!("waiting for the call of a lost host: {names}"))
     }
 
     /// Formats the actions on a single line, such as `running: db (create, 35 s), web (update, 4
@@ -107,6 +123,7 @@ impl RunningActions {
         if !retried.is_empty() {
             parts.push(format!("waiting to retry: {}", join_truncated(&retried)));
         }
+        parts.extend(self.interrupted_text());
         parts.join("; ")
     }
 }
@@ -145,6 +162,22 @@ mod tests {
         assert_eq!(lines(1), "\n    create r0  (OS::Heat::Delay)");
         assert_eq!(lines(100).lines().count(), MAX_LISTED_ACTIONS + 2);
         assert!(lines(100).ends_with("and 94 more"));
+    }
+
+    #[test]
+    fn call_of_a_lost_host_is_not_shown_as_running() {
+        let mut all = resources(2);
+        all[1].reason_details.push(v1::CodedMessage {
+            code: "takeover_pending".into(),
+            ..Default::default()
+        });
+        let (mut running, now) = (RunningActions::default(), Instant::now());
+        running.update(all, now);
+        assert_eq!(
+            running.status_line(now),
+            "running: r0 (create, 0 s); waiting for the call of a lost host: r1"
+        );
+        assert!(running.lines(now).ends_with("lost host: r1"));
     }
 
     #[test]

@@ -151,6 +151,11 @@ pub(crate) fn error(text: &str, address: Option<&Value>) {
     diagnostic(json);
 }
 
+/// Prints a warning that has only a summary.
+pub(crate) fn warning(text: &str) {
+    diagnostic(json!({"severity": "warning", "summary": with_addresses(text), "detail": ""}));
+}
+
 /// Prints the `messages` of a plan, and expects the events of its steps. Does nothing unless the
 /// stream is enabled.
 ///
@@ -227,8 +232,12 @@ pub(crate) fn running(resources: &[v1::Resource]) -> Outcome {
     Ok(())
 }
 
-/// Reports the end of a planned step. Ignores other events.
+/// Reports the end of a planned step, or a takeover. Ignores other events.
 pub(crate) fn event(event: &v1::Event) -> Outcome {
+    if classify::is_takeover(event) {
+        warning(&format!("{}: {}", event.resource, event.text));
+        return Ok(());
+    }
     let actions: &[Action] = match event.kind.as_str() {
         "created" if !classify::is_import(event) => &[Action::Create, Action::Read],
         "updated" => &[Action::Update, Action::Read],

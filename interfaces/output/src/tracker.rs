@@ -36,6 +36,8 @@ pub struct ChangeTracker {
     /// Some changes are applied in several steps, each with its own revision. These revisions must
     /// not be mistaken for a newer change from a user.
     pub continued_revision: u64,
+    /// The log index at which the change last lost an engine or a worker during an action.
+    pub engine_lost_at: Option<u64>,
     pub summary: ChangeSummary,
 }
 
@@ -86,6 +88,7 @@ impl ChangeTracker {
             "failed" if self.failures.len() < MAX_RECORDED_FAILURES => self
                 .failures
                 .push((event.resource.clone(), event.text.clone())),
+            "unknown" if event.code == "engine_lost" => self.engine_lost_at = Some(event.index),
             "halted" => self.halted = Some(event.text.clone()),
             // The same template was submitted again. The cluster clears the stack's failures in
             // that case, so clear the tracker's copy too.

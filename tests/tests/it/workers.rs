@@ -265,6 +265,25 @@ fn worker_fails_over_when_its_member_is_killed() {
 }
 
 #[test]
+fn waiting_command_outlasts_a_lost_worker() {
+    let shop = Shop::start(1);
+    let worker = shop.start_worker();
+    shop.write(&json!({"customer": "ada", "waits_for": "go"}));
+    let arguments = ["stack", "create", "work", "-f", "work.json", "--wait=90s"];
+    let mut command = shop.cluster.anneal().command(&arguments);
+    let command = command.stdout(Stdio::null()).stderr(Stdio::piped());
+    let mut command = command.spawn().expect("a command");
+    shop.wait_for_journal(&["made bill"]);
+    worker.kill();
+    let mut notes = BufReader::new(command.stderr.take().expect("stderr is piped")).lines();
+    let is_waiting = notes.any(|line| line.is_ok_and(|it| it.contains("for it to return")));
+    fs::write(shop.path("go"), "").expect("a file");
+    let worker = shop.start_worker();
+    assert!(command.wait().expect("the command exits").success() && is_waiting);
+    worker.shut_down();
+}
+
+#[test]
 fn worker_finishes_running_calls_before_shutdown() {
     let shop = Shop::start(1);
     let worker = shop.start_worker();

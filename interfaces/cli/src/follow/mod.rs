@@ -8,6 +8,7 @@ mod notes;
 mod other_stacks;
 mod provisioners;
 mod publication;
+mod recovery;
 mod refresh;
 mod report;
 
@@ -26,6 +27,7 @@ use crate::client_error::failure;
 use crate::context::{CliContext, Session};
 use crate::exit::Outcome;
 use crate::interrupt::Interrupts;
+use crate::output::classify::takeover_wait;
 use crate::output::events::EventColumns;
 use crate::output::progress::Progress;
 use crate::output::summary;
@@ -34,6 +36,7 @@ use crate::output::tracker::{ChangeTracker, RevisionEffect};
 pub(crate) use notes::{inspect_stack, note_held_actions};
 pub(crate) use other_stacks::{note_other_stacks, note_unfinished_stacks, resume_hint};
 use provisioners::ProvisionerOutput;
+use recovery::Recovery;
 use refresh::refresh_and_fetch;
 pub(crate) use refresh::{RefreshResult, refresh_stack};
 pub(crate) use report::{Headline, note_unfinished_work, report_reached};
@@ -360,6 +363,7 @@ async fn wait_for_goal(
     let mut follow = client.follow(change.stack, goal, start_index);
     let (mut was_paused, mut lock_notice) = (false, publication::LockNotice::default());
     let mut printer = ProvisionerOutput::new(client, change.stack);
+    let mut recovery = Recovery::default();
     let mut polls = interval_at(Instant::now() + POLL_INTERVAL, POLL_INTERVAL);
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let end = 'waiting: loop {
@@ -380,6 +384,7 @@ async fn wait_for_goal(
                             None
                         };
                         if let Some(running) = &running {
+                            recovery.report(running, &progress);
                             printer.poll(running, &mut progress).await?;
                         }
                         progress.running(running)?;
@@ -433,7 +438,17 @@ async fn wait_for_goal(
                 } else {
                     drain_deletion_events(change, tracker, &mut printer, &mut progress).await?;
                 }
-                break classify_result(ended, change, tracker);
+                let end = classify_result(ended, change, tracker);
+                // The engine of local state runs in this process, and so cannot return later.
+                if let (WaitResult::Failed(_), Some(lost_at)) = (&end, tracker.engine_lost_at)
+                    && !session.is_embedded()
+                    && (recovery.awaits_return(client, change.stack, lost_at, &progress)).await
+                {
+                    follow =
+                        client.follow(change.stack, goal, tracker.cursor().index.max(start_index));
+                    continue;
+                }
+                break end;
             }
             // Another process was running the embedded member, and has stopped. Do not retry: even
             // if the member is restarted, it will listen on a different port.
@@ -574,12 +589,12 @@ async fn follow_from_now(
     Ok(client.follow(change.stack, goal, status.applied_index))
 }
 
-/// Returns the resources that have a running action or a scheduled retry. Returns `None` on error
-/// or timeout, since the next poll tries again.
+/// Returns the resources that have a running action, a scheduled retry or a pending takeover.
+/// Returns `None` on error or timeout, since the next poll tries again.
 async fn running(client: &Client, stack: &StackName) -> Option<Vec<v1::Resource>> {
     let mut pages: Pages<v1::Resource> = client.list_resources(stack, Read::default(), true);
     let page = timeout(POLL_TIMEOUT, pages.next()).await.ok()?;
     let mut page = page.ok()?.unwrap_or_default();
-    page.retain(|resource| !resource.action.is_empty() || resource.retry_at_ms > 0);
+    page.retain(|it| !it.action.is_empty() || it.retry_at_ms > 0 || takeover_wait(it).is_some());
     Some(page)
 }
