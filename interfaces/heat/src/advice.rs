@@ -23,7 +23,7 @@ const AUTHENTICATE: &str = "Send a valid token in the header `X-Auth-Token`.";
 const ASK_OPERATOR: &str = "Ask the cluster's operator for help.";
 
 /// The advice for each command. The first matching prefix applies.
-const ADVICE: [(&str, &str); 16] = [
+const ADVICE: [(&str, &str); 17] = [
     // Without the names of a stack and a resource, this command ends a failed deletion.
     ("resource resolve --absent", ABANDON),
     ("resource resolve", RESOLVE),
@@ -31,6 +31,7 @@ const ADVICE: [(&str, &str); 16] = [
     ("resource mark", REPLACE),
     ("resource restart", REPLACE),
     ("resource retry", REPEAT),
+    ("stack resolve", RESOLVE),
     ("stack approve", REPEAT),
     ("stack abandon", ABANDON),
     (

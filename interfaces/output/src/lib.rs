@@ -30,6 +30,7 @@ pub mod summary;
 pub mod table;
 pub mod text;
 pub mod tracker;
+pub mod unresolved;
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 

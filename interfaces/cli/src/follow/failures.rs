@@ -29,6 +29,8 @@ pub(super) struct FailureReport {
     undeleted: Option<String>,
     /// Number of resources with an action that needs approval.
     held: usize,
+    /// Whether a failed create has left an object whose replacement is held.
+    has_held_leftover: bool,
     /// Number of resources that a retry cannot help, because the user must decide about an object.
     undecided: usize,
     /// Whether any resource has a real failure, as opposed to only waiting for an operator's
@@ -103,6 +105,9 @@ impl FailureReport {
         let is_tainted = (resource.reason_details.iter()).any(|it| it.code == "tainted_until_plan");
         self.undecided += usize::from(is_held || is_tainted || resource.phase == "on_hold");
         self.held += usize::from(is_held && !is_protected);
+        self.has_held_leftover |= resource.held_action == "replace"
+            && !is_protected
+            && (&*resource.last_action, &*resource.last_action_status) == ("create", "failed");
         self.has_failures |= is_undeleted || is_protected || resource.phase == "failed";
         let is_unknown = (resource.reason_details.iter()).any(|reason| reason.code == "on_hold");
         if is_undeleted && !is_unknown {
@@ -153,6 +158,12 @@ impl FailureReport {
                 text::indented(&cause.reason, 4)
             ));
         }
+        if self.has_held_leftover {
+            text.push_str(
+                "\n  to replace what a failed create has left, correct the template, and run \
+                 `anneal apply`",
+            );
+        }
         if self.held > 0 {
             text.push_str(&format!(
                 "\n  to review the actions that need approval, run: anneal stack approve {}",
@@ -163,9 +174,11 @@ impl FailureReport {
             text.push_str(&format!(
                 "\n  \
                  an action's outcome is unknown; check whether the resource's object exists, \
-                 then run: anneal resource resolve {} {} --absent or --present[=ID]",
+                 then run: anneal resource resolve {} {} --absent or --present[=ID]\n  \
+                 to list all such resources and their candidates, run: anneal stack resolve {}",
                 stack.name,
-                shell_argument(resource)
+                shell_argument(resource),
+                text::stack_arguments(stack)
             ));
         }
         if let Some(resource) = &self.undeleted {
@@ -288,7 +301,8 @@ mod tests {
              (T): failed: exit code 7\n    full\n  blind (T): on hold: nobody can look\n  \
              an action's outcome is unknown; check whether the resource's object exists, \
              then run: anneal resource resolve web \
-             blind --absent or --present[=ID]"
+             blind --absent or --present[=ID]\n  \
+             to list all such resources and their candidates, run: anneal stack resolve web"
         );
     }
 }

@@ -43,6 +43,8 @@ const COMMAND_LINES: &[&str] = &[
     "stack approve web",
     "stack approve web --preview",
     "stack approve web data --yes",
+    "stack resolve web",
+    "stack resolve web --absent page",
     "stack preview web -f stack.yaml",
     "stack import web page /srv/page",
     "stack import web page /srv/page --preview",

@@ -65,7 +65,7 @@ fn all_expected_subcommands_exist() {
         ),
         (
             Some("stack"),
-            "patch adopt export abandon check approve list show resources events history watch \
+            "patch adopt export abandon check approve resolve list show resources events history watch \
              graph explain pause resume suspend cancel signal rollback snapshot",
         ),
         (Some("heat"), "import export"),

@@ -90,8 +90,15 @@ fn upgrade_request<D>(task: &Task<'_, D>) -> Option<UpgradeRequest> {
 }
 
 pub(super) fn refresh_request<D>(task: &Task<'_, D>) -> Option<RefreshRequest> {
+    let prior = task.prior.as_ref()?;
+    // A provider may need more than the id to find an object, and would then report it as gone.
+    let attributes = task.resource_type.schema.block.attributes.keys();
+    let mut others = attributes.filter(|name| *name != "id");
+    if prior.tainted && others.all(|name| prior.value.get(name).is_none_or(Value::is_null)) {
+        return None;
+    }
     Some(RefreshRequest {
-        object: provider_object(task.prior.as_ref()?),
+        object: provider_object(prior),
         provider: task.provider.clone(),
         address: task.address.clone(),
         provider_meta: task.provider_meta(),

@@ -97,3 +97,19 @@ fn crashed_create_does_not_adopt_an_identical_object() {
     assert!(text.contains("may have existed before"), "{text}");
     assert_ne!(applied.code, 0);
 }
+
+#[test]
+fn object_resolved_as_tainted_is_replaced_by_the_next_apply() {
+    let project = Project::new("").with_provider();
+    let crash = fault(&project, "create").replace("fail_before", "crash_after");
+    project.write("main.tf", &thing("a", &crash));
+    let error = project.fails(&["apply", "--yes"]);
+    assert!(error.contains("anneal stack resolve"), "{error}");
+    clear_fault(&project);
+    let object = project.cloud.object("a");
+    let answer = format!("rehearsal_thing.a={}", object["id"].as_str().unwrap());
+    project.ok(&["stack", "resolve", ROOT, "--tainted", &answer]);
+    assert_eq!(project.cloud.take_changes(), ["create a"]);
+    assert_eq!(project.actions(&[]), ["rehearsal_thing.a: delete,create"]);
+    assert_applies(&project, &[], &["delete a", "create a"]);
+}

@@ -6,6 +6,7 @@ pub(crate) mod history;
 pub(crate) mod import;
 pub(crate) mod list;
 pub(crate) mod preview;
+mod resolve;
 mod rollback;
 pub(crate) mod show;
 pub(crate) mod snapshot;
@@ -60,6 +61,8 @@ pub(crate) enum Stack {
     Check(verb::Check),
     /// Show the actions that are held for approval, and approve them
     Approve(approve::Approve),
+    /// Show the creates whose outcome is unknown, and report which objects exist
+    Resolve(resolve::Resolve),
     /// List the stacks in the namespace
     List(list::List),
     /// Show a stack's status or template
@@ -151,6 +154,7 @@ impl Stack {
             Self::Delete(delete) => delete.limit.timeout,
             Self::Check(check) => check.limit.timeout,
             Self::Approve(approve) => approve.limit.timeout,
+            Self::Resolve(resolve) => resolve.limit.timeout,
             Self::List(list) => list.read.limit.timeout,
             Self::Show(show) => show.read.limit.timeout,
             Self::Resources(resources) => resources.read.limit.timeout,
@@ -202,6 +206,7 @@ impl Stack {
             Self::Patch(command) => &mut command.target,
             Self::Check(command) => &mut command.target,
             Self::Approve(command) => &mut command.target,
+            Self::Resolve(command) => &mut command.target,
             Self::Show(command) => &mut command.target,
             Self::Resources(command) => &mut command.target,
             Self::Outputs(command) => &mut command.target,
@@ -233,6 +238,7 @@ impl Stack {
             Self::Snapshot(snapshot) => snapshot.run(ctx).await,
             Self::Check(check) => check.run(ctx).await,
             Self::Approve(approve) => approve.run(ctx).await,
+            Self::Resolve(resolve) => resolve.run(ctx).await,
             Self::List(list) => list.run(ctx).await,
             Self::Show(show) => show.run(ctx).await,
             Self::Resources(resources) => resources.run(ctx).await,

@@ -5,6 +5,7 @@
 
 use anneal_planner::submitter::{ChangeContext, SubmitOutcome};
 use anneal_policy::{Approval, Policy};
+use anneal_proto::v1::resolve_request::Verdict;
 use anneal_proto::{snapshot_stack, v1};
 use anneal_statemachine::access::Role;
 use anneal_store::replica::LeadershipView;
@@ -201,7 +202,10 @@ impl Api {
     ) -> Result<(), Status> {
         let (permit, message) = (Permit::from_request(request)?, request.get_ref());
         let namespace = anneal_submission::namespace(&message.namespace).map_err(to_status)?;
-        let imports = matches!(&message.verdict, Some(v1::resolve_request::Verdict::Present(id)) if !id.is_empty());
+        let imports = matches!(
+            &message.verdict,
+            Some(Verdict::Present(id) | Verdict::Tainted(id)) if !id.is_empty()
+        );
         // Return `Ok` for a caller without access to the namespace. The request's ordinary
         // permission check rejects that caller separately.
         if !imports

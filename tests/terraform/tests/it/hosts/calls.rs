@@ -16,10 +16,9 @@ fn lost_create_is_resumed_on_original_host() {
     let lost = fixture.start_blocked_create(&wait);
     fixture.cluster.members[lost].kill();
 
-    // Only the host that started the create can determine its outcome. The resource must wait for
-    // that host, even though the other two hosts can reach the cloud.
-    let forget = format!("anneal engine forget {}", host(lost));
-    fixture.wait_for_output(SLOW, &["create", &host(lost), &forget]);
+    // Only the host that started the create knows its outcome. Until the takeover, the resource
+    // waits for that host, even though the other two hosts can reach the cloud.
+    fixture.wait_for_output(SLOW, &[&host(lost), "takes over"]);
     fs::remove_file(&wait).expect("failed to remove the wait file");
     fixture.cluster.members[lost].restart();
     fixture.wait_for_convergence("stack");
@@ -45,51 +44,42 @@ fn lose_host_during_create(fixture: &mut MultiHostFixture) {
 }
 
 #[test]
-fn object_of_lost_host_is_found_by_identity() {
-    assert_object_is_recovered(MultiHostFixture::new(3, &[]));
-}
-
-#[test]
-fn object_without_identity_is_imported_by_name() {
-    assert_object_is_recovered(MultiHostFixture::new(3, &[("REHEARSAL_IDENTITY", "name")]));
-}
-
-#[test]
-fn object_with_generated_id_is_found_by_listing() {
-    assert_object_is_recovered(MultiHostFixture::new(
-        3,
-        &[("REHEARSAL_IDENTITY", "listed")],
-    ));
-}
-
-fn assert_object_is_recovered(mut fixture: MultiHostFixture) {
+fn object_of_lost_host_is_replaced_by_the_next_submission() {
+    let mut fixture = MultiHostFixture::new(3, &[]);
     lose_host_during_create(&mut fixture);
-    fixture.wait_for_convergence("stack");
-    let shown = fixture
-        .anneal()
-        .json(&["resource", "show", "stack", "slow"]);
-    let created = fixture.created();
-    assert_eq!(created.len(), 1);
-    assert_eq!(
-        shown.expect("failed to show the resource")["physical_id"],
-        created[0].as_str()
-    );
+    fixture.wait_for_output(&["stack", "show", "stack"], &["failed: slow"]);
+    let lost = fixture.created();
+    fixture.wait_for_output(&["resource", "show", "stack", "slow"], &[&lost[0]]);
+    assert_eq!((lost.len(), fixture.deleted().len()), (1, 0));
+
+    fixture.anneal().ok(&["up", "stack.yaml"]);
+    assert_eq!((fixture.created().len(), fixture.deleted()), (2, lost));
 }
 
 #[test]
 fn unidentifiable_object_waits_for_operator_to_resolve() {
-    let mut fixture = MultiHostFixture::new(3, &[("REHEARSAL_IDENTITY", "none")]);
+    let mut fixture = MultiHostFixture::new(3, &[("REHEARSAL_IDENTITY", "listed")]);
     lose_host_during_create(&mut fixture);
-    let resolve = "anneal resource resolve stack slow --absent";
-    fixture.wait_for_output(SLOW, &[resolve]);
-    fixture.wait_for_output(&["stack", "explain", "stack"], &[resolve]);
-    let created = fixture.created();
-    let present = format!("--present={}", created[0]);
-    let anneal = fixture.anneal();
-    anneal.ok(&["resource", "resolve", "stack", "slow", &present]);
-    fixture.wait_for_convergence("stack");
+    let advice = [
+        "anneal resource resolve stack slow --absent",
+        "anneal stack resolve stack",
+    ];
+    fixture.wait_for_output(SLOW, &advice);
+    fixture.wait_for_output(&["stack", "explain", "stack"], &advice);
+    let (anneal, created) = (fixture.anneal(), fixture.created());
+    let held = anneal.json(&["stack", "resolve", "stack"]).unwrap();
+    assert_eq!(held[0]["resource"], "slow");
+    assert_eq!(held[0]["candidates"], serde_json::json!(created));
+
+    let mistyped = anneal.run(&["stack", "resolve", "stack", "--present", "slow=other"]);
+    assert!(
+        mistyped.err.contains("nothing was resolved"),
+        "{mistyped:?}"
+    );
+    let answer = format!("slow={}", created[0]);
+    anneal.ok(&["stack", "resolve", "stack", "--present", &answer, "--wait"]);
     anneal.ok(&["stack", "delete", "stack", "--wait=90s"]);
-    assert_eq!(fixture.created().len(), 1);
+    assert_eq!(fixture.created(), fixture.deleted());
 }
 
 #[test]

@@ -233,16 +233,22 @@ fn legacy_sdk_may_deviate_from_its_plan() {
 }
 
 #[test]
-fn object_of_a_create_without_a_state_is_found_and_not_created_twice() {
+fn object_of_a_create_without_a_state_is_held_and_can_be_resolved_as_tainted() {
     let fixture = MultiHostFixture::new(1, &[]);
     fixture.enable_fault();
     fixture.declare_faulty("return_null@create", "value: 1");
-    fixture.anneal().ok(UP);
-    let shown = fixture.anneal().json(&["resource", "show", "stack", "it"]);
-    assert_eq!(
-        fixture.created(),
-        [shown.unwrap()["physical_id"].as_str().unwrap()]
-    );
+    fixture.up_fails_with("anneal stack resolve stack");
+    let (anneal, id) = (fixture.anneal(), fixture.created().remove(0));
+    let held = anneal.ok(&["stack", "resolve", "stack"]).out;
+    assert!(held.contains(&format!("candidate: {id}")), "{held}");
+
+    fixture.disable_fault();
+    let answer = format!("it={id}");
+    let resolved = anneal.run(&["stack", "resolve", "stack", "--tainted", &answer, "--wait"]);
+    assert_eq!(resolved.code, 3, "{resolved:?}");
+    assert_eq!(fixture.created_and_deleted(), (1, 0));
+    anneal.ok(&["apply", "stack.yaml", "--yes"]);
+    assert_eq!(fixture.created_and_deleted(), (2, 1));
 }
 
 #[test]
