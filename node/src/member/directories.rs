@@ -77,7 +77,7 @@ async fn clean_up(replica: &Replica) -> io::Result<bool> {
         if let Err(error) = directories.assign_all(&stacks) {
             anneal_telemetry::warn!(%error, "failed to change the owner of a working directory");
         }
-        directories.scan(&stacks)
+        directories.scan(|namespace, name| stacks.find(namespace, name).is_some())
     });
     let cleanup = cleanup.await??;
     if cleanup.is_empty() {

@@ -64,7 +64,9 @@ impl StackFiles {
         let files = self.replica.files();
         stacks.retain(|(_, snapshot)| snapshot.is_none_or(|id| !files.contains(id.into())));
         let missing = self.replica.read(|state| {
-            let rows = stacks.iter().filter_map(|(id, _)| Some(state.stack(*id)?.row));
+            let rows = stacks
+                .iter()
+                .filter_map(|(id, _)| Some(state.stack(*id)?.row));
             Vec::from_iter(rows.map(|row| (row.namespace.clone(), row.name.clone())))
         });
         let mut result = Ok(());
@@ -112,11 +114,6 @@ impl StackFiles {
         host.unwrap_or_else(|| "".into())
     }
 
-    fn is_home(&self, stack: StackId) -> bool {
-        let host = self.host();
-        (self.replica).read(|state| state.home(stack).is_some_and(|home| home.host == host))
-    }
-
     fn last_scan(&self, stack: StackId) -> Arc<LastScan> {
         let mut scans = self.scans.lock().unwrap_or_else(PoisonError::into_inner);
         scans.retain(|_, scan| scan.strong_count() > 0);
@@ -136,7 +133,7 @@ impl HostFiles for StackFiles {
         let (stack, finished) = (StackId(self.stacks.find(namespace, name)?), Instant::now());
         let last_scan = self.last_scan(stack);
         let mut last_scan = last_scan.lock().unwrap_or_else(PoisonError::into_inner);
-        while last_scan.is_none_or(|began| began <= finished) && self.is_home(stack) {
+        while last_scan.is_none_or(|began| began <= finished) {
             let began = Instant::now();
             match self.store_once(namespace, name) {
                 Ok(warning) => {

@@ -46,6 +46,20 @@ pub struct FileAccess {
     tops: Vec<PathBuf>,
 }
 
+/// Maps a path in a stack's working directory, as stored by the host that planned the stack, to the
+/// copy under `host_dir`. Returns `stored` if this host has no such copy.
+pub fn local_directory(host_dir: &Path, stored: &Path) -> PathBuf {
+    let parts = Vec::from_iter(stored.iter());
+    let is_top = |start: &usize| {
+        parts[*start] == CONFIGURATIONS_DIR
+            && (parts.get(start + WORKING_DIRECTORY_DEPTH)).is_some_and(|name| *name == "apply")
+    };
+    let start = (0..parts.len()).find(is_top);
+    let local = start.zip(std::path::absolute(host_dir).ok());
+    let local = local.map(|(start, top)| top.join(PathBuf::from_iter(&parts[start..])));
+    (local.filter(|local| local == stored || local.exists())).unwrap_or_else(|| stored.to_owned())
+}
+
 impl FileAccess {
     /// Creates a `FileAccess` for a stack. `roots` are the directories that hold a copy of the
     /// stack's root module.

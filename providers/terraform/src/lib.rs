@@ -33,6 +33,7 @@ mod refreshed;
 mod relative_paths;
 pub mod reserved;
 mod resource;
+mod running;
 pub mod schema;
 mod schema_cache;
 mod session;
@@ -47,10 +48,12 @@ mod working_directory;
 
 pub use call_error::CallError;
 pub use child::ChildPlugin;
+#[doc(hidden)]
+pub use client::{ApplyCall, CallLease};
 pub use client::{Client, Outcome, PreparedConfig, Schemas, Version};
 pub use companion::companion_main;
 pub use created::CreatedObject;
-pub use file_access::{CONFIGURATIONS_DIR, FileAccess, directory_name};
+pub use file_access::{CONFIGURATIONS_DIR, FileAccess, directory_name, local_directory};
 pub use host::{Executable, Host, PluginTimeouts};
 pub use isolation::{PluginSandbox, schema_key};
 pub use plan_conditions::PlanConditions;

@@ -52,7 +52,8 @@ impl PlanConditions {
         ctx: &CallContext,
         properties: &Values,
     ) -> Result<(), Failure> {
-        let directory = reserved::directory(&ctx.config).unwrap_or(Path::new("/"));
+        let directory = reserved::directory(&ctx.config, &ctx.host_dir);
+        let directory = directory.as_deref().unwrap_or(Path::new("/"));
         for (path, planned) in &self.archives {
             if properties.values().any(|value| mentions(value, path)) {
                 let files = FileAccess::new(Sandbox::current(), &ctx.host_dir, &[directory]);

@@ -2,7 +2,7 @@
 //! provider configurations to carry its own data. They are not part of any provider schema, and are
 //! never passed to a plugin as arguments.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anneal_provider_core::{BACKGROUND_READ_KEY, PLUGIN_SCOPE_KEY, Values};
 use serde_json::Value as Json;
@@ -64,9 +64,10 @@ pub(crate) fn is_builtin(config: &Json) -> bool {
     config[PROGRAM] == BUILTIN_PROGRAM
 }
 
-pub(crate) fn directory(config: &Json) -> Option<&Path> {
-    let directory = config[DIRECTORY].as_str();
-    directory.filter(|it| !it.is_empty()).map(Path::new)
+/// Returns the directory in which the configuration's programs run on this host.
+pub(crate) fn directory(config: &Json, host_dir: &Path) -> Option<PathBuf> {
+    let directory = config[DIRECTORY].as_str().filter(|it| !it.is_empty())?;
+    Some(crate::local_directory(host_dir, Path::new(directory)))
 }
 
 /// Returns `true` if the resource was declared in a Terraform configuration (HCL), and `false` if

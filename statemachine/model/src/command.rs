@@ -27,7 +27,7 @@ pub use consent::{
 };
 pub use engine::{AssignItem, AssignWork, RegisterEngine, RetryPolicy};
 pub use hook::{Hook, Hooks};
-pub use host::{HostCommand, PlannedHome};
+pub use host::{HostCommand, HostDirectory, PlannedHome};
 pub use order::{PlannedStep, StepActions};
 pub use plan::{ConfigurationSteps, Directive, Plan, PlanItem, Refresh};
 pub use report::{

@@ -35,7 +35,9 @@ pub use engine::{
     EngineRow, HOSTED, ID_SUFFIX_SEPARATOR, LeaseState, is_plugin_type, scoped_type,
     split_scoped_type,
 };
-pub use host::{CallOrigin, HOME_PLACEMENT, Home, HostDirectory, LostCall, Takeover, TakeoverPhase};
+pub use host::{
+    CallOrigin, HOME_PLACEMENT, Home, HostDirectory, LostCall, Takeover, TakeoverPhase,
+};
 pub use permit::{Grant, GrantSource, StackPermits};
 pub use stack::{
     Deadline, DeletedStackRow, LastAction, PendingStep, SettleCursor, Snapshot, StackActionResult,

@@ -33,13 +33,15 @@ impl ApplyContext<'_> {
         has_local_files: bool,
     ) -> Result<(), Rejection> {
         let home = self.find_home(stack)?;
-        if home.is_some_and(|home| home.host != host || home.snapshot != previous) {
+        if home.is_some_and(|home| home.snapshot != previous) {
             return Err(Rejection::HostNotFound(host));
         }
         let index = self.index;
         let home = self.home_or_new(stack, &host);
         (home.snapshot, home.version) = (Some(snapshot), index);
-        home.has_local_files = has_local_files;
+        if home.host == host {
+            home.has_local_files = has_local_files;
+        }
         Ok(())
     }
 

@@ -247,9 +247,8 @@ impl ApplyContext<'_> {
         self.edit_takeover(engine.member).phase = TakeoverPhase::Released;
         self.take_over_directory(engine.member);
         self.drop_lost_calls(engine.member);
-        let is_released = |member| {
-            self.state.engines[&member].row.takeover.phase == TakeoverPhase::Released
-        };
+        let is_released =
+            |member| self.state.engines[&member].row.takeover.phase == TakeoverPhase::Released;
         if members_on(self.state, &host).into_iter().all(is_released) {
             self.untie_from(&host);
         }

@@ -27,7 +27,11 @@ impl StateMachine {
     /// Returns the bundles of files that stacks refer to, each with the stack's namespace.
     pub fn stored_bundles(&self) -> impl Iterator<Item = (&Text, Digest)> {
         self.state.stacks.values().flat_map(|stack| {
-            let bundles = stack.row.home.iter().flat_map(|it| [it.upload, it.snapshot]);
+            let bundles = stack
+                .row
+                .home
+                .iter()
+                .flat_map(|it| [it.upload, it.snapshot]);
             bundles.flatten().map(|id| (&stack.row.namespace, id))
         })
     }

@@ -34,6 +34,7 @@ mod schemas;
 mod serve;
 mod slow;
 mod to_wire;
+mod unary;
 
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -31,6 +31,7 @@ use crate::lifecycle::Provider;
 use crate::login;
 use crate::schemas::{ARCHIVE, LOGIN, identity_schemas, schemas};
 use crate::to_wire::{in_v5, in_v6};
+use crate::unary::call;
 
 /// Time allowed for the response to `Shutdown` to be sent before the process exits.
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_millis(10);
@@ -73,18 +74,6 @@ fn record_call(method: &str) {
     let written = file.and_then(|mut file| file.write_all(line.as_bytes()));
     written.expect("failed to write to the `REHEARSAL_CALLS` file");
 }
-
-/// Serves a unary gRPC call with the given async handler.
-macro_rules! call {
-    ($request:expr, $does:expr) => {{
-        let does = tower::service_fn(async |request: tonic::Request<_>| {
-            Ok::<_, Status>(tonic::Response::new($does(request.into_inner()).await))
-        });
-        let mut grpc = tonic::server::Grpc::new(ProstCodec::default());
-        grpc.unary(does, $request).await
-    }};
-}
-pub(crate) use call;
 
 async fn handle(
     provider: &Provider,

@@ -22,12 +22,10 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
 use serde_json::{Value as Json, json};
-use tonic::Status;
-use tonic_prost::ProstCodec;
 
 use crate::objects::{null, set, text};
-use crate::serve::call;
 use crate::to_wire::in_v5;
+use crate::unary::call;
 
 const DATABASE: &str = "rehearsal_database";
 const SERVER: &str = "rehearsal_server";

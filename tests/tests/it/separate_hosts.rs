@@ -1,12 +1,12 @@
 //! Tests that a Terraform configuration with files survives the loss of the host that applies it.
 //! Use `make chaos-hosts` for longer runs.
 
-use std::{path::Path, time::Duration};
+use std::{path::Path, thread, time::Duration};
 
 use anneal_tests::{
     TEST_TIMEOUT, eventually,
     hosts::{
-        Action, Event, Fault, Fleet, Kind, Programs, Stack, Stage, rolling_restart, run_chaos,
+        Action, Event, Fault, Fleet, Host, Kind, Programs, Stack, Stage, rolling_restart, run_chaos,
     },
     provider,
 };
@@ -93,6 +93,31 @@ fn recreation_waits_for_the_delete_of_a_frozen_host() {
     client.succeed();
     let deleters = senders(&fleet, Kind::Database, Action::Delete);
     assert!(deleters.len() == 2 && deleters[1] == frozen, "{deleters:?}");
+    fleet.assert_no_violations();
+}
+
+#[test]
+fn provisioner_whose_files_were_not_stored_runs_again() {
+    let (mut fleet, mut stack) = (Fleet::start(programs(), DRAIN), Stack::new("shop"));
+    stack.request(&fleet).succeed();
+    stack.edit(Kind::Script, Action::Create);
+    let held = (fleet.cloud).hold("shop", Kind::Script, Action::Create, Stage::AfterEffect);
+    let client = stack.request(&fleet);
+    let home = held.wait().host;
+
+    // The provisioner succeeds while no quorum can store its file. The home's progress cannot be
+    // observed, but too short a pause only makes this an ordinary interruption.
+    let others = |host: &&mut Host| host.id() != home;
+    fleet.hosts.iter_mut().filter(others).for_each(Host::freeze);
+    drop(held);
+    thread::sleep(Duration::from_secs(1));
+    fleet.host(&home).freeze();
+    fleet.hosts.iter_mut().filter(others).for_each(Host::thaw);
+    assert_ne!(client.wait().code, 0);
+
+    fleet.host(&home).thaw();
+    fleet.wait_until_healthy();
+    stack.finish(&fleet, stack.request(&fleet));
     fleet.assert_no_violations();
 }
 

@@ -128,9 +128,10 @@ impl Resources for Api {
             &message.stack,
             None,
         )?;
+        let tainted = matches!(message.verdict, Some(Verdict::Tainted(_)));
         let physical_id = match message.verdict.clone() {
             Some(Verdict::Absent(true)) => None,
-            Some(Verdict::Present(id)) => {
+            Some(Verdict::Present(id) | Verdict::Tainted(id)) => {
                 // The lookup must see all committed entries.
                 self.submitter.linearize().await.map_err(to_status)?;
                 Some(self.resolve_physical_id(&target.namespace, &message, id)?)
@@ -149,6 +150,7 @@ impl Resources for Api {
             resource,
             instance,
             physical_id,
+            tainted,
         };
         self.unblock(&target, command).await
     }

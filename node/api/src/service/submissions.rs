@@ -105,7 +105,7 @@ impl Api {
         };
         submitter.destruction_refusal = destruction_refusal;
         let submit = self.submit_anywhere(&submitter, received);
-        let outcome = self.until_stopped(submit).await;
+        let outcome = self.until_stopped(Box::pin(submit)).await;
         outcome.inspect(|outcome| self.open_gate(outcome.stack))
     }
 

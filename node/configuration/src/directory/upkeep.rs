@@ -161,18 +161,19 @@ impl WorkingDirectories {
         result
     }
 
-    /// Lists the directories that may contain obsolete files, according to `stacks`.
+    /// Lists the directories that may contain obsolete files. `exists` returns whether a namespace has
+    /// a stack with a name.
     ///
     /// # Errors
     ///
     /// Returns an error if a directory cannot be read.
-    pub fn scan(&self, stacks: &StoredStacks) -> io::Result<Cleanup> {
+    pub fn scan(&self, exists: impl Fn(&str, &str) -> bool) -> io::Result<Cleanup> {
         let mut candidates = Vec::new();
         for namespace in self.list("")? {
             for storage in subdirectories(&namespace)?.into_iter().map(Storage) {
                 // An earlier home of a stack does not see the stack's destroy.
                 if let Some(Marker { stack, .. }) = read_json(&storage.path(MARKER))?
-                    && stacks.find(&stack.namespace, &stack.name).is_none()
+                    && !exists(&stack.namespace, &stack.name)
                 {
                     storage.mark_destroyed(&stack)?;
                 }

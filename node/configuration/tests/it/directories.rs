@@ -34,7 +34,7 @@ fn read(project: &Project, path: &str) -> Option<String> {
 
 fn needs_cleanup(project: &Project) -> bool {
     let directories = WorkingDirectories::new(project.host_directory.path(), CLUSTER);
-    !directories.scan().unwrap().is_empty()
+    !directories.scan(|_, _| true).unwrap().is_empty()
 }
 
 #[test]

@@ -108,7 +108,11 @@ pub fn start(
         running.push(alarm.abort_handle());
         context.replica.supervise("the lease alarm", alarm);
         let (replica, takeover_after) = (context.replica.clone(), context.takeover_after);
-        let renewals = tokio::spawn(lease::host::run(replica, Arc::clone(&engine), takeover_after));
+        let renewals = tokio::spawn(lease::host::run(
+            replica,
+            Arc::clone(&engine),
+            takeover_after,
+        ));
         running.push(renewals.abort_handle());
         (context.replica).supervise("the task that renews the host's lease", renewals);
         handles.engine = Some(engine);
@@ -183,7 +187,9 @@ pub(crate) fn start_engine(
     let connector = ClusterConnector::new(replica.clone(), hub, host, engine.profile.member);
     let link = LeaderLink {
         engine: Arc::clone(engine),
-        connector: Arc::new(connector.with_takeover_after(is_own.then_some(context.takeover_after))),
+        connector: Arc::new(
+            connector.with_takeover_after(is_own.then_some(context.takeover_after)),
+        ),
         heartbeat: Duration::from_millis(context.leases.heartbeat_ms),
         requests,
         responses,

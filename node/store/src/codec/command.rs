@@ -9,7 +9,8 @@ use bytes::Bytes;
 use prost::Message;
 
 use super::{
-    DecodeError, access, change, consent, decode_strict, host, parts, record, report, required, signal,
+    DecodeError, access, change, consent, decode_strict, host, parts, record, report, required,
+    signal,
 };
 use crate::types::{Entry, EntryPayload};
 

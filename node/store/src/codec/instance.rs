@@ -4,8 +4,8 @@ use anneal_proto::log::v1 as proto;
 use anneal_statemachine::{
     id::{InstanceId, ResourceId, Token},
     row::{
-        Action, AssignmentRow, CallOrigin, ConsentExtras, EffectRow, IdSet, InstanceConsent, InstanceExtras,
-        InstanceRow, ObservedState, Output, ReportedDrift, Role, Sparse,
+        Action, AssignmentRow, CallOrigin, ConsentExtras, EffectRow, IdSet, InstanceConsent,
+        InstanceExtras, InstanceRow, ObservedState, Output, ReportedDrift, Role, Sparse,
     },
 };
 

@@ -125,7 +125,8 @@ impl Resource<'_> {
             .await?;
         let block = &self.schema.block;
         let found = differences(block, &planned.prior, &planned.state);
-        let directory = reserved::directory(&config).unwrap_or(Path::new("/"));
+        let directory = (self.ctx).and_then(|ctx| reserved::directory(&config, &ctx.host_dir));
+        let directory = directory.as_deref().unwrap_or(Path::new("/"));
         if found.is_empty() && !names_file(properties, directory) {
             empty_plans.record(self.instance, inputs);
         }

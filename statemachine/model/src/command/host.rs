@@ -2,7 +2,6 @@
 
 use crate::digest::Digest;
 use crate::id::{EngineRef, InstanceId, ResourceId, StackId, Text, Token};
-use crate::row::HostDirectory;
 
 /// A fact that an engine reports about its host, or a decision of the leader about a host.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,12 +15,13 @@ pub enum HostCommand {
     RecordAbsence { instance: InstanceId, token: Token },
     /// Releases the work of an expired engine whose member has left the cluster.
     Release(EngineRef),
-    /// Records the files of a stack's working directory. Gives a home to a stack that an earlier
-    /// release pinned to `host`.
+    /// Records the files of a stack's working directory. `host` need not be the home: a late
+    /// create brings its files along. Gives a home to a stack that an earlier release pinned.
     StoreDirectory {
         stack: StackId,
         host: Text,
-        /// The snapshot to replace. The check rejects a delayed duplicate.
+        /// The snapshot to replace. The check rejects a delayed duplicate, and a snapshot that lacks
+        /// the changes of another host.
         previous: Option<Digest>,
         snapshot: Digest,
         has_local_files: bool,
@@ -43,4 +43,14 @@ pub struct PlannedHome {
     pub host: Text,
     /// The bundle with the plan's files, or `None` if they are unchanged.
     pub upload: Option<Digest>,
+}
+
+/// The directory in which a host keeps its call records and working directories.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HostDirectory {
+    /// A random, non-zero number. A host that was rebuilt has a new id, even under the same name.
+    pub id: u64,
+    pub path: Text,
+    /// How long the host's supervisors let updates and deletes run without a lease, in milliseconds.
+    pub takeover_ms: u64,
 }

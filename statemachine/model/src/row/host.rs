@@ -1,22 +1,13 @@
 //! What the cluster knows about the work that is tied to a host: plugin calls and working
 //! directories. All of it is empty before feature level 4.
 
+pub use crate::command::HostDirectory;
 use crate::digest::Digest;
 use crate::id::{InstanceId, Text};
 use crate::row::EffectRow;
 
 /// The placement of the resources that run wherever their stack's [`Home`] is.
 pub const HOME_PLACEMENT: &str = "$home";
-
-/// The directory in which a host keeps its call records and working directories.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HostDirectory {
-    /// A random, non-zero number. A host that was rebuilt has a new id, even under the same name.
-    pub id: u64,
-    pub path: Text,
-    /// How long the host's supervisors let updates and deletes run without a lease, in milliseconds.
-    pub takeover_ms: u64,
-}
 
 /// The state of an engine's host directory. It outlasts the engine's registrations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

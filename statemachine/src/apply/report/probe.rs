@@ -39,9 +39,9 @@ impl ApplyContext<'_> {
             ProbeResult::MatchesTarget(done) => self.on_probed_present(id, assignment, done, true),
             ProbeResult::Differs(done) => self.on_probed_present(id, assignment, done, false),
             ProbeResult::Inconclusive {
- message,
- candidates,
- } => self.on_probe_inconclusive(id, &message, candidates),
+                message,
+                candidates,
+            } => self.on_probe_inconclusive(id, &message, candidates),
         }
     }
 
@@ -194,7 +194,11 @@ impl ApplyContext<'_> {
             return;
         }
         for physical_id in candidates {
-            self.emit_instance(id, EventKind::Looked, Message::CandidateFound { physical_id });
+            self.emit_instance(
+                id,
+                EventKind::Looked,
+                Message::CandidateFound { physical_id },
+            );
         }
         self.await_resolution(id, Message::external(message));
     }

@@ -25,13 +25,13 @@ enum Call {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Bug {
     /// The other host creates as soon as the call is taken over.
-    NoWaitForLostCall,
+    CreateAtOnce,
     /// The leader forgets that a plugin takes time to stop.
     NoCancellationTime,
     /// A host that was paused together with its clock does not learn of the takeover.
     NoTokenInLeaseFile,
     /// The supervisor lets an update run without a lease.
-    NoCancellation,
+    UpdateNeverCancelled,
 }
 
 struct Takeover {
@@ -141,11 +141,12 @@ impl Model for Takeover {
             (Step::Send, _) if is_running && state.progress == Progress::Running => {
                 // A supervisor never cancels a create by itself, and needs a tick to stop a plugin.
                 let is_cancelled = self.call != Call::Create
-                    && !self.has(Bug::NoCancellation)
+                    && !self.has(Bug::UpdateNeverCancelled)
                     && state.host_now > state.cancel_at;
-                state.progress = match is_cancelled || now >= TIMEOUT {
-                    true => Progress::Ended,
-                    false => Progress::Sent,
+                state.progress = if is_cancelled || now >= TIMEOUT {
+                    Progress::Ended
+                } else {
+                    Progress::Sent
                 };
             }
             (Step::Arrive, log) if state.progress == Progress::Sent => {
@@ -156,7 +157,7 @@ impl Model for Takeover {
                 state.log = Log::Pending(now + TAKEOVER + self.cancellation());
             }
             (Step::TakeOver, Log::Pending(at)) if now >= at => {
-                let waits = self.call != Call::Update && !self.has(Bug::NoWaitForLostCall);
+                let waits = self.call != Call::Update && !self.has(Bug::CreateAtOnce);
                 state.log = Log::TakenOver(if waits { TIMEOUT } else { now });
             }
             // The host gets its create back, and reads the result from its own record.
@@ -211,11 +212,11 @@ fn update_is_cancelled_in_time_unless_its_host_is_frozen() {
 #[test]
 fn each_injected_bug_yields_a_late_effect() {
     for (call, may_freeze, bug) in [
-        (Call::Create, false, Bug::NoWaitForLostCall),
-        (Call::Delete, true, Bug::NoWaitForLostCall),
+        (Call::Create, false, Bug::CreateAtOnce),
+        (Call::Delete, true, Bug::CreateAtOnce),
         (Call::Update, false, Bug::NoCancellationTime),
         (Call::Delete, true, Bug::NoTokenInLeaseFile),
-        (Call::Update, false, Bug::NoCancellation),
+        (Call::Update, false, Bug::UpdateNeverCancelled),
     ] {
         assert!(!is_safe(call, may_freeze, Some(bug)), "{call:?} {bug:?}");
     }

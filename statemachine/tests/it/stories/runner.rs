@@ -464,7 +464,7 @@ impl ScenarioRunner {
     fn report(&mut self, action: &str, name: &str, result: &[&str]) -> Vec<String> {
         let view = self.assignments.get(&(name.to_owned(), action.to_owned()));
         let Some(view) = view.cloned() else {
-            return vec!["the action was never assigned".to_owned()];
+            panic!("{action} {name} should have been assigned");
         };
         let (result, id_scope) = scope::split(result);
         let result = self.result(&view, &result);

@@ -200,7 +200,7 @@ impl Engine {
             (Action::Probe, _) if !capabilities.can_probe && !capabilities.derived => {
                 env.coverage.record("a provider cannot probe");
                 ActionResult::Probed(ProbeResult::Inconclusive {
-candidates: Vec::new(),
+                    candidates: Vec::new(),
                     message: "blind".into(),
                 })
             }

@@ -90,7 +90,7 @@ impl Sim {
         for (stack, resource) in cancelled {
             let request = self.next_request();
             let kind = CommandKind::Resolve {
-tainted: false,
+                tainted: false,
                 request,
                 stack,
                 resource,

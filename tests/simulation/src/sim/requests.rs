@@ -362,7 +362,7 @@ impl Sim {
         self.coverage
             .record("an operator resolves an instance on hold");
         let kind = CommandKind::Resolve {
-tainted: false,
+            tainted: false,
             request,
             stack,
             resource,

@@ -308,3 +308,21 @@ fn home_stores_its_files_again_if_the_store_has_lost_them() {
     cluster.apply("a", &[("x", "1")]);
     assert_eq!(cluster.files("b"), ["key=secret", "x=1"]);
 }
+
+#[test]
+fn late_create_brings_its_files_to_the_new_home() {
+    let cluster = Cluster::new();
+    cluster.apply("a", &[("x", "1")]);
+    cluster.generate("a", "image", "old");
+    fs::write(cluster.path("a", "image"), "written before the freeze").unwrap();
+    cluster.generate("b", "key", "stored");
+    fs::write(cluster.path("b", "running"), "unstored").unwrap();
+    cluster.capture("a", u64::MAX);
+    let all = [
+        "image=written before the freeze",
+        "key=stored",
+        "running=unstored",
+        "x=1",
+    ];
+    assert_eq!(cluster.files("b"), all);
+}
