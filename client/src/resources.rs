@@ -256,13 +256,47 @@ impl Client {
         instance: u64,
         verdict: Verdict,
     ) -> Result<v1::ChangeReply, Error> {
+        let answer = v1::ResolveRequest {
+            verdict: Some(verdict),
+            instance,
+            ..v1::ResolveRequest::default()
+        };
+        self.resolve(request_id, resource, answer).await
+    }
+
+    /// Like [`Self::resolve_resource`], for an object that exists but may be unfinished. The next
+    /// plan replaces the object.
+    ///
+    /// # Errors
+    ///
+    /// Also returns an error if the cluster's feature level is below 4.
+    pub async fn resolve_resource_as_tainted(
+        &self,
+        request_id: &RequestId,
+        resource: &ResourceName,
+        instance: u64,
+        physical_id: &str,
+    ) -> Result<v1::ChangeReply, Error> {
+        let answer = v1::ResolveRequest {
+            tainted: Some(physical_id.to_owned()),
+            instance,
+            ..v1::ResolveRequest::default()
+        };
+        self.resolve(request_id, resource, answer).await
+    }
+
+    async fn resolve(
+        &self,
+        request_id: &RequestId,
+        resource: &ResourceName,
+        answer: v1::ResolveRequest,
+    ) -> Result<v1::ChangeReply, Error> {
         let request = v1::ResolveRequest {
             request_id: request_id.to_string(),
             namespace: resource.stack.namespace.clone(),
             stack: resource.stack.name.clone(),
             name: resource.name.clone(),
-            verdict: Some(verdict),
-            instance,
+            ..answer
         };
         self.change(request_id, |channel| {
             let request = request.clone();

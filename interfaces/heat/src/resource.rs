@@ -310,6 +310,7 @@ pub(crate) async fn mark_health(call: Call) -> ApiResult {
             name: resource.name,
             verdict: Some(v1::resolve_request::Verdict::Absent(true)),
             instance,
+            tainted: None,
         };
         let result = call.member.resources().resolve(request).await;
         result.map_err(ApiError::for_stack(&stack.name))?;

@@ -97,7 +97,7 @@ fn recreation_waits_for_the_delete_of_a_frozen_host() {
 }
 
 #[test]
-fn provisioner_whose_files_were_not_stored_runs_again() {
+fn provisioner_that_succeeds_late_keeps_its_files() {
     let (mut fleet, mut stack) = (Fleet::start(programs(), DRAIN), Stack::new("shop"));
     stack.request(&fleet).succeed();
     stack.edit(Kind::Script, Action::Create);

@@ -128,15 +128,15 @@ impl Resources for Api {
             &message.stack,
             None,
         )?;
-        let tainted = matches!(message.verdict, Some(Verdict::Tainted(_)));
-        let physical_id = match message.verdict.clone() {
-            Some(Verdict::Absent(true)) => None,
-            Some(Verdict::Present(id) | Verdict::Tainted(id)) => {
+        let tainted = message.tainted.is_some();
+        let physical_id = match (message.verdict.clone(), message.tainted.clone()) {
+            (Some(Verdict::Absent(true)), None) => None,
+            (Some(Verdict::Present(id)), None) | (None, Some(id)) => {
                 // The lookup must see all committed entries.
                 self.submitter.linearize().await.map_err(to_status)?;
                 Some(self.resolve_physical_id(&target.namespace, &message, id)?)
             }
-            Some(Verdict::Absent(false)) | None => {
+            _ => {
                 let text = "specify either that the object is absent, or that it is present with a \
                  physical id";
                 return Err(to_status(SubmitError::Argument(text.to_owned())));

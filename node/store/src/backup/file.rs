@@ -9,7 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anneal_proto::backup::v1::{self as proto, Head, part::Part};
+use anneal_proto::backup::v1::{self as proto, Head, part::Part as Released};
 use bytes::Bytes;
 use prost::Message;
 
@@ -22,6 +22,38 @@ const MAGIC_PREFIX: &[u8] = b"anneal backup ";
 const CHUNK_BYTES: usize = 256 << 10;
 /// Upper limit on the size of a record. A larger length prefix indicates corruption.
 const MAX_PART_BYTES: u32 = 4 << 20;
+
+/// A record. [`Released`] is public and exhaustive, so it cannot gain variants.
+enum Part {
+    Head(Head),
+    File(proto::File),
+    StoredFile(u64),
+    Data(Bytes),
+    End(proto::End),
+}
+
+impl Part {
+    fn into_proto(self) -> proto::Part {
+        let (part, stored_file) = match self {
+            Self::Head(head) => (Some(Released::Head(head)), None),
+            Self::File(file) => (Some(Released::File(file)), None),
+            Self::StoredFile(bytes) => (None, Some(bytes)),
+            Self::Data(data) => (Some(Released::Data(data)), None),
+            Self::End(end) => (Some(Released::End(end)), None),
+        };
+        proto::Part { part, stored_file }
+    }
+
+    fn from_proto(record: proto::Part) -> Option<Self> {
+        Some(match record.part {
+            Some(Released::Head(head)) => Self::Head(head),
+            Some(Released::File(file)) => Self::File(file),
+            Some(Released::Data(data)) => Self::Data(data),
+            Some(Released::End(end)) => Self::End(end),
+            None => Self::StoredFile(record.stored_file?),
+        })
+    }
+}
 
 /// Writes a backup of the database files in the directory `rows`, and of the `stored` files.
 pub(crate) fn write(
@@ -75,7 +107,7 @@ fn write_file(
 }
 
 fn write_part(out: &mut impl Write, part: Part) -> io::Result<()> {
-    let part = proto::Part { part: Some(part) }.encode_to_vec();
+    let part = part.into_proto().encode_to_vec();
     let length = u32::try_from(part.len()).map_err(io::Error::other)?;
     out.write_all(&length.to_be_bytes())?;
     out.write_all(&crc32c::crc32c(&part).to_be_bytes())?;
@@ -204,7 +236,7 @@ impl BackupReader {
         }
         let part = proto::Part::decode(Bytes::from(part));
         let part = part.map_err(|_| invalid_backup("a backup record cannot be decoded"))?;
-        part.part
+        Part::from_proto(part)
             .ok_or_else(|| invalid_backup("the backup was written by a newer release"))
     }
 

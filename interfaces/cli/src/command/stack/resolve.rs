@@ -1,6 +1,6 @@
 //! `anneal stack resolve`: lists the actions whose outcome is unknown, and settles them together.
 
-use anneal_client::v1::resolve_request::Verdict;
+use anneal_client::v1::resolve_request::Verdict as Plain;
 use anneal_client::{Client, Read, RequestId, ResourceName, StackName, v1};
 use anneal_provider_core::is_hosted;
 use clap::Args;
@@ -53,6 +53,13 @@ pub(crate) struct Resolve {
 
     #[command(flatten)]
     pub(crate) limit: RequestTimeout,
+}
+
+#[derive(Debug, PartialEq)]
+enum Verdict {
+    Absent,
+    Present(String),
+    Tainted(String),
 }
 
 /// The operator's statement about one held instance.
@@ -112,13 +119,13 @@ impl Resolve {
         // Only a newer cluster accepts a taint, so a refusal must come before any other answer.
         let tainted = self.tainted.iter().map(|it| with_id(it, Verdict::Tainted));
         let present = self.present.iter().map(|it| with_id(it, Verdict::Present));
-        let absent = self.absent.iter().map(|it| (&**it, Verdict::Absent(true)));
+        let absent = self.absent.iter().map(|it| (&**it, Verdict::Absent));
         let mut answers: Vec<Answer<'a>> = Vec::new();
         for (name, verdict) in tainted.chain(present).chain(absent) {
             let held = select(held, name)?;
             let answer = Answer { held, verdict };
             let has_id = answer.id().is_some() || held.physical_id.is_some();
-            if !(has_id || held.kind == COMMAND_TYPE || answer.verdict == Verdict::Absent(true)) {
+            if !(has_id || held.kind == COMMAND_TYPE || answer.verdict == Verdict::Absent) {
                 return Err(format!("{name} has no ID on record, so give {name}=ID"));
             }
             if held.physical_id.is_some() && matches!(answer.verdict, Verdict::Tainted(_)) {
@@ -223,8 +230,15 @@ async fn record(
             RequestId::fresh(),
             ResourceName::new(stack.clone(), &held.resource),
         );
-        let sent = client.resolve_resource(&request, &resource, held.instance, verdict.clone());
-        reply = sent.await.map_err(|error| {
+        let plain = |verdict| client.resolve_resource(&request, &resource, held.instance, verdict);
+        let sent = match verdict {
+            Verdict::Absent => plain(Plain::Absent(true)).await,
+            Verdict::Present(id) => plain(Plain::Present(id.clone())).await,
+            Verdict::Tainted(id) => {
+                (client.resolve_resource_as_tainted(&request, &resource, held.instance, id)).await
+            }
+        };
+        reply = sent.map_err(|error| {
             output::note(&format!(
                 "note: stopped at {}, after recording {done} of {}",
                 with_addresses(&held.resource),
@@ -271,7 +285,7 @@ mod tests {
             verdicts(r#"--absent x.a --tainted module.m["k=v"].x.b=dc=eu"#).unwrap(),
             [
                 (2, Verdict::Tainted("dc=eu".to_owned())),
-                (1, Verdict::Absent(true))
+                (1, Verdict::Absent)
             ]
         );
     }

@@ -202,10 +202,8 @@ impl Api {
     ) -> Result<(), Status> {
         let (permit, message) = (Permit::from_request(request)?, request.get_ref());
         let namespace = anneal_submission::namespace(&message.namespace).map_err(to_status)?;
-        let imports = matches!(
-            &message.verdict,
-            Some(Verdict::Present(id) | Verdict::Tainted(id)) if !id.is_empty()
-        );
+        let imports = matches!(&message.verdict, Some(Verdict::Present(id)) if !id.is_empty())
+            || !message.tainted().is_empty();
         // Return `Ok` for a caller without access to the namespace. The request's ordinary
         // permission check rejects that caller separately.
         if !imports
