@@ -104,8 +104,6 @@ pub struct RebootstrapSummary {
     /// Number of log entries that other members are known to have had, but that are missing from
     /// this member's log.
     pub missing: u64,
-    /// Number of stored files that the state refers to, but that the backup or the member lacked.
-    pub missing_files: u64,
     /// The path to which the member's previous data directory was moved.
     pub before: Option<PathBuf>,
     /// Tokens of the previous cluster that the new cluster does not accept.
@@ -371,14 +369,13 @@ async fn bootstrap_from_rows(
         standing: Standing::Unspecified.into(),
     })?;
     drop(log);
-    let (totals, missing_files) = (files.read(Totals::of), files.missing_files());
+    let totals = files.read(Totals::of);
     files.close().await;
     Ok(RebootstrapSummary {
         cluster_id,
         index: position.index(),
         stacks: totals.stacks,
         resources: totals.resources,
-        missing_files: missing_files?,
         revoked_tokens,
         kept_tokens,
         ..RebootstrapSummary::default()

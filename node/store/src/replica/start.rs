@@ -1,7 +1,6 @@
 //! Starts a replica from its files, after verifying that no acknowledged data is missing.
 
 use std::{
-    collections::BTreeSet,
     io,
     sync::{
         Arc, OnceLock,
@@ -26,7 +25,7 @@ use super::{
     roster::Roster, routing::RoutedNetwork,
 };
 use crate::{
-    files::{FileStore, LocalFiles, references},
+    files::{FileStore, LocalFiles},
     network::{Addressee, Channels, PeerNetwork},
     storage::{
         checkpoint::{Checkpoints, Staging},
@@ -140,18 +139,6 @@ impl ReplicaStorage {
         let marker = directory.format_marker().clone();
         let files = Arc::new(LocalFiles::open(&directory.files(), seals, marker)?);
         Ok(Self { shared, log, files })
-    }
-
-    /// Returns the number of stored files that the state refers to, but this member lacks. A missing
-    /// listing of a bundle counts as one file.
-    pub fn missing_files(&self) -> io::Result<u64> {
-        let mut ids = BTreeSet::new();
-        for id in self.read(|state| references::bundles(state, None)) {
-            let bundle = self.files.bundle(id)?.unwrap_or_default();
-            ids.extend(bundle.files.into_keys().chain([id]));
-        }
-        ids.retain(|id| !self.files.contains(*id));
-        Ok(ids.len() as u64)
     }
 
     /// Returns the applied position of the stored state.

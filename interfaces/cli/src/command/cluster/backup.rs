@@ -151,7 +151,6 @@ struct NewClusterJson {
     resources: u64,
     undecided: u64,
     missing: u64,
-    missing_files: u64,
     before: Option<PathBuf>,
     revoked_tokens: Vec<TokenName>,
     kept_tokens: Vec<TokenName>,
@@ -285,7 +284,7 @@ async fn read_summary(file: &Path, key: Option<KeySource>) -> Outcome<BackupSumm
 }
 
 fn print_summary(ctx: &CliContext, file: &Path, contents: BackupSummary) -> Outcome {
-    warn_about_missing_files("the backup", contents.missing_files);
+    warn_about_missing_files(contents.missing_files);
     let mut out = Out::new();
     match ctx.format() {
         OutputFormat::Json => out.json(&contents)?,
@@ -318,10 +317,10 @@ fn print_summary(ctx: &CliContext, file: &Path, contents: BackupSummary) -> Outc
     out.finish()
 }
 
-fn warn_about_missing_files(subject: &str, count: u64) {
+fn warn_about_missing_files(count: u64) {
     if count > 0 {
         output::warn(&format!(
-            "{subject} lacks {}; a stack that needs these files must be applied again from its \
+            "the backup lacks {}; a stack that needs these files must be applied again from its \
              directory",
             text::pluralize(count, "stored file"),
         ));
@@ -334,7 +333,6 @@ fn print_new_cluster(
     cluster: RebootstrapSummary,
     certificates_revoked: bool,
 ) -> Outcome {
-    warn_about_missing_files("the new cluster", cluster.missing_files);
     let [revoked_tokens, kept_tokens] =
         [&cluster.revoked_tokens, &cluster.kept_tokens].map(|tokens| {
             let names = tokens.iter().map(|token| TokenName {
@@ -352,7 +350,6 @@ fn print_new_cluster(
             resources: cluster.resources,
             undecided: cluster.undecided,
             missing: cluster.missing,
-            missing_files: cluster.missing_files,
             before: cluster.before,
             revoked_tokens,
             kept_tokens,
