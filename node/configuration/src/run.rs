@@ -139,6 +139,7 @@ impl Run<'_> {
             self.start(&loaded.config, &host, (stored, &skipped), &record)?;
         diagnostics.extend_from_slice(plugins.warnings());
         diagnostics.extend(stored.unknown_deletions().chain(stored.resolved_objects()));
+        diagnostics.extend(stored.held_creates());
         let environments = Environments::of(programs.keys(), self.request.sandbox, &plugins);
         // The last drift check may have read another account, or another version of a file.
         if earlier.is_none()

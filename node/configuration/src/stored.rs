@@ -86,6 +86,19 @@ impl<'a> Stored<'a> {
         })
     }
 
+    /// Returns a warning for each create that the plan shows, but that no apply may repeat.
+    pub(crate) fn held_creates(&self) -> impl Iterator<Item = Diagnostic> {
+        let held = self
+            .managed()
+            .filter(|it| it.1.is_on_hold && it.1.lost_create.is_some());
+        held.map(|(address, _)| {
+            Diagnostic::warning(format!(
+                "an earlier create of {address} has an unknown outcome, so an apply does not create \
+                 it. Run `anneal stack resolve` first"
+            ))
+        })
+    }
+
     /// Returns a warning for each object that an operator has resolved as present. Only its id is
     /// known, so a plan shows the object as a create.
     pub(crate) fn resolved_objects(&self) -> impl Iterator<Item = Diagnostic> {

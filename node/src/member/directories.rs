@@ -55,12 +55,12 @@ async fn clean_up_repeatedly(files: &Arc<StackFiles>, replica: &Replica) {
             problem.map(|error| format!("cannot remove unused working directories: {error}"));
         replica.alarms().set("cleanup_failed", text);
         let files = Arc::clone(files);
-        let stored = spawn_blocking(move || files.store_missing()).await;
+        let stored = spawn_blocking(move || files.synchronize()).await;
         let problem = stored
             .map_err(io::Error::from)
             .and_then(|stored| stored)
             .err();
-        let text = problem.map(|error| format!("cannot store a working directory: {error}"));
+        let text = problem.map(|error| format!("cannot synchronize a working directory: {error}"));
         replica.alarms().set("directory_not_stored", text);
         if !is_pending.unwrap_or(false) {
             let _ = timeout(MAX_CLEANUP_INTERVAL, applied.changed()).await;

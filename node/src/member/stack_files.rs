@@ -51,8 +51,9 @@ impl StackFiles {
     }
 
     /// Stores this host's directories that the file store lacks, because an earlier release has
-    /// created them, or because the store has lost them. Blocks.
-    pub(super) fn store_missing(&self) -> io::Result<()> {
+    /// created them, or because the store has lost them. Also updates the copies of stacks that have
+    /// moved away. Blocks.
+    pub(super) fn synchronize(&self) -> io::Result<()> {
         let host = self.host();
         let mut stacks = self.replica.read(|state| {
             let has_store = state.feature_level() >= Feature::StoredDirectories.since();
@@ -69,7 +70,7 @@ impl StackFiles {
                 .filter_map(|(id, _)| Some(state.stack(*id)?.row));
             Vec::from_iter(rows.map(|row| (row.namespace.clone(), row.name.clone())))
         });
-        let mut result = Ok(());
+        let mut result = self.directories.follow_homes(&self.stacks, &host);
         for (namespace, name) in missing.iter().take_while(|_| !self.stop.is_cancelled()) {
             let stored = || {
                 self.prepare(namespace, name)?;
@@ -104,7 +105,7 @@ impl StackFiles {
                 None => Err(unreachable("this member is shutting down")),
             }
         };
-        (self.directories).store(&self.stacks, (namespace, name), record)
+        (self.directories).store(&self.stacks, &self.host(), (namespace, name), record)
     }
 
     /// Returns the id under which this member's engine has registered, or an empty string.

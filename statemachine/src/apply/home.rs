@@ -20,7 +20,9 @@ impl ApplyContext<'_> {
         if planned.upload.is_some() {
             (home.upload, home.version) = (planned.upload, index);
         }
-        if home.origin.take().is_some() {
+        if home.origin.is_some() {
+            // The stack must still return to the files that only its earlier home has.
+            home.origin = home.origin.take().filter(|_| home.has_local_files);
             self.follow_home(stack, |_| true);
         }
     }
@@ -39,7 +41,7 @@ impl ApplyContext<'_> {
         let index = self.index;
         let home = self.home_or_new(stack, &host);
         (home.snapshot, home.version) = (Some(snapshot), index);
-        if home.host == host {
+        if home.host == host && home.origin.is_none() {
             home.has_local_files = has_local_files;
         }
         Ok(())

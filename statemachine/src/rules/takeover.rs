@@ -124,5 +124,5 @@ fn is_kept_at_home(state: &State, stack: &Stack) -> bool {
             && (!engine.expired() || pending_ms(&engine.row).is_some())
     };
     stack.hosts.contains_key(&home.host)
-        || (home.has_local_files && state.engines.iter().any(may_return))
+        || (home.has_local_files && home.origin.is_none() && state.engines.iter().any(may_return))
 }

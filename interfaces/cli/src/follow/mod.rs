@@ -388,6 +388,8 @@ async fn wait_for_goal(
                             printer.poll(running, &mut progress).await?;
                         }
                         progress.running(running)?;
+                        // A slow poll must leave time for the events.
+                        polls.reset();
                     }
                 }
             }

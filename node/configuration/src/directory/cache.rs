@@ -8,10 +8,10 @@
 #[cfg(test)]
 mod tests;
 
-use std::fs::Permissions;
+use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use anneal_planner::configuration::{DirectoryStore, FileId, StoredHome};
@@ -21,8 +21,8 @@ use serde::{Deserialize, Serialize};
 use super::listing::{Collector, Listing, Stored};
 use super::owner;
 use super::storage::{
-    APPLY, LISTING, MANIFEST, MARKER, Manifest, PREVIEWS, STAGED, StackKey, Storage, read_json,
-    write_json,
+    APPLY, LISTING, MANIFEST, MARKER, Manifest, PLAN, PREVIEWS, STAGED, StackKey, Storage,
+    read_json, write_json,
 };
 use super::tree::{self, Entry, Tree};
 
@@ -63,6 +63,23 @@ impl Cache<'_> {
         }
         let _lock = self.storage.lock_cache()?;
         self.update_locked(store)
+    }
+
+    /// Updates a copy that no action may ask for, so that it keeps no file that the stack has deleted.
+    pub(super) fn follow(&self, store: &DirectoryStore) -> io::Result<()> {
+        if self.is_current(store)? {
+            return Ok(());
+        }
+        if let Some(_lock) = self.storage.try_lock_plan()? {
+            tree::remove(&self.storage.path(PLAN))?;
+        }
+        self.update(store)
+    }
+
+    /// Returns whether `apply/` has nothing that is not stored.
+    pub(super) fn is_stored(&self) -> io::Result<bool> {
+        let entries = owner::run_as(self.sandbox, || tree::scan(&self.storage.path(APPLY)))?;
+        Ok(self.marker()?.is_some() && self.known()?.tree() == entries)
     }
 
     fn is_current(&self, store: &DirectoryStore) -> io::Result<bool> {
@@ -257,12 +274,21 @@ impl Cache<'_> {
         stored: &Stored,
     ) -> io::Result<()> {
         let sandbox = self.sandbox;
-        let Stored::File {
-            id, modified, mode, ..
-        } = stored
-        else {
-            let copy = || tree::copy(&PathBuf::new(), apply, path, &stored.entry(), sandbox);
-            return owner::run_as(sandbox, copy);
+        let (id, modified, mode) = match stored {
+            Stored::File {
+                id, modified, mode, ..
+            } => (id, modified, mode),
+            Stored::Link(_) => {
+                let copy = || tree::copy(Path::new(""), apply, path, &stored.entry(), sandbox);
+                return owner::run_as(sandbox, copy);
+            }
+            Stored::Directory { mode } => {
+                return owner::run_as(sandbox, || {
+                    tree::create_directory(apply, path)?;
+                    // The owner must be able to add the directory's entries.
+                    fs::set_permissions(apply.join(path), Permissions::from_mode(mode | 0o700))
+                });
+            }
         };
         // The namespace's user cannot read the store.
         let mut file = owner::run_as(sandbox, || tree::begin_file(apply))?;

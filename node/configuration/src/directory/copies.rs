@@ -324,7 +324,7 @@ impl<'a> Copies<'a> {
             for path in self.reverted.iter().filter(|_| !has_actions) {
                 entries.remove(path);
                 whole.extend(applied.get(path).map(|entry| (path.clone(), entry.clone())));
-                kept.insert(&**path);
+                kept.insert(path.clone());
                 metadata.extend(
                     previous
                         .metadata
@@ -332,6 +332,11 @@ impl<'a> Copies<'a> {
                         .map(|file| (path.clone(), *file)),
                 );
             }
+            // `plan/` does not have the modes of the directories.
+            let is_shared = |path: &&PathBuf| {
+                [&applied, &whole].map(|tree| tree.get(*path)) == [Some(&Entry::Directory); 2]
+            };
+            kept.extend(applied.keys().filter(is_shared).cloned());
             entries.retain(|path, entry| {
                 let differs = match entry {
                     Entry::Directory if uploaded.contains(&**path) => !applied.contains_key(path),

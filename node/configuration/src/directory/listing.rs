@@ -1,9 +1,10 @@
 //! Describes a copy of a stack's files in terms of the cluster's file store.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
+use std::{fs, io};
 
 use anneal_planner::configuration::{Bundle, FileId, FileStorage};
 use anneal_provider_core::Sandbox;
@@ -43,7 +44,9 @@ pub(super) struct PlannedFrom {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Stored {
-    Directory,
+    Directory {
+        mode: u32,
+    },
     Link(PathBuf),
     File {
         id: FileId,
@@ -57,7 +60,7 @@ pub(super) enum Stored {
 impl Stored {
     pub(super) fn entry(&self) -> Entry {
         match self {
-            Self::Directory => Entry::Directory,
+            Self::Directory { .. } => Entry::Directory,
             Self::Link(target) => Entry::Link(target.clone()),
             &Self::File {
                 bytes,
@@ -130,7 +133,11 @@ impl Collector<'_> {
 
     fn store(&self, top: &Path, path: &Path, entry: &Entry) -> io::Result<Stored> {
         let (modified, mode) = match entry {
-            Entry::Directory => return Ok(Stored::Directory),
+            Entry::Directory => {
+                let read = || fs::symlink_metadata(top.join(path));
+                let mode = owner::run_as(self.sandbox, read)?.permissions().mode();
+                return Ok(Stored::Directory { mode });
+            }
             Entry::Link(target) => return Ok(Stored::Link(target.clone())),
             Entry::File { modified, mode, .. } => (modified, *mode),
         };

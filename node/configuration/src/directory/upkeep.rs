@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anneal_planner::configuration::StoredStacks;
+use anneal_planner::configuration::{DirectoryStore, StoredStacks};
 use anneal_submission::stored_head;
 use anneal_terraform::{CONFIGURATIONS_DIR, directory_name};
 
@@ -115,6 +115,7 @@ impl WorkingDirectories {
     pub fn store(
         &self,
         stacks: &StoredStacks,
+        host: &str,
         (namespace, name): (&str, &str),
         record: impl FnOnce(u64, Snapshot) -> io::Result<()>,
     ) -> io::Result<Option<String>> {
@@ -138,7 +139,40 @@ impl WorkingDirectories {
             sandbox: &sandbox,
         };
         let local_files = cache.capture(read, room, |snapshot| record(id, snapshot))?;
-        Ok(local_files_warning(&local_files))
+        Ok(local_files_warning(host, &local_files))
+    }
+
+    /// Updates the directories that this `host` keeps of stacks whose home is elsewhere.
+    ///
+    /// # Errors
+    ///
+    /// If a directory cannot be updated, continues with the others and then returns the first error.
+    pub fn follow_homes(&self, stacks: &StoredStacks, host: &str) -> io::Result<()> {
+        let follow = |storage: &Storage| {
+            let Some(Marker { stack, .. }) = read_json(&storage.path(MARKER))? else {
+                return Ok(());
+            };
+            let is_elsewhere =
+                |it: &DirectoryStore| it.home.as_ref().is_some_and(|it| it.host != host);
+            let Some(store) = stacks.directory(stack.id).filter(is_elsewhere) else {
+                return Ok(());
+            };
+            // After a restore, the id may belong to another stack.
+            if stacks.find(&stack.namespace, &stack.name) != Some(stack.id) {
+                return Ok(());
+            }
+            let sandbox = &stacks.sandbox(&stack.namespace);
+            let stack = &stack;
+            Cache {
+                storage,
+                stack,
+                sandbox,
+            }
+            .follow(&store)
+        };
+        let all = self.all_stacks()?.into_iter();
+        all.map(|path| follow(&Storage(path)))
+            .fold(Ok(()), Result::and)
     }
 
     /// Changes the owner of every working directory to its namespace's current Unix user.
@@ -172,12 +206,9 @@ impl WorkingDirectories {
         for namespace in self.list("")? {
             for storage in subdirectories(&namespace)?.into_iter().map(Storage) {
                 // An earlier home of a stack does not see the stack's destroy.
-                if let Some(Marker { stack, .. }) = read_json(&storage.path(MARKER))?
-                    && !exists(&stack.namespace, &stack.name)
-                {
-                    storage.mark_destroyed(&stack)?;
-                }
-                let destroyed = read_json(&storage.path(DESTROYED))?;
+                let stored = read_json::<Marker>(&storage.path(MARKER))?.map(|it| it.stack);
+                let gone = stored.filter(|stack| !exists(&stack.namespace, &stack.name));
+                let destroyed = read_json(&storage.path(DESTROYED))?.or(gone);
                 let staged = subdirectories(&storage.path(STAGED))?;
                 let is_unused = !storage.path(MANIFEST).exists() && is_expired(&storage.path(LOCK));
                 if destroyed.is_some() || !staged.is_empty() || is_unused {
@@ -269,15 +300,24 @@ impl Candidate {
         };
         let _locks = (storage.lock_cache()?, storage.lock_files()?);
         let marked = read_json::<StackKey>(&storage.path(DESTROYED))?;
-        if let Some(destroyed) = destroyed.filter(|stack| marked.as_ref() == Some(*stack)) {
+        let stored = read_json::<Marker>(&storage.path(MARKER))?.map(|marker| marker.stack);
+        let owner = marked.as_ref().or(stored.as_ref());
+        if let Some(destroyed) = destroyed.filter(|stack| owner == Some(*stack)) {
             let sandbox = stacks.sandbox(&destroyed.namespace);
+            let cache = Cache {
+                storage,
+                stack: destroyed,
+                sandbox: &sandbox,
+            };
+            // The host that ran the destroy has all of these files that are still wanted.
+            let is_stale_copy = marked.is_none() && cache.is_stored()?;
             let manifest = storage
                 .manifest()?
                 .filter(|manifest| manifest.stack == *destroyed);
             let is_obsolete = is_obsolete
-                && !manifest
-                    .as_ref()
-                    .is_some_and(|manifest| storage.may_hold_backup(manifest, &sandbox));
+                && (is_stale_copy
+                    || !(manifest.as_ref())
+                        .is_some_and(|it| storage.may_hold_backup(it, &sandbox)));
             if is_obsolete && manifest.is_some() {
                 tree::remove(&storage.path(APPLY))?;
                 tree::remove(&storage.path(MANIFEST))?;
@@ -287,8 +327,7 @@ impl Candidate {
                 // Fails harmlessly while the files of other stacks are retained.
                 let _ = fs::remove_dir(storage.path(RETAINED));
             }
-            let marker = read_json::<Marker>(&storage.path(MARKER))?;
-            if marker.is_some_and(|marker| marker.stack == *destroyed) {
+            if stored.as_ref() == Some(destroyed) {
                 tree::remove(&storage.path(MARKER))?;
                 tree::remove(&storage.path(LISTING))?;
             }
@@ -341,7 +380,7 @@ fn key(namespace: &str, name: &str, id: u64) -> StackKey {
     }
 }
 
-fn local_files_warning(paths: &[String]) -> Option<String> {
+fn local_files_warning(host: &str, paths: &[String]) -> Option<String> {
     let mut names = Vec::from_iter(
         paths
             .iter()
@@ -352,7 +391,7 @@ fn local_files_warning(paths: &[String]) -> Option<String> {
     names.extend((omitted > 0).then(|| format!("and {omitted} more")));
     (!paths.is_empty()).then(|| {
         format!(
-            "these files exist only on this host, and are lost with it: {}. The cluster stores \
+            "these files exist only on host {host}, and are lost with it: {}. The cluster stores \
              generated files of up to {} MiB each and {} MiB per stack, within half of the namespace's quota",
             names.join(", "),
             MAX_FILE_BYTES >> 20,

@@ -11,6 +11,8 @@ use anneal_statemachine::{
 };
 use anneal_store::replica::Replica;
 
+use super::DirectoryStore;
+
 /// Time for an election, the expiry of a lease and the move of a home.
 const TAKEOVER_MARGIN: Duration = Duration::from_secs(30);
 
@@ -89,14 +91,18 @@ pub(crate) fn spread(
     })
 }
 
-/// Returns the stack's home, if it has one.
-pub(crate) fn home_of(replica: &Replica, stack: StackId) -> Option<(String, Tie)> {
+/// Returns the stack's home, unless that host is down and any other host would make the same plan.
+pub(crate) fn awaited_home(replica: &Replica, stack: StackId) -> Option<(String, Tie)> {
+    let has_equal_paths = DirectoryStore::of(replica, None)?.has_equal_paths;
     replica.read(|state| {
-        let host = &state.home(stack)?.host;
-        let engines = state.engines().filter(|it| it.row.host == *host);
-        let times = engines.filter_map(|it| Some(it.row.takeover.directory.as_ref()?.takeover_ms));
+        let home = state.home(stack)?;
+        let engines = || state.engines().filter(|it| it.row.host == home.host);
+        let is_up = engines().any(|it| it.row.lease != LeaseState::Expired);
+        let times =
+            engines().filter_map(|it| Some(it.row.takeover.directory.as_ref()?.takeover_ms));
         let takeover = Duration::from_millis(times.max().unwrap_or_default());
-        Some((host.to_string(), Tie::Home(takeover + TAKEOVER_MARGIN)))
+        (is_up || home.has_local_files || !has_equal_paths)
+            .then(|| (home.host.to_string(), Tie::Home(takeover + TAKEOVER_MARGIN)))
     })
 }
 

@@ -214,6 +214,8 @@ pub struct StoredInstance {
     pub last_change: u64,
     /// The idempotency key of the instance's create, if its engine stopped before it had a result.
     pub lost_create: Option<String>,
+    /// Whether an operator must say what became of the instance's last call.
+    pub is_on_hold: bool,
     pub drift: Option<RecordedDrift>,
     /// Whether every plan must read the object, until an action has stored its attributes.
     pub has_new_attributes: bool,

@@ -37,7 +37,7 @@ pub use anneal_statemachine::{command::PlannedHome, row::HOME_PLACEMENT};
 pub use anneal_store::files::{Bundle, FileId};
 pub use directory::{DirectoryStore, FileStorage, StoredHome};
 pub use host::{PlanningHost, Tie};
-pub(crate) use host::{home_of, planning_host, spread};
+pub(crate) use host::{awaited_home, planning_host, spread};
 pub use interface::{
     Attempt, BlockGraph, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest,
     Incremental, IncrementalPlans, InstanceAction, PlannedEdit, PlannedInstance, Purpose,

@@ -202,6 +202,7 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
                 Some(ReportedDrift::Marked | ReportedDrift::Replaced) | None => None,
             },
             has_new_attributes: row.consent.has_new_attributes,
+            is_on_hold: row.on_hold,
             ..StoredInstance::default()
         };
         Some(ListedInstance {

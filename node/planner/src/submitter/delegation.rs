@@ -15,11 +15,13 @@ use anneal_statemachine::{
     level::Feature,
 };
 use anneal_store::codec::{decode_command, encode_command};
-use anneal_submission::{ReceivedSubmission, StackReader as _, SubmitError, stored_head};
+use anneal_submission::{
+    CurrentStack, ReceivedSubmission, StackReader as _, SubmitError, stored_head,
+};
 use bytes::{Buf as _, Bytes};
 
 use super::{ChangeContext, SubmitOutcome, Submitter};
-use crate::configuration::{ConfigurationChange, PlanningHost, Tie, home_of, spread};
+use crate::configuration::{ConfigurationChange, PlanningHost, Tie, awaited_home, spread};
 
 impl Submitter {
     /// Returns the host that plans a Terraform configuration, or `None` if this member plans the
@@ -40,8 +42,12 @@ impl Submitter {
         };
         let stack = self.replica.stack(&header.namespace, &header.name);
         let policy = self.replica.read(|it| Policy::of(it, &header.namespace));
-        let mut preferred = stack.as_ref().and_then(|it| home_of(&self.replica, it.id));
-        if let Some(head) = stack.and_then(|it| it.head).filter(|_| preferred.is_none()) {
+        let mut preferred = stack
+            .as_ref()
+            .and_then(|it| awaited_home(&self.replica, it.id));
+        let is_homeless =
+            |it: &CurrentStack| self.replica.read(|state| state.home(it.id).is_none());
+        if let Some(head) = stack.filter(is_homeless).and_then(|it| it.head) {
             let pinned = planner.pinned_host(&stored_head(&self.replica, head)?.template);
             preferred = pinned.map(|host| (host, Tie::Host));
         }

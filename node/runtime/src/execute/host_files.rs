@@ -63,9 +63,21 @@ pub(super) async fn store(
     };
     let files = Arc::clone(&shared.env.host_files);
     match spawn_blocking(move || files.store(&namespace, &name)).await {
-        Ok(Some(warning)) => outcome::with_remarks(result, warning.into(), false),
+        Ok(Some(warning)) => with_warning(result, format!("warning: {warning}")),
         _ => result,
     }
+}
+
+/// Puts `warning` before the result's remark, which may be a provisioner's command.
+fn with_warning(mut result: ActionResult, warning: String) -> ActionResult {
+    let (earlier, is_gone) = match &mut result {
+        ActionResult::Done(done) => (done.remark.take(), false),
+        other => (None, *other == ActionResult::Gone),
+    };
+    let result = outcome::with_remarks(result, warning.into(), is_gone);
+    earlier.into_iter().fold(result, |result, remark| {
+        outcome::with_remarks(result, remark, false)
+    })
 }
 
 /// Returns the namespace and name of the resource's stack, if the resource is placed on a host.

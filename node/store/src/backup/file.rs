@@ -25,7 +25,7 @@ const MAX_PART_BYTES: u32 = 4 << 20;
 
 /// A record. [`Released`] is public and exhaustive, so it cannot gain variants.
 enum Part {
-    Head(Head),
+    Head(Box<Head>),
     File(proto::File),
     StoredFile(u64),
     Data(Bytes),
@@ -35,7 +35,7 @@ enum Part {
 impl Part {
     fn into_proto(self) -> proto::Part {
         let (part, stored_file) = match self {
-            Self::Head(head) => (Some(Released::Head(head)), None),
+            Self::Head(head) => (Some(Released::Head(*head)), None),
             Self::File(file) => (Some(Released::File(file)), None),
             Self::StoredFile(bytes) => (None, Some(bytes)),
             Self::Data(data) => (Some(Released::Data(data)), None),
@@ -46,7 +46,7 @@ impl Part {
 
     fn from_proto(record: proto::Part) -> Option<Self> {
         Some(match record.part {
-            Some(Released::Head(head)) => Self::Head(head),
+            Some(Released::Head(head)) => Self::Head(head.into()),
             Some(Released::File(file)) => Self::File(file),
             Some(Released::Data(data)) => Self::Data(data),
             Some(Released::End(end)) => Self::End(end),
@@ -65,7 +65,7 @@ pub(crate) fn write(
     // The client receives each write as a message, and stored files can be tiny.
     let mut out = BufWriter::with_capacity(CHUNK_BYTES, out);
     out.write_all(MAGIC)?;
-    write_part(&mut out, Part::Head(head))?;
+    write_part(&mut out, Part::Head(head.into()))?;
     let mut paths = Vec::new();
     for entry in std::fs::read_dir(rows)? {
         paths.push(entry?.path());
@@ -139,7 +139,7 @@ impl BackupReader {
             stored_files: None,
         };
         match reading.next_part()? {
-            Part::Head(head) => Ok((head, reading)),
+            Part::Head(head) => Ok((*head, reading)),
             _ => Err(invalid_backup("the backup header is missing")),
         }
     }

@@ -181,8 +181,7 @@ impl Resource<'_> {
             Ok(Some(object)) => Evidence::Namesake(object),
             Ok(None) if is_identity => Evidence::Absent,
             Ok(None) => Evidence::None(
-                "no object was found, but this type has no identity that would prove its absence"
-                    .to_owned(),
+                "an import by name found nothing, which proves nothing for this type".to_owned(),
             ),
             // A retry is worthwhile only if its result could settle the create.
             Err(failure)

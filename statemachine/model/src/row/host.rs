@@ -75,9 +75,9 @@ pub struct Home {
     pub snapshot: Option<Digest>,
     /// The log index at which either bundle last changed.
     pub version: u64,
-    /// Whether the directory has files that are too large for the store.
+    /// Whether the directory has files that are too large for the store. They are on `origin`, if set.
     pub has_local_files: bool,
-    /// The home that the stack has had to leave since its last apply. The stack returns there when it
-    /// can, and resources that need that host have stayed there.
+    /// The home that the stack has had to leave, and to which it returns when it can. An apply clears
+    /// this field, unless that host has local files.
     pub origin: Option<Text>,
 }

@@ -194,11 +194,11 @@ async fn held_instances(client: &Client, stack: &StackName) -> Outcome<Vec<Unres
     Ok(held)
 }
 
-/// Rejects an id that the provider cannot read. A mistyped id would leave the real object unmanaged.
+/// Rejects an id that the provider cannot read. A mistyped id would leave the real object unmanaged,
+/// and even a candidate's id need not be an import id.
 async fn verify(client: &Client, stack: &StackName, answer: &Answer<'_>) -> Outcome {
     let held = answer.held;
-    let is_new = |id: &&str| is_hosted(&held.kind) && !held.candidates.iter().any(|it| it == id);
-    let Some(id) = answer.id().filter(is_new) else {
+    let Some(id) = answer.id().filter(|_| is_hosted(&held.kind)) else {
         return Ok(());
     };
     let resource = ResourceName::new(stack.clone(), &held.resource);
@@ -213,7 +213,7 @@ async fn verify(client: &Client, stack: &StackName, answer: &Answer<'_>) -> Outc
                 with_addresses(&held.resource),
                 text::indented(&problem.message, 2)
             ),
-            "if the ID is correct, add --no-verify",
+            "give the ID that `terraform import` expects, or add --no-verify",
         )),
     }
 }

@@ -49,7 +49,8 @@ pub(crate) fn status_reason(
     }
     reasons.extend(failed_deletion(state, view.id).map(|failed| failed.message(None)));
     if let Some(host) = view.lost_host {
-        reasons.push(Message::HostUnavailable { host: host.clone() });
+        let takeover = pending_takeover(state, view.id, host).map(|wait| wait.message(now_ms));
+        reasons.push(takeover.unwrap_or_else(|| Message::HostUnavailable { host: host.clone() }));
     }
     if reasons.is_empty() && !view.can_progress && view.status != Status::Converged {
         reasons.extend(first_wait_reason(state, view, now_ms));
@@ -66,6 +67,12 @@ pub(crate) fn status_reason(
     }
     reasons.extend(publication_problem(state, view));
     reasons.iter().map(coded).collect()
+}
+
+/// Returns why a resource waits, if another host is about to take over its work from `lost`.
+fn pending_takeover(state: &StateMachine, stack: StackId, lost: &Text) -> Option<WaitReason> {
+    let mut waits = sample_resources(state, stack).filter_map(|id| state.explain(id));
+    waits.find(|wait| matches!(wait, WaitReason::Takeover { host, .. } if host == lost))
 }
 
 fn publication_problem(state: &StateMachine, view: &StackView<'_>) -> Option<Message> {

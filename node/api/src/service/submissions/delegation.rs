@@ -242,7 +242,8 @@ fn host_unreachable(stack: &str, host: &PlanningHost) -> Status {
             "If the host is lost, run `anneal cluster remove MEMBER` and `anneal engine forget {id}`; \
              the next apply then starts with an empty directory on another host"
         ),
-        _ => "If the host is lost, the stack moves as soon as another engine can run it".to_owned(),
+        _ => "If the host is lost, run `anneal cluster remove MEMBER`, and the stack moves"
+            .to_owned(),
     };
     let message = format!(
         "the working directory of stack {stack} is on host {id}, but that host's cluster member \

@@ -2,8 +2,8 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::io::{Read, Write};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use anneal_definition::Files;
@@ -182,6 +182,7 @@ fn another_host_gets_the_same_tree() {
     let cluster = Cluster::new();
     cluster.apply("a", &[("run.sh", "1"), ("lib/x", "2")]);
     fs::create_dir(cluster.path("a", "empty")).unwrap();
+    fs::set_permissions(cluster.path("a", "empty"), Permissions::from_mode(0o700)).unwrap();
     std::os::unix::fs::symlink("lib/x", cluster.path("a", "link")).unwrap();
     cluster.generate("a", "key", "secret");
     assert_eq!(
@@ -190,6 +191,10 @@ fn another_host_gets_the_same_tree() {
     );
     let [a, b] = ["a", "b"].map(|host| tree::scan(&cluster.path(host, "")).unwrap());
     assert_eq!(a, b);
+    cluster.apply("b", &[("other", "1")]);
+    cluster.update("c");
+    let empty = fs::metadata(cluster.path("c", "empty")).unwrap();
+    assert_eq!(empty.permissions().mode() & 0o777, 0o700);
 }
 
 #[test]

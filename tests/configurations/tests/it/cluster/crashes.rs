@@ -198,6 +198,11 @@ fn object_that_cannot_be_found_is_not_created_again() {
     assert_ne!(held.code, 0, "{held:#?}");
     assert!(held.err.contains("anneal resource resolve"), "{held:#?}");
     assert_eq!(cluster.project.cloud.names(), ["a", "b"]);
+    let warnings = cluster.anneal().ok(&["plan"]).err;
+    assert!(
+        warnings.contains("so an apply does not create"),
+        "{warnings}"
+    );
 
     let object = cluster.project.cloud.object("b");
     let present = format!("--present={}", object["id"].as_str().unwrap());

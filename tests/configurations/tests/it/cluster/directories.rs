@@ -172,8 +172,12 @@ fn files_follow_the_stack_to_another_host_and_back() {
     });
     assert_eq!(log(&cluster), "one\ntwo\nthree\nfour\n");
 
-    // Every host that has had the directory removes it.
-    let [first, second] = [first, second].map(without_log);
+    // The second host follows the home's changes, and removes its copy after the destroy.
+    eventually("the copy is updated", TEST_TIMEOUT, || {
+        let copy = fs::read_to_string(second.join("log.txt")).unwrap();
+        copy.ends_with("four\n").then_some(()).ok_or(copy)
+    });
+    let first = without_log(first);
     cluster.anneal().ok(&["destroy", "--yes"]);
     wait_until_removed(&first);
     wait_until_removed(&second);
