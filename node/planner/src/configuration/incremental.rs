@@ -10,6 +10,7 @@ use std::collections::{BTreeSet, HashSet};
 use anneal_proto::{stored::v1::Head, v1};
 use anneal_statemachine::{
     command::{Consent, Difference, PlannedStep},
+    digest::Digest,
     id::InstanceId,
 };
 use anneal_submission::{PAGE, ReceivedSubmission, StackReader as _, SubmitError, read_head};
@@ -274,11 +275,13 @@ fn normalized(difference: &Difference) -> (Difference, BTreeSet<(String, BTreeSe
     difference.set.sort_by(|a, b| a.name.cmp(&b.name));
     let steps = match &mut difference.consent {
         Consent::Actions(actions) => std::mem::take(&mut actions.order),
-        Consent::Permits(plan) => Vec::from_iter(
-            plan.configuration
-                .iter_mut()
-                .flat_map(|it| it.order.drain(..)),
-        ),
+        Consent::Permits(plan) => plan.configuration.as_mut().map_or_else(Vec::new, |steps| {
+            // The bundle contains the upload's random id.
+            if let Some(upload) = steps.home.as_mut().and_then(|home| home.upload.as_mut()) {
+                *upload = Digest::default();
+            }
+            std::mem::take(&mut steps.order)
+        }),
         _ => Vec::new(),
     };
     let label = |step: &PlannedStep| format!("{:?}", step.actions);
