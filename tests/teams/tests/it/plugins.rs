@@ -118,13 +118,22 @@ fn team_cannot_read_the_file_or_the_credential_of_another_team() {
     for source in others.iter().chain(provisioners) {
         cluster.rejects("blue", &format!("{source}{THING}"), "ermission denied");
     }
-    let listing = output(&format!("try(join(\",\", fileset({red:?}, \"*\")), \"\")")) + THING;
-    cluster.apply("red", &listing);
+    let listing =
+        |path: &str| output(&format!("try(join(\",\", fileset({path:?}, \"*\")), \"\")")) + THING;
+    cluster.apply("red", &listing(&red));
     assert!(cluster.output("red", "result").contains("planted"));
     for source in functions {
+        let error = cluster.rejects("blue", &format!("{source}{THING}"), "planted");
+        let reasons = ["ermission denied", "was not uploaded"];
+        assert!(reasons.iter().any(|it| error.contains(it)), "{error}");
+    }
+    // The stacks may have different homes. This is red's directory on the host that plans for blue.
+    let beside = (cluster.output("blue", "directory")).replace("/blue/", "/red/");
+    for source in functions {
+        let source = source.replace(&red, &beside);
         cluster.rejects("blue", &format!("{source}{THING}"), "was not uploaded");
     }
-    cluster.rejects("blue", &listing, "was not uploaded");
+    cluster.rejects("blue", &listing(&beside), "was not uploaded");
     cluster.apply("blue", THING);
     for team in ["red", "blue"] {
         cluster.team(team).ok(&["destroy", "--yes"]);
