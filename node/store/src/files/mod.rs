@@ -4,7 +4,7 @@
 //! copies the bundle to a quorum of voters, and only then may a log entry refer to the bundle.
 //! Every member fetches the bundles that its state refers to, and collects the other files.
 //!
-//! This module does not interpret files, and knows the replica only as a [`Cluster`].
+//! This module does not interpret files, and knows the replica only through the `Cluster` trait.
 
 mod bundle;
 mod cluster;
