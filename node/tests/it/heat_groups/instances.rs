@@ -62,8 +62,9 @@ async fn members_follow_their_launch_configuration_and_scaling_policy() {
     let signal = format!("POST {}/resources/More/signal", heat.root);
     heat.send(&signal, json!({})).await;
     let group = heat.nested(&heat.root, "Group").await;
-    eventually_async("the group grows", async || {
-        heat.list(&group, "resource_name").await.len() == 3
+    // An update would first replace a member that is still being created.
+    eventually_async("the group has grown", async || {
+        heat.list(&group, "resource_status").await == ["CREATE_COMPLETE"; 3]
     })
     .await;
 
