@@ -44,27 +44,34 @@ async fn refer_to(member: &Member, id: FileId) {
     propose(&[member], command).await;
 }
 
-/// Commits a bundle with one file, and makes the state refer to it.
-async fn store(member: &Member, mut content: &[u8]) {
+/// Commits a bundle with one file and a listing in several parts, and makes the state refer to it.
+async fn store(member: &Member, mut content: &[u8]) -> FileId {
     let files = member.replica().files();
     let id = block_in_place(|| {
         let bundle = Bundle {
             files: [files.put(&mut content).unwrap()].into(),
-            data: Vec::new(),
+            data: (0..50_000_u32).flat_map(u32::to_le_bytes).collect(),
         };
         files.commit(&bundle).unwrap()
     });
     refer_to(member, id).await;
+    id
 }
 
 fn has(member: &Member, content: &[u8]) -> bool {
     member.replica().files().contains(FileId::of(content))
 }
 
-async fn assert_has_content(config: Config) {
+async fn assert_has_content(config: Config, bundle: FileId) {
     let member = start(config).await;
     let (files, mut read) = (member.replica().files().clone(), Vec::new());
-    block_in_place(|| files.copy_to(FileId::of(CONTENT), &mut read)).unwrap();
+    for id in block_in_place(|| files.bundle(bundle))
+        .unwrap()
+        .files
+        .keys()
+    {
+        block_in_place(|| files.copy_to(*id, &mut read)).unwrap();
+    }
     assert_eq!(read, CONTENT);
     drop(files);
     member.shutdown().await.unwrap();
@@ -111,7 +118,7 @@ async fn restore_and_recovery_keep_the_files() {
         };
         let original = start(with_key("original")).await;
         until_leading(original.replica()).await;
-        store(&original, CONTENT).await;
+        let bundle = store(&original, CONTENT).await;
         refer_to(&original, FileId::of(b"lost")).await;
         let file = root.path().join("backup");
         let bytes = back_up(&original, &file).await;
@@ -120,12 +127,12 @@ async fn restore_and_recovery_keep_the_files() {
         let is_readable = bytes.windows(CONTENT.len()).any(|part| part == CONTENT);
         assert_eq!(is_readable, key.is_none());
         let head = backup::inspect(&file).unwrap();
-        assert_eq!((head.stored_files, head.missing_files), (2, 1));
+        assert!(head.stored_files > 3 && head.missing_files == 1);
         let (restored, recovered) = (with_key("restored"), with_key("original"));
         member::restore(&file, &restored, "test").await.unwrap();
-        assert_has_content(restored).await;
+        assert_has_content(restored, bundle).await;
         member::recover(&recovered, "test").await.unwrap();
-        assert_has_content(recovered).await;
+        assert_has_content(recovered, bundle).await;
     }
 }
 

@@ -18,11 +18,14 @@ impl Selection {
     pub(super) fn of(store: &FileStore, bundles: BTreeSet<FileId>) -> io::Result<Self> {
         let mut selection = Self::default();
         selection.add(store, &bundles)?;
+        let parts = store.local().parts(&bundles)?;
+        selection.add(store, &parts)?;
         let mut files = BTreeSet::new();
-        for id in &selection.present {
-            files.extend(store.bundle(*id)?.files.into_keys());
+        for id in &bundles {
+            let bundle = store.local().bundle(*id)?;
+            files.extend(bundle.unwrap_or_default().files.into_keys());
         }
-        selection.add(store, &(&files - &bundles))?;
+        selection.add(store, &(&files - &(&bundles | &parts)))?;
         Ok(selection)
     }
 

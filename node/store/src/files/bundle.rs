@@ -4,12 +4,20 @@ use std::{collections::BTreeMap, io};
 
 use anneal_proto::peer::v1::{BundledFile, StoredBundle};
 use bytes::Bytes;
+use fastcdc::v2020::FastCDC;
 use prost::Message as _;
 
 use super::FileId;
 
+/// The minimum, average and maximum size of a listing's part, in bytes. Readers do not depend on
+/// these values.
+const PART_BYTES: [usize; 3] = [4 << 10, 16 << 10, 64 << 10];
+
 /// A set of files, with data that describes them. A bundle is stored as a file, its *listing*, and
 /// has the id of that file.
+///
+/// A large listing only names its *parts*. The content determines where a part ends, so a small
+/// change to a large bundle adds few parts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Bundle {
     /// The size of each file, in bytes.
@@ -24,7 +32,26 @@ impl Bundle {
         self.files.values().sum()
     }
 
-    pub(super) fn encode(&self) -> Vec<u8> {
+    /// Passes the listing and its parts to `put`. Returns the bundle's id, and the ids of the parts.
+    pub(super) fn write(
+        &self,
+        mut put: impl FnMut(&[u8]) -> io::Result<FileId>,
+    ) -> io::Result<(FileId, Vec<FileId>)> {
+        let ([min, average, max], listing) = (PART_BYTES, self.encode());
+        if listing.len() <= max {
+            return Ok((put(&listing)?, Vec::new()));
+        }
+        let parts = FastCDC::new(&listing, min, average, max)
+            .map(|part| put(&listing[part.offset..][..part.length]))
+            .collect::<io::Result<Vec<_>>>()?;
+        let stored = StoredBundle {
+            parts: parts.iter().map(|id| id.to_bytes()).collect(),
+            ..StoredBundle::default()
+        };
+        Ok((put(&stored.encode_to_vec())?, parts))
+    }
+
+    fn encode(&self) -> Vec<u8> {
         let files = self.files.iter().map(|(id, bytes)| BundledFile {
             id: id.to_bytes(),
             bytes: *bytes,
@@ -32,22 +59,51 @@ impl Bundle {
         let stored = StoredBundle {
             files: files.collect(),
             data: Bytes::copy_from_slice(&self.data),
+            parts: Vec::new(),
         };
         stored.encode_to_vec()
     }
+}
 
-    pub(super) fn decode(listing: Vec<u8>) -> io::Result<Self> {
-        let invalid = || io::Error::new(io::ErrorKind::InvalidData, "the file is not a bundle");
-        let stored = StoredBundle::decode(Bytes::from(listing)).map_err(|_| invalid())?;
-        let files = stored.files.iter().map(|file| {
-            let id = FileId::try_from(&*file.id).map_err(|_| invalid())?;
-            Ok((id, file.bytes))
-        });
-        Ok(Self {
+/// The file that has a bundle's id.
+pub(super) struct Listing(StoredBundle);
+
+impl Listing {
+    pub(super) fn decode(content: Vec<u8>) -> io::Result<Self> {
+        let stored = StoredBundle::decode(Bytes::from(content));
+        stored.map(Self).map_err(|_| invalid())
+    }
+
+    pub(super) fn parts(&self) -> io::Result<Vec<FileId>> {
+        self.0.parts.iter().map(|id| decode_id(id)).collect()
+    }
+
+    /// Returns the bundle. `append` appends the content of a part to its buffer.
+    pub(super) fn read(
+        mut self,
+        mut append: impl FnMut(FileId, &mut Vec<u8>) -> io::Result<()>,
+    ) -> io::Result<Bundle> {
+        if !self.0.parts.is_empty() {
+            let mut content = Vec::new();
+            for part in self.parts()? {
+                append(part, &mut content)?;
+            }
+            self = Self::decode(content)?;
+        }
+        let files = (self.0.files.iter()).map(|file| Ok((decode_id(&file.id)?, file.bytes)));
+        Ok(Bundle {
             files: files.collect::<io::Result<_>>()?,
-            data: stored.data.into(),
+            data: self.0.data.into(),
         })
     }
+}
+
+fn decode_id(bytes: &[u8]) -> io::Result<FileId> {
+    FileId::try_from(bytes).map_err(|_| invalid())
+}
+
+fn invalid() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "the file is not a bundle")
 }
 
 #[cfg(test)]
@@ -67,6 +123,15 @@ mod tests {
         ]
         .concat();
         assert_eq!(bundle.encode(), golden);
-        assert_eq!(Bundle::decode(golden).unwrap(), bundle);
+        let whole = Listing::decode(golden.clone()).unwrap();
+        assert_eq!(whole.read(|_, _| unreachable!()).unwrap(), bundle);
+
+        let in_parts = [&b"\x1a\x20"[..], &[0; 32], b"\x1a\x20", &[1; 32]].concat();
+        let parts = [&golden[..9], &golden[9..]];
+        let read = Listing::decode(in_parts).unwrap().read(|id, content| {
+            content.extend(parts[usize::from(id.0[0])]);
+            Ok(())
+        });
+        assert_eq!(read.unwrap(), bundle);
     }
 }

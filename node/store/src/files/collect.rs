@@ -34,7 +34,7 @@ impl Collector {
         let (local, cluster) = (store.local(), &store.inner.cluster);
         let additions = local.additions().unwrap_or_default();
         let bundles = cluster.references(None);
-        let mut referenced = bundles.clone();
+        let mut referenced = &bundles | &local.parts(&bundles)?;
         for id in &bundles {
             let Some(bundle) = local.bundle(*id)? else {
                 return Ok(());

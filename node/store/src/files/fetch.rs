@@ -95,6 +95,8 @@ impl FileStore {
         let mut incomplete = BTreeSet::new();
         for batch in pending.chunks(BATCH_BUNDLES) {
             self.obtain(batch, source)?;
+            let mut ids = self.local().parts(batch)?;
+            self.obtain(&Vec::from_iter(ids.iter().copied()), source)?;
             let mut listings = Vec::new();
             for id in batch {
                 match self.local().bundle(*id)? {
@@ -102,10 +104,10 @@ impl FileStore {
                     None => incomplete.extend([*id]),
                 }
             }
-            let ids = listings
-                .iter()
-                .flat_map(|(id, files)| files.keys().chain([id]));
-            let mut ids = Vec::from_iter(ids.copied().collect::<BTreeSet<_>>());
+            for (id, files) in &listings {
+                ids.extend(files.keys().chain([id]));
+            }
+            let mut ids = Vec::from_iter(ids);
             let missing = BTreeSet::from_iter(self.obtain(&ids, source)?);
             ids.retain(|id| !missing.contains(id));
             self.local().sync(&ids)?;

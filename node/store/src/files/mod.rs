@@ -38,7 +38,7 @@ pub use layout::{link_files, restored_directory};
 pub(crate) use local::LocalFiles;
 pub use service::FilesService;
 
-use self::{fetch::Source, peers::Peers};
+use self::{bundle::Listing, fetch::Source, peers::Peers};
 use crate::network::{Addressee, Channels};
 
 /// Handle to a member's file store. Clones refer to the same store.
@@ -108,10 +108,10 @@ impl FileStore {
     ///
     /// A log entry must refer to the bundle within an hour. After that, commit the bundle again.
     pub fn commit(&self, bundle: &Bundle) -> io::Result<FileId> {
-        let (id, _) = self.put(&mut bundle.encode().as_slice())?;
+        let (id, parts) = bundle.write(|mut content| Ok(self.put(&mut content)?.0))?;
         let mut ids: Vec<FileId> = bundle.files.keys().copied().collect();
         self.fetch(&ids)?;
-        ids.push(id);
+        ids.extend(parts.into_iter().chain([id]));
         let copies = self.inner.peers.start(self.copy_to_quorum(id, bundle));
         self.local().sync(&ids)?;
         copies.wait()??;
@@ -121,9 +121,11 @@ impl FileStore {
     /// Returns a bundle's listing, which is fetched from a peer if necessary. The bundle's files
     /// are not fetched.
     pub fn bundle(&self, id: FileId) -> io::Result<Bundle> {
-        let mut listing = Vec::new();
-        self.copy_to(id, &mut listing)?;
-        Bundle::decode(listing)
+        let mut content = Vec::new();
+        self.copy_to(id, &mut content)?;
+        let listing = Listing::decode(content)?;
+        self.fetch(&listing.parts()?)?;
+        listing.read(|part, content| self.copy_to(part, content))
     }
 
     /// Fetches the files that this member lacks from its peers.

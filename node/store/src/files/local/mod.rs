@@ -5,7 +5,7 @@ mod sweep;
 mod sync;
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeSet, HashMap},
     fs::{self, File},
     io::{self, Write},
     path::Path,
@@ -21,9 +21,10 @@ use tokio::sync::watch;
 pub(super) use self::sweep::Sweep;
 use super::{
     Bundle, FileId,
+    bundle::Listing,
     encoding::{self, ChunkReader, is_last},
     layout::{Layout, Name},
-    lock,
+    lock, not_found,
 };
 use crate::storage::directory::FormatMarker;
 
@@ -239,11 +240,36 @@ impl LocalFiles {
         Ok(true)
     }
 
-    /// Returns a bundle, or `None` if its listing is missing or damaged.
+    /// Returns a bundle, or `None` if any part of its listing is missing or damaged.
     pub(crate) fn bundle(&self, id: FileId) -> io::Result<Option<Bundle>> {
-        let mut listing = Vec::new();
-        let is_found = self.copy_to(id, &mut listing)?;
-        is_found.then(|| Bundle::decode(listing)).transpose()
+        let append = |part, content: &mut Vec<u8>| {
+            let is_found = self.copy_to(part, content)?;
+            is_found.then_some(()).ok_or_else(|| not_found(&[part]))
+        };
+        match self.listing(id)?.map(|listing| listing.read(append)) {
+            Some(Err(error)) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            bundle => bundle.transpose(),
+        }
+    }
+
+    /// Returns the parts of the bundles' listings. Skips a listing that is missing or damaged.
+    pub(crate) fn parts<'a>(
+        &self,
+        bundles: impl IntoIterator<Item = &'a FileId>,
+    ) -> io::Result<BTreeSet<FileId>> {
+        let mut parts = BTreeSet::new();
+        for id in bundles {
+            if let Some(listing) = self.listing(*id)? {
+                parts.extend(listing.parts()?);
+            }
+        }
+        Ok(parts)
+    }
+
+    fn listing(&self, id: FileId) -> io::Result<Option<Listing>> {
+        let mut content = Vec::new();
+        let is_found = self.copy_to(id, &mut content)?;
+        is_found.then(|| Listing::decode(content)).transpose()
     }
 
     /// Forgets a file that cannot be trusted.

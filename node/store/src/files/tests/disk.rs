@@ -5,7 +5,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use super::{Fixture, assert_reads, bundle_of, commit, pattern};
+use super::{Fixture, assert_reads, bundle_of, commit, large_bundle, pattern};
 use crate::files::{Collector, FileId, collect::GRACE_PASSES, encoding::CHUNK_BYTES};
 
 #[test]
@@ -44,6 +44,22 @@ fn missing_listing_suspends_collection() {
         collector.collect(&store).unwrap();
     }
     assert_reads(&store, b"content");
+}
+
+#[test]
+fn parts_of_a_listing_last_as_long_as_their_bundle() {
+    let fixture = Fixture::new(&[&[1]]);
+    let (store, mut collector) = (fixture.start(1), Collector::default());
+    let mut run = || (0..=GRACE_PASSES).for_each(|_| collector.collect(&store).unwrap());
+    let bundle = large_bundle(&store, b"content");
+    let id = store.commit(&bundle).unwrap();
+    fixture.refer_to(&[("web", id)]);
+    run();
+    assert!(store.bundle(id).unwrap() == bundle);
+
+    fixture.refer_to(&[]);
+    run();
+    assert_eq!(fixture.paths(1).len(), 0);
 }
 
 #[test]

@@ -166,6 +166,16 @@ fn bundle_of(store: &FileStore, contents: &[&[u8]]) -> Bundle {
     }
 }
 
+/// Returns a bundle with one file, whose listing has about 60 parts.
+fn large_bundle(store: &FileStore, content: &[u8]) -> Bundle {
+    let mut data = vec![0; 1 << 20];
+    blake3::Hasher::new().finalize_xof().fill(&mut data);
+    Bundle {
+        data,
+        ..bundle_of(store, &[content])
+    }
+}
+
 fn commit(store: &FileStore, contents: &[&[u8]]) -> FileId {
     store.commit(&bundle_of(store, contents)).unwrap()
 }

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Fixture, assert_reads, bundle_of, commit, pattern, voters};
+use super::{Fixture, assert_reads, bundle_of, commit, large_bundle, pattern, voters};
 use crate::files::{FileId, encoding::CHUNK_BYTES, fetch::BATCH_FILES};
 
 #[test]
@@ -147,4 +147,27 @@ fn usage_counts_each_file_of_the_namespace_once() {
     assert_eq!(usage(), [8, 7, 0]);
     fixture.refer_to(&[("web", first)]);
     assert_eq!(usage(), [7, 0, 0]);
+}
+
+#[test]
+fn small_change_to_a_large_bundle_stores_and_sends_little() {
+    let fixture = Fixture::new(&[&[1, 2, 3]]);
+    let writer = fixture.start(1);
+    fixture.start(2);
+    fixture.dead(3);
+    let stored_bytes = || -> u64 {
+        let paths = fixture.paths(2).into_iter();
+        paths.map(|path| path.metadata().unwrap().len()).sum()
+    };
+    writer.commit(&large_bundle(&writer, b"one")).unwrap();
+    let before = stored_bytes();
+
+    let mut changed = large_bundle(&writer, b"two");
+    changed.data.splice(500_000..500_000, *b"another path");
+    let id = writer.commit(&changed).unwrap();
+    assert!(stored_bytes() - before < before / 8);
+
+    fixture.dead(1);
+    fixture.start(2);
+    assert!(fixture.start(3).bundle(id).unwrap() == changed);
 }
