@@ -56,6 +56,7 @@ const ADDED_METHODS: &[(&str, &str)] = &[
     ("Cluster", "configure"),
     ("Cluster", "preview_forget_host"),
     ("Secrets", "set_many"),
+    ("Stacks", "find_stored_files"),
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

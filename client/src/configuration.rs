@@ -3,7 +3,9 @@
 use anneal_proto::v1::{self, plan_document, preview_item::Item, text_part::Kind};
 use bytes::Bytes;
 
-use crate::{Client, Error, RequestId, StackName, Text, stacks::stream_error};
+use crate::{
+    Client, Error, RequestId, StackName, Text, stacks::stream_error, submission::whole_parts,
+};
 
 /// A Terraform configuration and its inputs.
 #[derive(Debug, Clone, PartialEq)]
@@ -89,7 +91,9 @@ impl Client {
         request: &ConfigurationRequest,
     ) -> Result<ConfigurationPlan, Error> {
         let header = request.header(&RequestId::fresh(), &self.by);
-        let mut preview = self.send_preview(&header, &request.documents()).await?;
+        let send = |documents| self.send_preview(&header, documents);
+        let documents = whole_parts(request.documents());
+        let mut preview = self.upload(&header, documents, send).await?;
         let (mut resources, mut document, mut record) = (Vec::new(), Vec::new(), Vec::new());
         let (mut show_json, mut messages) = (Vec::new(), Vec::new());
         while let Some(item) = (preview.items.message().await).map_err(|it| stream_error(&it))? {
@@ -140,6 +144,7 @@ impl Client {
         };
         let mut documents = request.documents();
         documents.push((Kind::PlanRecord, Text::new("plan", plan.record.clone())));
-        self.send_submission(request_id, &header, &documents).await
+        let send = |documents| self.send_submission(request_id, &header, documents);
+        self.upload(&header, whole_parts(documents), send).await
     }
 }

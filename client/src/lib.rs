@@ -66,6 +66,7 @@ mod reviews;
 mod secrets;
 mod signals;
 mod stacks;
+mod stored_files;
 mod submission;
 mod submit;
 mod token;

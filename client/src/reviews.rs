@@ -5,22 +5,17 @@ use anneal_proto::v1::{self, reviews_client::ReviewsClient, text_part::Kind};
 use crate::{
     Client, ConfigurationRequest, Error, PlanOptions, RequestId, Submission, Text,
     call::{ResponseTimeout, SideEffect},
+    submission::whole_parts,
 };
 
 fn review_request(
     header: v1::SubmitHeader,
     documents: Vec<(Kind, Text)>,
 ) -> v1::CreateReviewRequest {
-    let texts = documents.into_iter().map(|(kind, text)| v1::TextPart {
-        kind: kind.into(),
-        name: text.name,
-        data: text.data,
-        ..Default::default()
-    });
     v1::CreateReviewRequest {
         submission: Some(v1::SubmitWhole {
             header: Some(header),
-            texts: texts.collect(),
+            texts: whole_parts(documents),
         }),
         ..Default::default()
     }
@@ -55,8 +50,25 @@ impl Client {
         request_id: &RequestId,
         mut request: v1::CreateReviewRequest,
     ) -> Result<v1::ReviewDetails, Error> {
-        let submission = request.submission.get_or_insert_default();
-        submission.header.get_or_insert_default().request_id = request_id.to_string();
+        let submission = request.submission.take().unwrap_or_default();
+        let mut header = submission.header.unwrap_or_default();
+        header.request_id = request_id.to_string();
+        let send = |texts| {
+            let header = Some(header.clone());
+            let request = v1::CreateReviewRequest {
+                submission: Some(v1::SubmitWhole { header, texts }),
+                ..request.clone()
+            };
+            self.send_review(request_id, request)
+        };
+        self.upload(&header, submission.texts, send).await
+    }
+
+    async fn send_review(
+        &self,
+        request_id: &RequestId,
+        request: v1::CreateReviewRequest,
+    ) -> Result<v1::ReviewDetails, Error> {
         let send = |connection| {
             let mut stub = ReviewsClient::new(connection).max_decoding_message_size(usize::MAX);
             let request = request.clone();

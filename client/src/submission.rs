@@ -260,11 +260,30 @@ pub fn chunks(
     header: v1::SubmitHeader,
     texts: Vec<(Kind, Text)>,
 ) -> impl Stream<Item = v1::SubmitChunk> + Send + 'static {
-    let bytes = texts.iter().map(|(_, text)| text.data.len() as u64).sum();
-    let parts = texts
-        .into_iter()
-        .flat_map(|(kind, text)| split_into_parts(kind, text))
-        .map(Chunk::Text);
+    encode(header, whole_parts(texts))
+}
+
+/// Returns each document as a single part, which may be too large for a chunk.
+pub(crate) fn whole_parts(texts: Vec<(Kind, Text)>) -> Vec<v1::TextPart> {
+    let parts = texts.into_iter().map(|(kind, text)| v1::TextPart {
+        kind: kind.into(),
+        name: text.name,
+        // Every part carries the document's total size, so that the member can reject an
+        // oversized document before the upload finishes.
+        size: text.data.len() as u64,
+        data: text.data,
+        ..Default::default()
+    });
+    parts.collect()
+}
+
+/// Like [`chunks`], for the result of [`whole_parts`].
+pub(crate) fn encode(
+    header: v1::SubmitHeader,
+    documents: Vec<v1::TextPart>,
+) -> impl Stream<Item = v1::SubmitChunk> + Send + 'static {
+    let bytes = documents.iter().map(|document| document.size).sum();
+    let parts = documents.into_iter().flat_map(split).map(Chunk::Text);
     let chunks = std::iter::once(Chunk::Header(header))
         .chain(parts)
         .chain([Chunk::End(v1::SubmitEnd { bytes })])
@@ -274,20 +293,13 @@ pub fn chunks(
 
 /// Splits a document into parts of at most [`MAX_PART_BYTES`] bytes. An empty document yields a
 /// single empty part, so that the member knows it exists.
-fn split_into_parts(kind: Kind, text: Text) -> impl Iterator<Item = v1::TextPart> + Send {
-    let count = text.data.len().div_ceil(MAX_PART_BYTES).max(1);
-    (0..count).map(move |n| {
-        let from = n * MAX_PART_BYTES;
-        let to = (from + MAX_PART_BYTES).min(text.data.len());
-        v1::TextPart {
-            kind: kind.into(),
-            name: text.name.clone(),
-            data: text.data.slice(from..to),
-            offset: from as u64,
-            // Every part carries the document's total size, so that the member can reject an
-            // oversized document before the upload finishes.
-            size: text.data.len() as u64,
-        }
+fn split(document: v1::TextPart) -> impl Iterator<Item = v1::TextPart> + Send {
+    let length = document.data.len();
+    let offsets = (0..length.max(1)).step_by(MAX_PART_BYTES);
+    offsets.map(move |from| v1::TextPart {
+        data: document.data.slice(from..length.min(from + MAX_PART_BYTES)),
+        offset: from as u64,
+        ..document.clone()
     })
 }
 

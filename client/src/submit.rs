@@ -1,14 +1,14 @@
 //! Client methods that send a template to the cluster for compilation: submit, preview and
 //! validate.
 
-use anneal_proto::v1::{self, text_part::Kind};
+use anneal_proto::v1;
 
 use crate::{
-    Client, Error, Preview, RequestId, Submission, SubmitOptions, Text,
+    Client, Error, Preview, RequestId, Submission, SubmitOptions,
     call::{ResponseTimeout, SideEffect},
     crash::{self, CompiledBy, CrashGuard},
     stacks::stacks_stub,
-    submission::{PlanOptions, chunks},
+    submission::{PlanOptions, encode, whole_parts},
 };
 
 impl Client {
@@ -51,11 +51,9 @@ impl Client {
         submission: &Submission,
         options: &PlanOptions,
     ) -> Result<v1::SubmitReply, Error> {
-        let (header, documents) = (
-            submission.header(options, &self.by),
-            submission.documents(options),
-        );
-        self.send_submission(&submission.request_id, &header, &documents)
+        let header = submission.header(options, &self.by);
+        let documents = whole_parts(submission.documents(options));
+        self.send_submission(&submission.request_id, &header, documents)
             .await
     }
 
@@ -63,14 +61,14 @@ impl Client {
         &self,
         request_id: &RequestId,
         header: &v1::SubmitHeader,
-        documents: &[(Kind, Text)],
+        documents: Vec<v1::TextPart>,
     ) -> Result<v1::SubmitReply, Error> {
-        let effect = SideEffect::Mutation(request_id);
+        let (effect, documents) = (SideEffect::Mutation(request_id), &documents);
         let mut may_resend = true;
         loop {
             let guard = &CrashGuard::new(CompiledBy::Leader);
             let send = |channel| async move {
-                let chunks = guard.watch(chunks(header.clone(), documents.to_vec()));
+                let chunks = guard.watch(encode(header.clone(), documents.clone()));
                 stacks_stub(channel).submit(chunks).await
             };
             let original_error = match self
@@ -135,19 +133,19 @@ impl Client {
         options: &PlanOptions,
     ) -> Result<Preview, Error> {
         let header = submission.header(options, &self.by);
-        self.send_preview(&header, &submission.documents(options))
+        self.send_preview(&header, whole_parts(submission.documents(options)))
             .await
     }
 
     pub(crate) async fn send_preview(
         &self,
         header: &v1::SubmitHeader,
-        documents: &[(Kind, Text)],
+        documents: Vec<v1::TextPart>,
     ) -> Result<Preview, Error> {
-        let guard = &CrashGuard::new(CompiledBy::Leader);
+        let (guard, documents) = (&CrashGuard::new(CompiledBy::Leader), &documents);
         let send = |channel| async move {
             let mut items = stacks_stub(channel)
-                .preview(guard.watch(chunks(header.clone(), documents.to_vec())))
+                .preview(guard.watch(encode(header.clone(), documents.clone())))
                 .await?
                 .into_inner();
             match items.message().await?.and_then(|first| first.item) {

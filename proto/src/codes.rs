@@ -61,6 +61,7 @@ pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
     ("deleting", "The stack is being deleted."),
     ("duplicate_resource", "A change lists the same resource twice."),
     ("engine_not_live", "The engine's lease has expired, or a newer registration replaced it."),
+    ("file_not_stored", "The stack does not store a file of which only the digest was sent. Send the file."),
     ("files_not_replicated", "The voters that remain after the membership change do not have the stored files yet."),
     ("has_object", "The resource already manages an object with a different physical id."),
     ("history_gone", "The events after the requested position have expired."),

@@ -4,4 +4,5 @@ mod crashes;
 mod failover;
 mod fake;
 mod guide;
+mod uploads;
 mod watching;

@@ -58,8 +58,8 @@ pub use metadata::metadata;
 pub use plan::{plan_base, plan_id, predecessor, with_consent, with_effects, with_removals};
 pub use reader::{AppliedObject, CurrentStack, DesiredPage, PAGE, StackReader, each_desired};
 pub use receive::{
-    AUTHOR_LIMIT, ReceivedSubmission, SubmissionReceiver, SubmittedFile, author, check_name,
-    cluster_author, is_by_cluster, is_converge, is_revert, namespace, request_id,
+    AUTHOR_LIMIT, OmittedFile, ReceivedSubmission, SubmissionReceiver, SubmittedFile, author,
+    check_name, cluster_author, is_by_cluster, is_converge, is_revert, namespace, request_id,
 };
 pub use replica::current_stack;
 pub use snapshot_data::kept_snapshot_data;

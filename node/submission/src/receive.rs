@@ -55,6 +55,8 @@ pub struct ReceivedSubmission {
     pub environments: Vec<SubmittedFile>,
     /// Files available to `get_file`, by path.
     pub files: BTreeMap<String, Arc<[u8]>>,
+    /// The digests of the `files` that were read from the stack's stored files.
+    pub stored_digests: BTreeMap<String, Bytes>,
     /// The submission's memory reservation.
     pub memory: Claim,
     /// Whether the document came from an exported stack, whose objects are adopted.
@@ -229,6 +231,21 @@ struct PartialFile {
     bytes: usize,
     /// Size announced by the client, or 0 if unknown.
     announced_bytes: usize,
+    /// Empty unless the client has sent a digest instead of the data.
+    stored_digest: Bytes,
+}
+
+/// A file of which a client has sent only the digest.
+#[derive(Debug, Clone, Copy)]
+pub struct OmittedFile<'a> {
+    /// Names the stack that should store the file.
+    pub header: &'a v1::SubmitHeader,
+    /// The file's path in the upload.
+    pub name: &'a str,
+    /// The BLAKE3 digest of the content.
+    pub digest: &'a [u8],
+    /// The size that the client has announced, which is within the limits.
+    pub bytes: usize,
 }
 
 impl PartialFile {
@@ -239,6 +256,7 @@ impl PartialFile {
             pieces: Vec::new(),
             bytes: 0,
             announced_bytes: usize::try_from(part.size).unwrap_or(usize::MAX),
+            stored_digest: Bytes::copy_from_slice(&part.stored_digest),
         }
     }
 
@@ -343,12 +361,25 @@ impl SubmissionReceiver {
 
     fn push_part(&mut self, part: v1::TextPart) -> Result<(), SubmitError> {
         let is_terraform = (self.header.iter()).any(|header| header.configuration.is_some());
+        let kind = part.kind();
+        let is_whole_file = kind == Kind::File && part.offset == 0 && part.size > 0;
+        let may_have_digest = is_terraform && is_whole_file && part.data.is_empty();
+        if !part.stored_digest.is_empty() && !may_have_digest {
+            return Err(SubmitError::Argument(format!(
+                "unexpected digest for `{}`: a digest and a size can only replace all data of a \
+                 Terraform configuration's file",
+                part.name
+            )));
+        }
         if part.offset == 0 {
             self.start_file(&part)?;
         }
-        let kind = part.kind();
         let text = self.files.last_mut().filter(|last| {
-            last.kind == kind && last.name == part.name && last.bytes as u64 == part.offset
+            let is_open = last.stored_digest.is_empty() || part.offset == 0;
+            is_open
+                && last.kind == kind
+                && last.name == part.name
+                && last.bytes as u64 == part.offset
         });
         let Some(text) = text else {
             return Err(SubmitError::Argument(format!(
@@ -395,6 +426,26 @@ impl SubmissionReceiver {
         }
         self.files.push(PartialFile::new(part));
         Ok(())
+    }
+
+    /// Returns the last file, if its content must be passed to [`Self::supply`] before the next chunk.
+    pub fn omitted_file(&self) -> Option<OmittedFile<'_>> {
+        let is_omitted = |file: &&PartialFile| !file.stored_digest.is_empty() && file.bytes == 0;
+        let file = self.files.last().filter(is_omitted)?;
+        Some(OmittedFile {
+            header: self.header.as_ref()?,
+            name: &file.name,
+            digest: &file.stored_digest,
+            bytes: file.announced_bytes,
+        })
+    }
+
+    /// Adds the content of [`Self::omitted_file`], which must have the announced size.
+    pub fn supply(&mut self, content: Vec<u8>) {
+        if let Some(file) = self.files.last_mut() {
+            self.bytes += content.len();
+            (file.bytes, file.pieces) = (content.len(), vec![content]);
+        }
     }
 
     /// Accounts for the bytes received so far.
@@ -499,6 +550,7 @@ impl SubmissionReceiver {
             document,
             environments,
             files,
+            stored_digests: BTreeMap::new(),
             memory: self.memory,
             is_export,
             exported,

@@ -44,6 +44,8 @@ pub(crate) struct Script {
     /// A script for each watch stream that the client opens: the first list drives the first
     /// stream, and so on.
     pub(crate) watches: Vec<Vec<WatchStep>>,
+    /// Whether the fake member claims to store every file. Otherwise, it lacks the method.
+    pub(crate) stores_files: bool,
     pub(crate) seen_pauses: Vec<v1::StackVerbRequest>,
     pub(crate) seen_watches: Vec<v1::WatchRequest>,
     pub(crate) seen_texts: Vec<(String, usize)>,
@@ -290,6 +292,17 @@ impl stacks_server::Stacks for FakeService {
             revision: 1,
             ..Default::default()
         }))
+    }
+
+    async fn find_stored_files(
+        &self,
+        request: Request<v1::FindStoredFilesRequest>,
+    ) -> RpcResult<v1::FindStoredFilesReply> {
+        if !self.0.lock().unwrap().stores_files {
+            return not_implemented();
+        }
+        let digests = request.into_inner().digests;
+        Ok(Response::new(v1::FindStoredFilesReply { digests }))
     }
 
     async fn preview(

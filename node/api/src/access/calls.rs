@@ -67,6 +67,8 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             // Requires the operator role, because drift detection reads real objects and returns
             // their values.
             ("DetectDrift", InNamespace(Operator)),
+            // Confirms a guess of a file's content, as a plan can.
+            ("FindStoredFiles", InNamespace(Planner)),
         ],
     ),
     (

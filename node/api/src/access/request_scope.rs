@@ -112,6 +112,7 @@ of_namespace! {
     RollbackRequest by by,
     SnapshotRequest by by,
     ApproveRequest,
+    FindStoredFilesRequest,
     DecideReviewRequest,
     ApplyReviewRequest,
     MarkHealthRequest,

@@ -21,7 +21,7 @@ use super::{
     reads::{begin_read, retry_if_stack_changed},
     reviews::Unplanned,
     stack_gate::Restart,
-    submissions::change_reply,
+    submissions::{change_reply, find_stored_files},
 };
 use crate::{
     access::{
@@ -514,5 +514,13 @@ impl Stacks for Api {
         self.detect_drift_on_leader(&message)
             .await
             .map(Response::new)
+    }
+
+    async fn find_stored_files(
+        &self,
+        request: Request<v1::FindStoredFilesRequest>,
+    ) -> Result<Response<v1::FindStoredFilesReply>, Status> {
+        let reply = find_stored_files(&self.replica, authorize(request)?).await;
+        reply.map(Response::new)
     }
 }

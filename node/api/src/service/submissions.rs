@@ -4,6 +4,7 @@
 
 mod delegation;
 mod drift_monitor;
+mod stored_files;
 
 use std::{
     collections::VecDeque,
@@ -24,7 +25,8 @@ use tokio::{task::spawn_blocking, time::timeout};
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status, Streaming, transport::Channel};
 
-use self::delegation::Delegation;
+pub(super) use self::stored_files::find_stored_files;
+use self::{delegation::Delegation, stored_files::StoredFiles};
 use super::{
     Api,
     access::{grant_to_proto, planner_needs_upgrade},
@@ -215,9 +217,9 @@ impl Api {
         let mut chunks = SubmissionStream::of(request);
         let limits = self.submitter.limits();
         let mut receiver = SubmissionReceiver::new(limits, self.submitter.memory.claim());
+        let mut stored = StoredFiles::new(&self.replica);
         while let Some(chunk) = self.next_chunk(&permit, &mut chunks).await? {
-            receiver.push(chunk).map_err(to_status)?;
-            receiver.account_memory().await.map_err(to_status)?;
+            push(&mut receiver, chunk, &mut stored).await?;
         }
         assemble(receiver).await.map_err(to_status)
     }
@@ -229,9 +231,9 @@ impl Api {
     ) -> Result<ReceivedSubmission, Status> {
         let limits = self.submitter.limits();
         let mut receiver = SubmissionReceiver::new(limits, self.submitter.memory.claim());
+        let mut stored = StoredFiles::new(&self.replica);
         for chunk in Vec::from_iter(split_into_chunks(whole)) {
-            receiver.push(chunk).map_err(to_status)?;
-            receiver.account_memory().await.map_err(to_status)?;
+            push(&mut receiver, chunk, &mut stored).await?;
         }
         assemble(receiver).await.map_err(to_status)
     }
@@ -318,7 +320,11 @@ impl SubmissionStream {
 
 /// Splits a single-message submission into the chunks that members of all releases understand.
 fn split_into_chunks(whole: v1::SubmitWhole) -> impl Iterator<Item = v1::SubmitChunk> {
-    let bytes = whole.texts.iter().map(|text| text.data.len() as u64).sum();
+    let sizes = whole.texts.iter().map(|text| match *text.stored_digest {
+        [] => text.data.len() as u64,
+        _ => text.size,
+    });
+    let bytes = sizes.fold(0, u64::saturating_add);
     let header = Chunk::Header(whole.header.unwrap_or_default());
     let texts = whole.texts.into_iter().map(Chunk::Text);
     let chunks = std::iter::once(header).chain(texts);
@@ -328,6 +334,22 @@ fn split_into_chunks(whole: v1::SubmitWhole) -> impl Iterator<Item = v1::SubmitC
 
 fn is_text_or_end(chunk: &v1::SubmitChunk) -> bool {
     matches!(chunk.chunk, Some(Chunk::Text(_) | Chunk::End(_)))
+}
+
+/// Adds a chunk to a submission. Reads an omitted file only after its size has passed the limits.
+async fn push(
+    receiver: &mut SubmissionReceiver,
+    chunk: v1::SubmitChunk,
+    stored: &mut StoredFiles<'_>,
+) -> Result<(), Status> {
+    receiver.push(chunk).map_err(to_status)?;
+    receiver.account_memory().await.map_err(to_status)?;
+    if let Some(file) = receiver.omitted_file() {
+        let content = stored.read(file).await?;
+        receiver.supply(content);
+        receiver.account_memory().await.map_err(to_status)?;
+    }
+    Ok(())
 }
 
 async fn assemble(receiver: SubmissionReceiver) -> Result<ReceivedSubmission, SubmitError> {

@@ -14,11 +14,15 @@ pub(super) fn assemble(
 ) -> Result<ReceivedSubmission, SubmitError> {
     check_header(&header)?;
     let (mut record, mut terraform_state, mut files) = (None, None, BTreeMap::new());
+    let mut stored_digests = BTreeMap::new();
     for text in texts {
-        let kind = text.kind;
+        let (kind, digest) = (text.kind, text.stored_digest.clone());
         let SubmittedFile { name, data } = text.into_file();
         match kind {
-            Kind::File => drop(files.insert(name, Arc::from(&*data))),
+            Kind::File => {
+                stored_digests.insert(name.clone(), digest);
+                files.insert(name, Arc::from(&*data));
+            }
             Kind::VersionGuard => check_guard(&header, &name)?,
             Kind::PlanRecord if record.is_none() => record = Some(data),
             Kind::TerraformState if terraform_state.is_none() => terraform_state = Some(data),
@@ -30,6 +34,7 @@ pub(super) fn assemble(
             }
         }
     }
+    stored_digests.retain(|_, digest| !digest.is_empty());
     Ok(ReceivedSubmission {
         header,
         document: SubmittedFile {
@@ -38,6 +43,7 @@ pub(super) fn assemble(
         },
         environments: Vec::new(),
         files,
+        stored_digests,
         memory,
         is_export: false,
         exported: ExportedState {

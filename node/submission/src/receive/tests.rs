@@ -16,7 +16,7 @@ fn part(kind: Kind, name: &str, offset: u64, data: impl Into<Bytes>) -> v1::Subm
         name: name.to_owned(),
         data: data.into(),
         offset,
-        size: 0,
+        ..Default::default()
     };
     v1::SubmitChunk {
         chunk: Some(Chunk::Text(part)),
@@ -213,4 +213,45 @@ fn version_guard_is_rejected_if_an_older_member_has_dropped_its_option() {
     };
     assert!(submit(true).unwrap().files.is_empty());
     assert!(matches!(submit(false), Err(SubmitError::Argument(_))));
+}
+
+#[test]
+fn digest_replaces_only_a_whole_file_of_a_configuration() {
+    let start = |configuration: Option<v1::Configuration>, part: &v1::TextPart| {
+        let header = v1::SubmitHeader {
+            name: "web".to_owned(),
+            configuration,
+            ..Default::default()
+        };
+        let mut receiver = SubmissionReceiver::new(Arc::default(), Claim::unbounded());
+        for chunk in [Chunk::Header(header), Chunk::Text(part.clone())] {
+            receiver.push(v1::SubmitChunk { chunk: Some(chunk) })?;
+        }
+        Ok::<_, SubmitError>(receiver)
+    };
+    let omitted = v1::TextPart {
+        kind: Kind::File.into(),
+        name: "f".to_owned(),
+        size: 2,
+        stored_digest: "digest".into(),
+        ..Default::default()
+    };
+    assert!(start(None, &omitted).is_err());
+    let edits: [fn(&mut v1::TextPart); 4] = [
+        |part| part.data = "ab".into(),
+        |part| part.size = 0,
+        |part| part.size = u64::MAX,
+        |part| part.set_kind(Kind::TerraformState),
+    ];
+    for edit in edits {
+        let mut part = omitted.clone();
+        edit(&mut part);
+        assert!(start(Some(Default::default()), &part).is_err(), "{part:?}");
+    }
+
+    let mut receiver = start(Some(Default::default()), &omitted).unwrap();
+    assert_eq!(receiver.omitted_file().unwrap().digest, b"digest");
+    receiver.supply(b"ab".to_vec());
+    assert!(receiver.omitted_file().is_none());
+    assert!(receiver.push(part(Kind::File, "f", 2, "c")).is_err());
 }

@@ -415,6 +415,7 @@ pub(crate) async fn try_submit(
         },
         environments: Vec::new(),
         files: BTreeMap::new(),
+        stored_digests: Default::default(),
         memory: Claim::unbounded(),
         is_export: false,
         exported: Default::default(),

@@ -54,9 +54,19 @@ impl Resource<'_> {
             return;
         };
         let record = async {
-            if let Ok(Ok(None)) = timeout(LOOKUP_TIMEOUT, self.import_by(&lookup)).await {
-                progress.record_absence().await;
-            }
+            let cause = match timeout(LOOKUP_TIMEOUT, self.import_by(&lookup)).await {
+                Ok(Ok(None)) => return progress.record_absence().await,
+                Ok(Ok(Some(_))) => "an object was found",
+                // The provider's message may quote a secret argument.
+                Ok(Err(_)) => "the import failed",
+                Err(_) => "the import timed out",
+            };
+            tracing::info!(
+                stack = %ctx.stack,
+                resource_type = self.type_name,
+                cause,
+                "cannot record an object as absent; losing this host would hold its create"
+            );
         };
         // `apply` does not send a cancelled create.
         ctx.cancel.run_until_cancelled(record).await;

@@ -4,6 +4,7 @@ mod browser;
 mod configurations;
 mod entry_points;
 mod templates;
+mod uploads;
 
 use std::fs;
 

@@ -147,6 +147,7 @@ fn received(bundle: &TemplateBundle, stack: &str, namespace: &str) -> ReceivedSu
             .iter()
             .map(|file| (file.name.clone(), file.data.as_ref().into()))
             .collect(),
+        stored_digests: Default::default(),
         memory: Pool::of(MemoryMonitor::local(None)).claim(),
         is_export: false,
         exported: Default::default(),

@@ -1,11 +1,12 @@
 //! Plans a submission on the leader, and stores the result for review.
 
-use std::io::Read as _;
+use std::{io::Read as _, sync::Arc};
 
 use anneal_proto::v1::{self, ReviewState, plan_document, text_part::Kind};
 use anneal_statemachine::{StateMachine, level::Feature};
 use anneal_submission::{ReceivedSubmission, StackReader as _, SubmitError, request_id};
 use anneal_telemetry::clock::now_ms;
+use bytes::Bytes;
 use flate2::{Compression, read::GzEncoder};
 use tonic::Status;
 
@@ -49,6 +50,7 @@ impl Api {
         let lifetime_ms = self.check_review_lifetime(message.lifetime_ms).await?;
         let mut submission = normalize(message.submission.unwrap_or_default());
         let mut received = self.receive_whole(submission.clone()).await?;
+        restore_omitted_files(&mut submission, &received);
         let header = received.header.clone();
         request_id(&header.request_id).map_err(to_status)?;
         let entries = self
@@ -184,6 +186,16 @@ fn normalize(mut submission: v1::SubmitWhole) -> v1::SubmitWhole {
         configuration.extra_documents.clear();
     }
     submission
+}
+
+/// Makes a review independent of the stack's stored files, which the next apply replaces.
+fn restore_omitted_files(submission: &mut v1::SubmitWhole, received: &ReceivedSubmission) {
+    for text in &mut submission.texts {
+        if !std::mem::take(&mut text.stored_digest).is_empty() {
+            text.data = Bytes::from_owner(Arc::clone(&received.files[&text.name]));
+            text.size = 0;
+        }
+    }
 }
 
 /// Adds the plan id from `summary` and the plan `record` to `submission`, so that submitting it

@@ -271,14 +271,17 @@ fn chunks(received: &ReceivedSubmission) -> ForwardedChunks {
     let mut bytes = 0;
     for (kind, name, data) in documents {
         bytes += data.len() as u64;
+        let digest = (received.stored_digests.get(name)).filter(|_| kind == Kind::File);
+        let sent = digest.map_or(data.len(), |_| 0);
         // An empty file needs a chunk too.
-        for offset in (0..data.len().max(1)).step_by(CHUNK_BYTES) {
+        for offset in (0..sent.max(1)).step_by(CHUNK_BYTES) {
             chunks.push(Chunk::Text(v1::TextPart {
                 kind: kind.into(),
                 name: name.to_owned(),
-                data: data.slice(offset..data.len().min(offset + CHUNK_BYTES)),
+                data: data.slice(offset..sent.min(offset + CHUNK_BYTES)),
                 offset: offset as u64,
                 size: data.len() as u64,
+                stored_digest: digest.cloned().unwrap_or_default(),
             }));
         }
     }

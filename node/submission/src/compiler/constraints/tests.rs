@@ -96,6 +96,7 @@ fn received(template: &str) -> ReceivedSubmission {
         },
         environments: Vec::new(),
         files: BTreeMap::new(),
+        stored_digests: Default::default(),
         memory: Claim::unbounded(),
         is_export: false,
         exported: Default::default(),

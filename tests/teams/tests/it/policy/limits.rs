@@ -121,6 +121,16 @@ fn full_quota_refuses_uploads_and_growth_but_allows_deletion() {
 }
 
 #[test]
+fn file_that_fits_the_quota_can_be_replaced_repeatedly() {
+    let project = Project::new(&counted(1, "[\"blob.bin\", filesha256(\"blob.bin\")]")).served();
+    run(&project, "namespace set default --max-storage 4MiB");
+    for letter in ["a", "b", "c", "d"] {
+        project.write("blob.bin", &letter.repeat(5 << 18));
+        project.apply();
+    }
+}
+
+#[test]
 fn values_that_are_unknown_until_the_apply_stay_within_the_limits() {
     let project = Project::new("").served();
     run(

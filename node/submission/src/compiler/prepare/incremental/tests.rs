@@ -103,6 +103,7 @@ impl Stack {
             document: file("root", document),
             environments: Vec::from_iter(environment),
             files: files.into(),
+            stored_digests: Default::default(),
             memory: Claim::unbounded(),
             is_export: false,
             exported: Default::default(),

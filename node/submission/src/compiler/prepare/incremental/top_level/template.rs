@@ -188,6 +188,7 @@ impl Template {
             document: file("template", self.text()),
             environments: vec![file("environment", self.environment.to_string())],
             files: Files::from([("f".to_owned(), self.file.as_bytes().into())]),
+            stored_digests: Default::default(),
             memory: Claim::unbounded(),
             is_export: false,
             exported: Default::default(),

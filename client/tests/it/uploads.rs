@@ -1,0 +1,47 @@
+//! Tests which files of a Terraform configuration the client sends.
+
+use anneal_client::{
+    Client, ConfigurationPlan, ConfigurationRequest, RequestId, StackName, Text, v1,
+};
+use prost::Message as _;
+use tonic::{Code, Status};
+
+use crate::fake::{FakeMember, Script};
+
+const BYTES: usize = 100_000;
+
+/// Applies a configuration with one file, and returns how many of its bytes each attempt has sent.
+async fn sent_bytes(script: Script) -> Vec<usize> {
+    let member = FakeMember::start(script).await;
+    let mut request = ConfigurationRequest::new(&StackName::new("s"), Default::default());
+    request.files.push(Text::new("app.zip", vec![0; BYTES]));
+    let (id, plan) = (RequestId::fresh(), ConfigurationPlan::default());
+    let client = Client::connect(&member.address).unwrap();
+    client
+        .apply_configuration(&id, &request, &plan)
+        .await
+        .unwrap();
+    let seen = member.script.lock().unwrap().seen_texts.clone();
+    let sizes = seen.into_iter().filter(|(name, _)| name == "app.zip");
+    sizes.map(|(_, bytes)| bytes).collect()
+}
+
+#[tokio::test]
+async fn member_of_an_earlier_release_receives_all_files() {
+    assert_eq!(sent_bytes(Script::default()).await, [BYTES]);
+}
+
+#[tokio::test]
+async fn omitted_file_is_sent_if_the_stack_no_longer_stores_it() {
+    let detail = v1::ErrorDetail {
+        reason: "file_not_stored".to_owned(),
+        ..Default::default()
+    };
+    let refusal = Status::with_details(Code::FailedPrecondition, "", detail.encode_to_vec().into());
+    let script = Script {
+        stores_files: true,
+        submit: [refusal].into(),
+        ..Script::default()
+    };
+    assert_eq!(sent_bytes(script).await, [0, BYTES]);
+}

@@ -1,0 +1,101 @@
+//! Lets a client omit the files that its stack's last apply has uploaded.
+//!
+//! Only that stack's upload counts. Otherwise, a digest would reveal what other teams store.
+
+use std::{collections::BTreeMap, io};
+
+use anneal_proto::v1;
+use anneal_store::{
+    files::{FileId, FileStore},
+    replica::Replica,
+};
+use anneal_submission::{OmittedFile, namespace};
+use bytes::Bytes;
+use tokio::task::spawn_blocking;
+use tonic::{Code, Status};
+
+use crate::{
+    service::reads::begin_read,
+    status::{status, to_status},
+};
+
+/// Returns the requested digests that the stack's upload contains.
+pub(in crate::service) async fn find_stored_files(
+    replica: &Replica,
+    mut request: v1::FindStoredFilesRequest,
+) -> Result<v1::FindStoredFilesReply, Status> {
+    let namespace = namespace(&request.namespace).map_err(to_status)?;
+    let sizes = uploaded_sizes(replica, namespace, &request.name).await?;
+    let is_stored =
+        |digest: &Bytes| FileId::try_from(&**digest).is_ok_and(|id| sizes.contains_key(&id));
+    request.digests.retain(is_stored);
+    Ok(v1::FindStoredFilesReply {
+        digests: request.digests,
+    })
+}
+
+/// Reads the files that one submission has omitted.
+pub(super) struct StoredFiles<'a> {
+    replica: &'a Replica,
+    /// Loaded for the first file.
+    sizes: Option<BTreeMap<FileId, u64>>,
+}
+
+impl<'a> StoredFiles<'a> {
+    pub(super) fn new(replica: &'a Replica) -> Self {
+        Self {
+            replica,
+            sizes: None,
+        }
+    }
+
+    pub(super) async fn read(&mut self, file: OmittedFile<'_>) -> Result<Vec<u8>, Status> {
+        let (namespace, stack) = (&file.header.namespace, &file.header.name);
+        let sizes = match &self.sizes {
+            Some(sizes) => sizes,
+            None => (self.sizes).insert(uploaded_sizes(self.replica, namespace, stack).await?),
+        };
+        let not_stored = || {
+            let text = format!(
+                "stack {stack} does not store {:?}: upload the file",
+                file.name
+            );
+            status(Code::FailedPrecondition, "file_not_stored", &text)
+        };
+        let (id, bytes) = (FileId::try_from(file.digest).ok(), file.bytes);
+        let id = id.filter(|id| sizes.get(id) == Some(&(bytes as u64)));
+        let id = id.ok_or_else(not_stored)?;
+        let content = read_store(self.replica, move |files| {
+            let mut content = Vec::with_capacity(bytes);
+            files.copy_to(id, &mut content).map(|()| content)
+        });
+        content.await.ok_or_else(not_stored)
+    }
+}
+
+/// Returns the size of each file in the stack's upload.
+async fn uploaded_sizes(
+    replica: &Replica,
+    namespace: &str,
+    stack: &str,
+) -> Result<BTreeMap<FileId, u64>, Status> {
+    begin_read(replica, false).await?;
+    let upload = replica.read(|state| state.home(state.stack_named(namespace, stack)?)?.upload);
+    let Some(upload) = upload else {
+        return Ok(BTreeMap::new());
+    };
+    let bundle = read_store(replica, move |files| files.bundle(upload.into()));
+    Ok(bundle.await.unwrap_or_default().files)
+}
+
+/// Logs a failure instead of returning it, because the client's copy can replace a lost file.
+async fn read_store<T: Send + 'static>(
+    replica: &Replica,
+    read: impl FnOnce(&FileStore) -> io::Result<T> + Send + 'static,
+) -> Option<T> {
+    let files = replica.files().clone();
+    let result = spawn_blocking(move || read(&files)).await;
+    let result = result.map_err(io::Error::other).flatten();
+    let warn = |error: &io::Error| anneal_telemetry::warn!(%error, "cannot read a stored upload");
+    result.inspect_err(warn).ok()
+}
