@@ -66,8 +66,9 @@ def test_cached_failure_applies_only_to_its_definition(*, is_redefined: bool) ->
     assert execute(executor, action=CREATE, key="second").HasField("made") == is_redefined
 
 
-def test_undo_receives_the_default_with_which_the_step_ran() -> None:
-    source, undone = "@anneal.step(undo=lambda server: undone.append(server))\ndef cell(server=default): pass", []
+@pytest.mark.parametrize("name", ["server", "key", "author"])
+def test_undo_receives_the_default_with_which_the_step_ran(name: str) -> None:
+    source, undone = f"@anneal.step(undo=lambda {name}: undone.append({name}))\ndef cell({name}=default): pass", []
     made = execute(Executor(None, lambda _: run_cell(source, default="staging")), action=CREATE).made
     executor = Executor(None, lambda _: run_cell(source, default="prod", undone=undone))
     execute(executor, action=DELETE, known={"attributes_json": made.attributes_json})

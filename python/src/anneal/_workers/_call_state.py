@@ -6,7 +6,6 @@ import enum
 import hashlib
 import inspect
 import json
-import re
 from pathlib import PurePath
 from typing import TYPE_CHECKING, Any
 
@@ -22,8 +21,6 @@ _DEFAULTS = "$anneal defaults"
 # The idempotency key of an unconfirmed update, by the digest of its arguments. The cluster retries with a new key after a probe.
 _UPDATE_KEY = "$anneal update"
 _ORIGIN = "$anneal adopted"
-# A stored credential would expire before the undo.
-_CREDENTIAL = re.compile(r"auth|cred|dsn|key|pass|pwd|secret|tok", re.IGNORECASE)
 
 
 class Origin(str, enum.Enum):
@@ -104,9 +101,7 @@ def store(step: Step[Any], call: Any, answer: Any) -> None:
 
 def current_defaults(step: Step[Any]) -> dict[str, Any]:
     """Return the defaults by which `undo` could select an object."""
-    defaults = {
-        name: parameter.default for name, parameter in step.parameters.items() if name not in step.secret and not _CREDENTIAL.search(name)
-    }
+    defaults = {name: parameter.default for name, parameter in step.parameters.items() if name not in step.secret}
     defaults = {name: value for name, value in defaults.items() if type(value) in (str, int) or isinstance(value, PurePath)}
     if not (defaults and step.undo):
         return {}
