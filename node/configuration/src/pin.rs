@@ -70,7 +70,7 @@ pub(crate) fn warn_about_programs(config: &Config, plan: &Plan) -> Option<Diagno
     Some(warning.at(&block.span).for_address(address))
 }
 
-pub(crate) fn has_provisioner(config: &Config) -> bool {
+fn has_provisioner(config: &Config) -> bool {
     let mut blocks = config
         .modules()
         .flat_map(|node| node.module.resources.values());

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::transcript::Transcript;
+use crate::transcript::{Transcript, Visibility};
 
 /// Shortest field of a JSON secret that is masked. A port or a user name would mask unrelated text.
 const MIN_FIELD_BYTES: usize = 6;
@@ -77,8 +77,10 @@ impl Block {
         transcript.add_secrets(&secrets.texts);
         // Only a `connection` block has a `host`, and no command receives that block's credentials.
         let is_sensitive = !evaluated.sensitive.is_empty() && evaluated.value.get("host").is_none();
-        if !secrets.is_complete || (own.hides_sensitive_output && is_sensitive) {
-            transcript.hide();
+        if !secrets.is_complete {
+            transcript.restrict(Visibility::Never);
+        } else if is_sensitive {
+            transcript.restrict(Visibility::OnFailure);
         }
         if let Value::Object(arguments) = &mut evaluated.value {
             arguments.retain(|_, value| !value.is_null());

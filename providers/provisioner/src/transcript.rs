@@ -11,7 +11,17 @@ pub(crate) const OUTPUT_MAX_BYTES: usize = 2 * 1024;
 pub(crate) struct Transcript {
     log: CommandLog,
     tail: Tail,
-    is_hidden: bool,
+    visibility: Visibility,
+}
+
+/// When the output may be shown, in order of increasing secrecy.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Visibility {
+    Always,
+    /// An argument is sensitive, and a command may print a part that no mask matches.
+    OnFailure,
+    /// A secret of the arguments cannot be masked.
+    Never,
 }
 
 impl Transcript {
@@ -19,7 +29,7 @@ impl Transcript {
         Self {
             log: CommandLog::start(ctx, provisioner),
             tail: Tail::default(),
-            is_hidden: false,
+            visibility: Visibility::Always,
         }
     }
 
@@ -27,15 +37,13 @@ impl Transcript {
         self.log.add_secrets(secrets);
     }
 
-    /// Discards all further output.
-    pub(crate) fn hide(&mut self) {
-        self.push(b"(the output is hidden, because it may reveal a secret in the arguments)\n");
-        self.is_hidden = true;
+    pub(crate) fn restrict(&mut self, visibility: Visibility) {
+        self.visibility = self.visibility.max(visibility);
     }
 
-    /// Returns the log to which a command may write directly, unless the output is hidden.
+    /// Returns the log to which a command may write directly, unless the output is restricted.
     pub(crate) fn log(&self) -> Option<&CommandLog> {
-        (!self.is_hidden).then_some(&self.log)
+        (self.visibility == Visibility::Always).then_some(&self.log)
     }
 
     pub(crate) fn mask(&self, message: &str) -> String {
@@ -43,7 +51,7 @@ impl Transcript {
     }
 
     pub(crate) fn push(&mut self, bytes: &[u8]) {
-        if !self.is_hidden {
+        if self.visibility == Visibility::Always {
             self.log.append(bytes);
         }
         self.push_logged(bytes);
@@ -51,14 +59,24 @@ impl Transcript {
 
     /// Adds output that the command's guard has already written to the log.
     pub(crate) fn push_logged(&mut self, bytes: &[u8]) {
-        if !self.is_hidden {
-            self.tail.push(bytes);
-        }
+        self.tail.push(bytes);
     }
 
     /// Ends the log. Returns the masked tail of the output, with a newline before each line.
-    pub(crate) fn end(self, is_success: bool) -> String {
-        let text = self.log.mask(&self.tail.text());
+    pub(crate) fn end(mut self, is_success: bool) -> String {
+        let text = match self.visibility {
+            Visibility::OnFailure if is_success => {
+                "(the output is hidden, because an argument is sensitive)".to_owned()
+            }
+            Visibility::Never => {
+                "(the output is hidden, because a secret in the arguments cannot be masked)"
+                    .to_owned()
+            }
+            _ => self.log.mask(&self.tail.text()),
+        };
+        if self.visibility != Visibility::Always {
+            self.log.append(format!("{}\n", text.trim_end()).as_bytes());
+        }
         let outcome = if is_success { "succeeded" } else { "failed" };
         self.log.end(outcome);
         let text = text.replace(|c: char| c.is_control() && !matches!(c, '\n' | '\t'), "");

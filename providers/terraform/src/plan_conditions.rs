@@ -18,12 +18,10 @@ use crate::reserved::{self, PLAN_CONDITIONS};
 /// What the actions of a stack need to know about its last plan. **This format is persisted.**
 ///
 /// All string values are digests, because the strings of a hidden parameter get masked elsewhere.
-/// Release 0.3.0 also wrote the field `accounts`, which is ignored.
+/// Release 0.3.0 also wrote the fields `accounts` and `hides_sensitive_output`, which are ignored.
 #[derive(Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct PlanConditions {
-    /// Whether a provisioner with a sensitive argument must discard its output.
-    pub hides_sensitive_output: bool,
     /// The contents of the archives that other plans on the host can overwrite, by path.
     archives: BTreeMap<String, String>,
 }
@@ -95,12 +93,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn accounts_of_an_earlier_release_are_ignored() {
+    fn fields_of_an_earlier_release_are_ignored() {
         let account =
             json!({"selectors": {"AWS_PROFILE": "a"}, "verified": "b", "is_complete": true});
         let stored = json!({"hides_sensitive_output": true, "accounts": {"aws": account}});
         let conditions = PlanConditions::of(&json!({ PLAN_CONDITIONS: stored })).unwrap();
-        assert!(conditions.hides_sensitive_output);
+        assert_eq!(conditions, PlanConditions::default());
     }
 
     #[test]

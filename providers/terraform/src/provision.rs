@@ -21,7 +21,6 @@ use async_trait::async_trait;
 use prost::Message as _;
 use serde_json::Value as Json;
 
-use crate::plan_conditions::PlanConditions;
 use crate::reserved::{self, DESTROY_PROVISIONERS, METADATA};
 use crate::stored::{ReplaceGuard, StoredObject};
 use journal::Progress;
@@ -57,8 +56,6 @@ pub struct ProvisionRequest<'a> {
     pub secret_attributes: &'a [String],
     /// The configuration's working directory, which may not exist on this host.
     pub directory: Option<&'a Path>,
-    /// Whether a sensitive argument hides the provisioner's whole output.
-    pub hides_sensitive_output: bool,
 }
 
 /// Runs the provisioners of Terraform configurations.
@@ -148,7 +145,6 @@ impl<'a> Provisioning<'a> {
         attributes: &Values,
         secret_attributes: &[String],
     ) -> Result<(), String> {
-        let conditions = PlanConditions::of(&ctx.config).map_err(|failure| failure.message)?;
         let directory = reserved::directory(&ctx.config, &ctx.host_dir);
         let request = ProvisionRequest {
             when: self.when,
@@ -156,7 +152,6 @@ impl<'a> Provisioning<'a> {
             attributes,
             secret_attributes,
             directory: directory.as_deref(),
-            hides_sensitive_output: conditions.hides_sensitive_output,
         };
         // Start a new log, so that a client that follows a deletion does not get the output of the
         // creation again.

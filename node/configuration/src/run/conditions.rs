@@ -7,7 +7,7 @@ use anneal_hcl_plan::Plan;
 use anneal_terraform::PlanConditions;
 
 use super::{Run, Session};
-use crate::{archives, pin};
+use crate::archives;
 
 impl Run<'_> {
     /// Adds the conditions to `values`, the parameters of the new revision.
@@ -37,8 +37,6 @@ impl Run<'_> {
             return;
         }
         let mut conditions = stored.map(|(_, conditions)| conditions).unwrap_or_default();
-        conditions.hides_sensitive_output = self.configuration.hides_sensitive_output
-            && pin::has_provisioner(session.context.config);
         if let Some(upload) = &self.directory.view {
             conditions
                 .set_archives(archives::shared(session.context.config, plan, upload).into_iter());

@@ -284,9 +284,27 @@ resource "terraform_data" "a" {
 }
 
 #[test]
-fn only_secrets_are_masked_in_the_output() {
-    let project = Project::new(
-        r#"
+fn only_secrets_are_masked_in_the_output_of_a_failure() {
+    let commands = [
+        r#""echo own ${self.input.password}""#,
+        r#""echo other ${terraform_data.holder.input.password}""#,
+        r#""echo derived ${jsondecode(local.json).key}""#,
+        r#""echo ${upper(self.input.password)}""#,
+        r#""printf 'pin=%s' ${self.id}${var.account.pin}""#,
+        r#""echo ${sensitive("back\\slash")}""#,
+        r#""echo part ${var.account.key} # 10.0.0.1 ${self.id}""#,
+        r#"templatefile("script", { key = var.password })"#,
+    ];
+    let failing = commands.map(|command| {
+        format!(
+            r#"provisioner "local-exec" {{
+                 interpreter = ["sh", "-c", "sh -c \"$0\"; false"]
+                 command     = {command}
+                 on_failure  = continue
+               }}"#
+        )
+    });
+    let source = r#"
 variable "password" {
   default   = "swordfish"
   sensitive = true
@@ -300,21 +318,15 @@ resource "terraform_data" "holder" { input = { password = sensitive("hunter22") 
 resource "terraform_data" "a" {
   input = { password = sensitive("letmein") }
   provisioner "local-exec" {
-    command     = "echo variable $P"
+    command     = "echo variable $P; false"
     environment = { P = sensitive("opensesame") }
+    on_failure  = continue
   }
-  provisioner "local-exec" { command = "echo own ${self.input.password}" }
-  provisioner "local-exec" { command = "echo other ${terraform_data.holder.input.password}" }
-  provisioner "local-exec" { command = "echo derived ${jsondecode(local.json).key}" }
-  provisioner "local-exec" { command = "echo ${upper(self.input.password)}" }
-  provisioner "local-exec" { command = "printf 'pin=%s' ${self.id}${var.account.pin}" }
-  provisioner "local-exec" { command = "echo ${sensitive("back\\slash")}" }
-  provisioner "local-exec" { command = "echo part ${var.account.key} # 10.0.0.1 ${self.id}" }
-  provisioner "local-exec" { command = templatefile("script", { key = var.password }) }
+  @FAILING@
   provisioner "local-exec" { command = "${local.command}; false" }
 }
-locals { json = sensitive("{\"key\": \"trustno1\"}") }"#,
-    );
+locals { json = sensitive("{\"key\": \"trustno1\"}") }"#;
+    let project = Project::new(&source.replace("@FAILING@", &failing.join("\n")));
     project.write("script", "printf 'rendered %s\\n' ${upper(key)}");
     let error = project.fails(&["apply", "--yes"]);
     assert!(error.contains("folded ******"), "{error}");
@@ -359,14 +371,14 @@ fn unsupported_features_are_rejected_before_any_change() {
 }
 
 #[test]
-fn compatible_command_hides_the_output_of_a_sensitive_provisioner() {
+fn successful_provisioner_with_a_sensitive_argument_prints_nothing() {
     let project = Project::new(
         r#"resource "terraform_data" "a" {
              provisioner "local-exec" { command = "echo ${sensitive("root:swordfish")} | cut -c6-" }
              provisioner "local-exec" { command = "echo public-$((6 * 7))" }
            }"#,
     );
-    project.ok(&["tofu", "apply", "-auto-approve"]);
+    project.apply();
     let log = project
         .ok(&["resource", "logs", "app", "terraform_data.a"])
         .out;
