@@ -132,7 +132,12 @@ impl DataSource<'_> {
             .await
             .map_err(on_call_error)?;
         if let Some(provider_error) = error_summary(&response.diagnostics) {
-            return Err(provider_failure(provider, &provider_error));
+            let failure = provider_failure(provider, &provider_error);
+            return Err(if self.is_hcl {
+                failure.without_retry()
+            } else {
+                failure
+            });
         }
         let state = Value::from_wire(response.state.as_ref(), &self.state_type);
         self.state_object(&state.map_err(|error| reject(error.to_string()))?)

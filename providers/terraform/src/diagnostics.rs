@@ -6,28 +6,6 @@ use crate::call_error::CallError;
 use crate::plan::property_path;
 use crate::wire::{Diagnostic, Severity};
 
-/// Lowercase fragments of rate-limit errors. The plugin protocol has no error codes, so messages
-/// have to be matched.
-const RATE_LIMIT_ERRORS: [&str; 8] = [
-    "throttl",
-    "rate exceeded",
-    "rate limit",
-    "too many requests",
-    "toomanyrequests",
-    "slow down",
-    "slowdown",
-    "requestlimitexceeded",
-];
-
-/// Fragments of the errors that common APIs return for a name that is taken, in lower case and
-/// without separators.
-const NAME_CONFLICT_ERRORS: [&str; 4] = [
-    "alreadyexist",
-    "alreadyinuse",
-    "alreadytaken",
-    "alreadybeentaken",
-];
-
 /// HTTP status codes that indicate rejected credentials.
 const AUTHENTICATION_STATUSES: [&str; 2] = ["401", "403"];
 /// Fragments of the errors that common APIs return for expired or rejected credentials, in lower
@@ -60,22 +38,14 @@ const AUTHENTICATION_ERRORS: [&str; 23] = [
 ];
 
 /// Returns `true` if a provider's error message suggests that its credentials were rejected.
+/// This is a guess, which may only restart a plugin.
 pub(crate) fn is_authentication_error(message: &str) -> bool {
     let has_status = message.split_whitespace().any(|word| {
         AUTHENTICATION_STATUSES.contains(&word.trim_matches(|it: char| !it.is_alphanumeric()))
     });
-    has_status || contains_any(message, &AUTHENTICATION_ERRORS)
-}
-
-/// Returns `true` if a provider's error message says that another object has the requested name.
-pub(crate) fn is_name_conflict(message: &str) -> bool {
-    contains_any(message, &NAME_CONFLICT_ERRORS)
-}
-
-fn contains_any(message: &str, fragments: &[&str]) -> bool {
     let mut compact = message.to_lowercase();
     compact.retain(char::is_alphanumeric);
-    fragments.iter().any(|fragment| compact.contains(fragment))
+    has_status || AUTHENTICATION_ERRORS.iter().any(|it| compact.contains(it))
 }
 
 /// Returns the diagnostics that are not warnings.
@@ -122,23 +92,9 @@ pub(crate) fn format_problems(all: &[anneal_provider_core::Diagnostic]) -> Strin
 /// Builds the failure for a provider error that had no side effects.
 pub(crate) fn provider_failure(provider: &str, provider_error: &str) -> Failure {
     Failure::nothing_done(
-        classify_error(provider_error),
+        FailureClass::Transient,
         format!("{provider}: {provider_error}"),
     )
-}
-
-/// Classifies a provider error message as rate limiting or as an ordinary transient failure, which
-/// determines the retry policy.
-pub(crate) fn classify_error(provider_error: &str) -> FailureClass {
-    let lowercase = provider_error.to_lowercase();
-    if RATE_LIMIT_ERRORS
-        .iter()
-        .any(|words| lowercase.contains(words))
-    {
-        FailureClass::Quota
-    } else {
-        FailureClass::Transient
-    }
 }
 
 /// Converts `error` to a failure without side effects. Use only if the call was read-only or never
@@ -209,10 +165,5 @@ mod tests {
             "rule[1].port: Invalid port: must be below 65536; no such zone"
         );
         assert_eq!(error_summary(&[warning]), None);
-        assert_eq!(
-            classify_error("ThrottlingException: Rate exceeded"),
-            FailureClass::Quota
-        );
-        assert_eq!(classify_error("no such zone"), FailureClass::Transient);
     }
 }

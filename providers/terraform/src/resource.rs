@@ -351,7 +351,7 @@ impl Resource<'_> {
         let planned = self.plan(None, config).await?;
         self.record_absence(&planned).await;
         let response = self.apply(key, &planned).await?;
-        self.create_result(key, &planned, &response)
+        (self.apply_result(key, None, &planned, &response)).map(Applied::Done)
     }
 
     pub(crate) async fn update(

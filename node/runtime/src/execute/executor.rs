@@ -223,7 +223,8 @@ impl Executor {
         };
         failpoint::pass(Failpoint::CallEnded);
         scopes.after_call(&request, &response);
-        let response = super::name_holder::identify(&self.replica, &request, response);
+        let response =
+            super::name_holder::identify(&self.replica, &request.snapshot.assignment, response);
         let elapsed = started_at.elapsed();
         let r#type = request.snapshot.assignment.type_name.to_string();
         let action = request.snapshot.assignment.action.to_string();

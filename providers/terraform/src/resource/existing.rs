@@ -1,12 +1,10 @@
 //! Finds an existing object, given its id, its resource identity or its imported Terraform state.
 
-use anneal_provider_core::{Failure, FailureClass};
+use anneal_provider_core::Failure;
 use serde_json::Value as Json;
 
 use super::{CLIENT_CAPABILITIES, ExistingObject, Resource};
-use crate::diagnostics::{
-    classify_error, error_summary, is_authentication_error, provider_failure,
-};
+use crate::diagnostics::error_summary;
 use crate::plan::differences;
 use crate::portable::UNIQUE_ATTRIBUTES;
 use crate::stored::StoredObject;
@@ -117,17 +115,7 @@ impl Resource<'_> {
         let response = self.session.client.import(&request).await;
         let response = response.map_err(|error| self.call_failure(&error))?;
         if let Some(provider_error) = error_summary(&response.diagnostics) {
-            // Report an import error as permanent, unless the request was throttled or its
-            // credentials were rejected. Those two errors reveal nothing about whether the object
-            // exists.
-            let is_throttled = classify_error(&provider_error) == FailureClass::Quota;
-            return Err(
-                if is_throttled || is_authentication_error(&provider_error) {
-                    provider_failure(self.provider(), &provider_error)
-                } else {
-                    self.refused(&provider_error)
-                },
-            );
+            return Err(self.refused(&provider_error));
         }
         let mut found = response.imported_resources.iter();
         let Some(stub) = found.find(|found| found.type_name == self.type_name) else {

@@ -4,7 +4,6 @@ use anneal_provider_core::{Failure, FailureClass, Values};
 
 use super::Resource;
 use super::lookup::Lookup;
-use crate::diagnostics::is_authentication_error;
 use crate::plan::differences;
 use crate::schema::ID;
 use crate::value::{ValueExt as _, null};
@@ -27,8 +26,19 @@ impl Resource<'_> {
         };
         let object = match self.look_up(&lookup).await {
             Ok(Some(object)) => object,
-            Err(failure) if hides_object(&lookup, &failure) => return Err(failure),
-            Ok(None) | Err(_) => return Ok(None),
+            Ok(None) => return Ok(None),
+            Err(failure)
+                if matches!(lookup, Lookup::Identity(_))
+                    && failure.class != FailureClass::Permanent =>
+            {
+                return Err(failure);
+            }
+            // Providers also fail for a missing object, and for a name that is not an import id.
+            Err(failure) => {
+                let remark = format!("warning: found no object to adopt: {failure}");
+                self.ctx.inspect(|ctx| ctx.remark(&remark));
+                return Ok(None);
+            }
         };
         let planned = self.plan(Some(&object), config).await?;
         let differences = differences(&self.schema.block, &object.state, &planned.state);
@@ -38,16 +48,5 @@ impl Resource<'_> {
         });
         let id = object.state.part(ID).as_str().filter(|_| !contradicts);
         Ok(id.map(str::to_owned))
-    }
-}
-
-/// Returns whether a lookup may have failed although the object exists. Providers also fail for a
-/// missing object, and for a name that is not an import id.
-fn hides_object(lookup: &Lookup, failure: &Failure) -> bool {
-    match lookup {
-        Lookup::Identity(_) => failure.class != FailureClass::Permanent,
-        Lookup::Id(_) | Lookup::Name { .. } => {
-            failure.class == FailureClass::Quota || is_authentication_error(&failure.message)
-        }
     }
 }

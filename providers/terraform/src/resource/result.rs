@@ -1,14 +1,10 @@
 //! Interprets a provider's response to `ApplyResourceChange`, following OpenTofu's rules.
 
-use anneal_provider_core::{
-    Applied, Failure, FailureClass, FailureEffect, ObjectState, Sandbox, truncate,
-};
+use anneal_provider_core::{Failure, FailureClass, FailureEffect, ObjectState, Sandbox, truncate};
 
 use super::guard::UPDATE_FAILED;
 use super::{ExistingObject, Resource, ResourcePlan};
-use crate::diagnostics::{
-    classify_error, error_summary, is_name_conflict, provider_failure, warnings,
-};
+use crate::diagnostics::{error_summary, provider_failure, warnings};
 use crate::plan::{FailedUpdate, result_faults};
 use crate::value::Value;
 use crate::wire::ApplyResourceChangeResponse;
@@ -20,31 +16,6 @@ pub(super) const NO_STATE_RETURNED: &str = "the provider reported success but re
 const WARNINGS_MAX_BYTES: usize = 2 * 1024;
 
 impl Resource<'_> {
-    /// Interprets the response to a create.
-    ///
-    /// A template creates objects before it deletes any, so a name that is taken is reported as a
-    /// conflict. The engine repeats the create only after deleting a removed object with that name.
-    pub(super) fn create_result(
-        &self,
-        key: &str,
-        planned: &ResourcePlan,
-        response: &ApplyResourceChangeResponse,
-    ) -> Result<Applied, Failure> {
-        match self.apply_result(key, None, planned, response) {
-            Err(failure)
-                if !self.is_hcl
-                    && failure.verdict == FailureEffect::NothingDone
-                    && is_name_conflict(&failure.message) =>
-            {
-                Ok(Applied::Conflict {
-                    physical_id: String::new(),
-                    message: failure.message,
-                })
-            }
-            result => result.map(Applied::Done),
-        }
-    }
-
     /// Interprets the response to a create (`before` is `None`) or an update.
     pub(super) fn apply_result(
         &self,
@@ -67,7 +38,7 @@ impl Resource<'_> {
         };
         let (class, message) = match &error {
             Some(error) => (
-                classify_error(error),
+                FailureClass::Transient,
                 format!("{}: {error}", self.provider()),
             ),
             None => match self.inconsistency(Some(planned), &object.state, response) {
@@ -107,7 +78,7 @@ impl Resource<'_> {
         object.guard = before.map(|_| self.replace_guard(&planned.config, UPDATE_FAILED));
         let left = self.to_object(&object).map_err(after_effect)?;
         let failure = Failure::left_behind(class, left, message);
-        // A template retries a failed update as often as the error's class allows.
+        // Only a template retries a failed update.
         Err(if before.is_none() || self.is_hcl {
             failure.without_retry()
         } else {
@@ -123,7 +94,7 @@ impl Resource<'_> {
         self.report_warnings(response);
         if let Some(error) = error_summary(&response.diagnostics) {
             let message = format!("{}: {error}", self.provider());
-            let failure = Failure::unknown_outcome(classify_error(&error), message);
+            let failure = Failure::unknown_outcome(FailureClass::Transient, message);
             return Err(if self.is_hcl {
                 failure.without_retry()
             } else {

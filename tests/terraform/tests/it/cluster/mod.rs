@@ -170,7 +170,7 @@ fn terraform_resource_is_created_updated_replaced_and_deleted() {
 }
 
 #[test]
-fn rename_frees_a_unique_name_that_a_dependent_still_uses() {
+fn delete_first_frees_a_unique_name_that_a_dependent_still_uses() {
     let fixture = ClusterFixture::new(1);
     let lock = fixture.path("name");
     let resources = |name: &str, value: u32| {
@@ -179,14 +179,16 @@ fn rename_frees_a_unique_name_that_a_dependent_still_uses() {
         )
     };
     fixture.up(&resources("old", 1));
-    // Another name is in the way, so the old object must stay, and the create is not repeated.
-    fixture.declare(&resources("other", 2).replace("name: one", "name: foreign"));
+    // Someone else may hold the name, so the old object must stay, and the create is not repeated.
+    fixture.declare(&resources("new", 2));
     let refused = fixture.anneal().run(&["up", "stack.yaml"]);
     assert!(refused.err.contains("EntityAlreadyExists"), "{refused:?}");
     assert!(refused.err.contains("no retry is scheduled"), "{refused:?}");
+    assert!(refused.err.contains("removed resource old"), "{refused:?}");
     assert_eq!(fixture.count(is_deleted), 0);
 
-    fixture.up(&resources("new", 2));
+    let declared = "new:\n    replacement_policy: delete_first";
+    fixture.up(&resources("new", 2).replace("new:", declared));
     assert_eq!(
         (fixture.count(is_created), fixture.count(is_deleted)),
         (3, 1)
