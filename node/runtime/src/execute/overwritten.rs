@@ -3,12 +3,13 @@
 //! Some creates overwrite the object that has their name, and return its id, even if they then
 //! fail. Several instances then refer to a single object, and only the last may delete it. Equal
 //! ids alone prove nothing, because some providers give many objects the same id, so the objects
-//! are read and compared.
+//! are read and compared. Where that proves nothing, a `.tf` stack deletes the object as OpenTofu
+//! does, and a template leaves the object to its successor.
 
 use anneal_definition::provider::{ProviderConfig, possible_location_pointers};
 use anneal_provider_core::{
     Applied, CallContext, Failure, FailureEffect, Observed, Prior, PropertyPath, ReadRequest,
-    Values, is_hosted, own_id,
+    is_hosted, own_id,
 };
 use anneal_statemachine::id::{InstanceId, ResourceId, Text};
 use anneal_statemachine::{StateMachine, digest::Digest, row::Action, view::InstanceView};
@@ -18,10 +19,15 @@ use serde_json::Value as Json;
 use super::call::{ProviderResponse, query};
 use super::prior_state::PriorState;
 use super::request::ProviderRequest;
+use super::sameness::{Description, Sameness, compare};
 
 /// The most objects of other resources that a deletion reads. More equal ids than that are
 /// probably a constant.
 const MAX_NAMESAKES: usize = 4;
+
+const KEPT_AS_SAME: &str = "the object is kept, because the old and the new object are the same";
+const KEPT_AS_UNKNOWN: &str = "warning: the old object is kept, because its successor has the same \
+    id. If they are different objects, delete the old one yourself";
 
 /// An instance whose object may also be that of another instance.
 struct Candidate {
@@ -36,9 +42,7 @@ struct Candidate {
 /// The stored and the current state of an instance's object.
 struct Reading {
     stored: PriorState,
-    attributes: Values,
-    /// The provider's key for telling objects with equal ids apart. May be empty.
-    key: String,
+    found: Description,
 }
 
 /// Returns the response that ends a deletion, or `None` if the provider call should proceed.
@@ -52,10 +56,10 @@ pub(super) async fn check(
         return None;
     }
     let (own, others) = replica.read(|state| with_same_id(state, assignment.instance))?;
-    let outcome = match is_shared(replica, ctx, request, &own, &others).await {
-        Ok(false) => return None,
-        Ok(true) => {
-            ctx.remark("the object is kept, because the old and the new object are the same");
+    let outcome = match reason_to_keep(replica, ctx, request, &own, &others).await {
+        Ok(None) => return None,
+        Ok(Some(reason)) => {
+            ctx.remark(reason);
             Ok(Applied::Deleted)
         }
         Err(failure) => Err(Failure {
@@ -95,11 +99,7 @@ fn with_same_id(state: &StateMachine, id: InstanceId) -> Option<(Candidate, Vec<
     // with `create_before_destroy`.
     let policy = state.resource(own.row.resource)?.policy;
     let deletes_last = policy.is_some_and(|policy| !policy.replacement.deletes_first(true));
-    // These ids are values, which two resources may have by chance.
-    let provider = type_name(own.row.definition)?.split('_').next();
-    let is_value = matches!(provider, Some("random" | "time"));
-    let may_be_shared =
-        !(stack.row.deleting || is_value) && (deletes_last || !stack.row.is_configuration());
+    let may_be_shared = !stack.row.deleting && (deletes_last || !stack.row.is_configuration());
     let namesakes = may_be_shared.then(|| state.namesakes(id, shared_id));
     let namesakes = (namesakes.into_iter().flatten())
         .filter_map(|other| state.instance(other))
@@ -113,27 +113,34 @@ fn with_same_id(state: &StateMachine, id: InstanceId) -> Option<(Candidate, Vec<
     Some((candidate(&own)?, others.collect()))
 }
 
-async fn is_shared(
+async fn reason_to_keep(
     replica: &Replica,
     ctx: &CallContext,
     request: &ProviderRequest,
     own: &Candidate,
     others: &[Candidate],
-) -> Result<bool, Failure> {
+) -> Result<Option<&'static str>, Failure> {
+    let mut reason = None;
     for other in others {
         // Both objects are read with this call's credentials, which may not be another resource's.
         if own.resource != other.resource && config(replica, own)? != config(replica, other)? {
             continue;
         }
         if (own.is_configuration || endpoint(replica, own)? == endpoint(replica, other)?)
-            && let Some(own) = read(replica, ctx, request, own).await?
-            && let Some(other) = read(replica, ctx, request, other).await?
-            && own.is_same_object(&other)
+            && let Some(old) = read(replica, ctx, request, own).await?
+            && let Some(new) = read(replica, ctx, request, other).await?
         {
-            return Ok(true);
+            let is_successor = own.resource == other.resource || old.is_overwritten_by(&new);
+            match compare(&ctx.config, &old.found, &new.found) {
+                Sameness::Same => return Ok(Some(KEPT_AS_SAME)),
+                Sameness::Unknown if is_successor && !own.is_configuration => {
+                    reason = Some(KEPT_AS_UNKNOWN);
+                }
+                Sameness::Unknown | Sameness::Different => {}
+            }
         }
     }
-    Ok(false)
+    Ok(reason)
 }
 
 fn config(replica: &Replica, instance: &Candidate) -> std::io::Result<Option<ProviderConfig>> {
@@ -183,57 +190,22 @@ async fn read(
     let state = provider.handed_on(&found.made.private);
     Ok(state.filter(|_| !is_elsewhere).map(|state| Reading {
         stored,
-        attributes: found.made.attributes,
-        key: provider.identity(state.to_string().as_bytes()),
+        found: Description {
+            attributes: found.made.attributes,
+            identity: state.get("identity").cloned(),
+        },
     }))
 }
 
 impl Reading {
-    fn is_same_object(&self, other: &Self) -> bool {
-        // The id of a file is a digest of its content, and a read never reports its permissions.
-        let file = self
-            .attributes
-            .get("filename")
-            .filter(|name| name.is_string());
-        self.attributes == other.attributes
-            || (file.is_some() && file == other.attributes.get("filename"))
-            || (!self.key.is_empty() && self.key == other.key)
-            || self.is_overwritten_by(other)
-            || other.is_overwritten_by(self)
-    }
-
-    /// Returns whether an argument of this object has changed to its value in `other`. Arguments
-    /// that the provider never reads back can differ although both objects are the same.
+    /// Returns whether an argument of this object has changed to its value in `other`.
     fn is_overwritten_by(&self, other: &Self) -> bool {
         let mut arguments = self.stored.properties.iter().flatten();
         arguments.any(|(name, declared)| {
-            let found = self.attributes.get(name);
+            let found = self.found.attributes.get(name);
             !declared.is_null()
                 && found != self.stored.attributes.get(name)
                 && found == other.stored.attributes.get(name)
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn files_with_equal_content_are_the_same_object_only_at_the_same_path() {
-        let file = |name: Option<&str>, mode: &str| {
-            let attributes = json!({"id": "digest", "filename": name, "file_permission": mode});
-            Reading {
-                stored: PriorState::default(),
-                attributes: serde_json::from_value(attributes).unwrap(),
-                key: String::new(),
-            }
-        };
-        let old = file(Some("a"), "0644");
-        assert!(old.is_same_object(&file(Some("a"), "0600")));
-        assert!(!old.is_same_object(&file(Some("b"), "0644")));
-        assert!(!file(None, "0644").is_same_object(&file(None, "0600")));
     }
 }
