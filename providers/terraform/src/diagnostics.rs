@@ -38,7 +38,6 @@ const AUTHENTICATION_ERRORS: [&str; 23] = [
 ];
 
 /// Returns `true` if a provider's error message suggests that its credentials were rejected.
-/// This is a guess, which may only restart a plugin.
 pub(crate) fn is_authentication_error(message: &str) -> bool {
     let has_status = message.split_whitespace().any(|word| {
         AUTHENTICATION_STATUSES.contains(&word.trim_matches(|it: char| !it.is_alphanumeric()))

@@ -26,8 +26,8 @@ use super::sameness::{Description, Sameness, compare};
 const MAX_NAMESAKES: usize = 4;
 
 const KEPT_AS_SAME: &str = "the object is kept, because the old and the new object are the same";
-const KEPT_AS_UNKNOWN: &str = "warning: the old object is kept, because its successor has the same \
-    id. If they are different objects, delete the old one yourself";
+const KEPT_AS_UNKNOWN: &str = "warning: the old object is kept, because another object has the \
+    same id. If they are different objects, delete the old one yourself";
 
 /// An instance whose object may also be that of another instance.
 struct Candidate {
@@ -130,10 +130,12 @@ async fn reason_to_keep(
             && let Some(old) = read(replica, ctx, request, own).await?
             && let Some(new) = read(replica, ctx, request, other).await?
         {
-            let is_successor = own.resource == other.resource || old.is_overwritten_by(&new);
+            let may_have_replaced = own.resource == other.resource
+                || old.is_overwritten_by(&new)
+                || new.is_overwritten_by(&old);
             match compare(&ctx.config, &old.found, &new.found) {
                 Sameness::Same => return Ok(Some(KEPT_AS_SAME)),
-                Sameness::Unknown if is_successor && !own.is_configuration => {
+                Sameness::Unknown if may_have_replaced && !own.is_configuration => {
                     reason = Some(KEPT_AS_UNKNOWN);
                 }
                 Sameness::Unknown | Sameness::Different => {}

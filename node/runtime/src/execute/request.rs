@@ -445,10 +445,6 @@ impl ProviderRequest {
         })
     }
 
-    pub(super) fn properties(&self) -> &Properties {
-        &self.properties
-    }
-
     pub(super) fn prior(&self) -> Prior<'_> {
         Prior {
             properties: self.prior_state.properties.as_ref(),

@@ -4,9 +4,20 @@ use anneal_provider_core::{Failure, FailureClass, Values};
 
 use super::Resource;
 use super::lookup::Lookup;
+use crate::diagnostics::is_authentication_error;
 use crate::plan::differences;
 use crate::schema::ID;
 use crate::value::{ValueExt as _, null};
+
+/// Fragments of rate-limit errors, in lower case and without spaces.
+const RATE_LIMIT_ERRORS: [&str; 6] = [
+    "rateexceeded",
+    "ratelimit",
+    "requestlimitexceeded",
+    "slowdown",
+    "throttl",
+    "toomanyrequests",
+];
 
 impl Resource<'_> {
     /// Searches for an object that a previous cluster created before its state was lost, and
@@ -27,11 +38,11 @@ impl Resource<'_> {
         let object = match self.look_up(&lookup).await {
             Ok(Some(object)) => object,
             Ok(None) => return Ok(None),
-            Err(failure)
-                if matches!(lookup, Lookup::Identity(_))
-                    && failure.class != FailureClass::Permanent =>
-            {
-                return Err(failure);
+            Err(failure) if hides_object(&lookup, &failure) => {
+                return Err(Failure::nothing_done(
+                    FailureClass::Transient,
+                    failure.message,
+                ));
             }
             // Providers also fail for a missing object, and for a name that is not an import id.
             Err(failure) => {
@@ -49,4 +60,13 @@ impl Resource<'_> {
         let id = object.state.part(ID).as_str().filter(|_| !contradicts);
         Ok(id.map(str::to_owned))
     }
+}
+
+/// Returns whether a lookup may have failed although the object exists. The plugin protocol has no
+/// error codes. A false match of a message only repeats the lookup, but a miss creates a duplicate.
+fn hides_object(lookup: &Lookup, failure: &Failure) -> bool {
+    let compact = failure.message.to_lowercase().replace(' ', "");
+    (matches!(lookup, Lookup::Identity(_)) && failure.class != FailureClass::Permanent)
+        || is_authentication_error(&failure.message)
+        || RATE_LIMIT_ERRORS.iter().any(|it| compact.contains(it))
 }

@@ -113,3 +113,14 @@ fn object_resolved_as_tainted_is_replaced_by_the_next_apply() {
     assert_eq!(project.actions(&[]), ["rehearsal_thing.a: delete,create"]);
     assert_applies(&project, &[], &["delete a", "create a"]);
 }
+
+#[test]
+fn data_source_that_fails_during_the_apply_is_read_once() {
+    let source = r#"
+        resource "terraform_data" "name" { input = "missing" }
+        data "rehearsal_thing" "found" { name = terraform_data.name.output }"#;
+    let project = Project::new(source).with_provider();
+    let error = project.fails(&["apply", "--yes"]);
+    assert!(error.contains("no object has this name"), "{error}");
+    assert_eq!(project.take_calls()["ReadDataSource"], 1);
+}
