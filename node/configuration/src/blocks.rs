@@ -3,13 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_hcl_config::address::ConfigResource;
+use anneal_hcl_config::address::{ConfigResource, InstanceAddress};
 use anneal_hcl_plan::{Action, Plan, ResourceChange};
 use anneal_hcl_value::Value;
 use anneal_planner::configuration::{BlockGraph, PlannedInstance};
 
 use crate::stored::{Stored, managed_address};
-use crate::takeover::name_holders;
+use crate::type_changes;
 
 /// Builds the graph of configuration blocks that orders deletions. The graph is empty if nothing is
 /// deleted. The old and the new address of a moved block share a node.
@@ -103,13 +103,16 @@ pub(crate) fn graph(
         let used = successors(&change.address.config_resource())?;
         Some((change.address.to_resource_name(), used))
     });
+    let block = |address: &InstanceAddress| by_name.get(&address.to_resource_name()).copied();
+    let type_changes = type_changes::find(plan).into_iter();
+    let type_changes = type_changes.filter_map(|(new, old)| block(new).zip(block(old)));
     BlockGraph {
+        type_changes: type_changes.collect(),
         successors_used: used.collect(),
         successors_read: reads.collect(),
         unlinked,
         by_name,
         dependencies,
-        name_holders: name_holders(plan),
     }
 }
 

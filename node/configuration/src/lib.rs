@@ -36,8 +36,8 @@ mod shared_objects;
 mod state_file;
 mod state_import;
 mod stored;
-mod takeover;
 mod thread;
+mod type_changes;
 mod unfinished_imports;
 
 use std::any::Any;

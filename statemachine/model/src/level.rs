@@ -205,6 +205,8 @@ pub enum Feature {
     CallTakeover,
     /// Enables the file store and `StackRow::home`.
     StoredDirectories,
+    /// Enables [`PlannedStep::group`](crate::command::PlannedStep::group).
+    StepGroups,
 }
 
 impl Feature {
@@ -274,7 +276,8 @@ impl Feature {
             | Self::UnprovenLeftovers
             | Self::FewObjectsVanish
             | Self::CallTakeover
-            | Self::StoredDirectories => 4,
+            | Self::StoredDirectories
+            | Self::StepGroups => 4,
         }
     }
 }

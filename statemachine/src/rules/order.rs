@@ -22,7 +22,7 @@ use crate::outcome::{StackBlocker, WaitReason};
 use crate::row::{AppliedPlan, ReportedDrift};
 use crate::rules::cascade::{is_irreplaceable, is_never_deleted};
 use crate::state::displacement::may_delete_before_create;
-use crate::state::order::OrderIndex;
+use crate::state::order::{OrderIndex, Progress};
 use crate::state::work::Work;
 use crate::state::{Stack, State};
 use std::collections::BTreeSet;
@@ -89,7 +89,7 @@ fn step_work(state: &State, id: StackId, step: usize) -> Vec<Work> {
 /// them all in one log entry.
 fn awaits_earlier_items(state: &State, stack: StackId, step: usize) -> bool {
     let steps = state.stack(stack).row.planned_steps();
-    !steps[step].after.is_empty() && state.awaits_plan_items(stack)
+    steps[step].is_ordered() && state.awaits_plan_items(stack)
 }
 
 const CHANGE_PENDING: WaitReason = WaitReason::Stack(StackBlocker::ChangePending);
@@ -262,17 +262,17 @@ impl ApplyContext<'_> {
     pub(crate) fn release_steps(&mut self, id: StackId) {
         for step in 0..self.state.stack(id).row.planned_steps().len() {
             let stack = self.state.stack(id);
-            let is_ordered = !stack.row.planned_steps()[step].after.is_empty();
+            let is_ordered = stack.row.planned_steps()[step].is_ordered();
             if is_ordered && stack.order.blocker(step).is_none() {
                 self.wake_step(id, step);
             }
         }
     }
 
-    fn set_pending(&mut self, owner: ResourceId, step: usize, work: Work, is_pending: bool) {
+    fn set_progress(&mut self, owner: ResourceId, step: usize, work: Work, progress: Progress) {
         let stack = self.state.resource(owner).row.stack;
         let order = &mut self.state.stack_mut(stack).order;
-        for follower in order.set_pending(step, work, is_pending) {
+        for follower in order.set_progress(step, work, progress) {
             if !awaits_earlier_items(self.state, stack, follower) {
                 self.wake_step(stack, follower);
             }
@@ -285,8 +285,12 @@ impl ApplyContext<'_> {
         let resource = self.state.resource(id);
         let order = &stack_of(self.state, id).order;
         if let Some(step) = order.resources.get(&resource.row.name).copied() {
-            let is_pending = resource.definition().is_some() && !resource.settled;
-            self.set_pending(id, step, Work::Apply(id), is_pending);
+            let progress = if resource.definition().is_some() && !resource.settled {
+                Progress::Pending
+            } else {
+                Progress::Finished
+            };
+            self.set_progress(id, step, Work::Apply(id), progress);
         }
     }
 
@@ -301,8 +305,15 @@ impl ApplyContext<'_> {
         } else {
             !self.state.wanted(id)
         };
-        let owner = self.state.instance(id).row.resource;
-        self.set_pending(owner, step, Work::Delete(id), is_pending);
+        let instance = self.state.instance(id);
+        let has_failed = instance.retry_state.as_ref().is_some_and(|it| it.failed);
+        let progress = match (is_pending, has_failed || instance.row.on_hold) {
+            (false, _) => Progress::Finished,
+            (true, false) => Progress::Pending,
+            (true, true) => Progress::Stuck,
+        };
+        let owner = instance.row.resource;
+        self.set_progress(owner, step, Work::Delete(id), progress);
         let resource = self.state.resource(owner);
         // If the instance is still in use and up to date, the planned deletion has turned out to be
         // unnecessary, so drop it from the step. Wait until all queued changes are applied, because
@@ -328,7 +339,7 @@ impl ApplyContext<'_> {
     pub(crate) fn finish_deletion_step(&mut self, id: InstanceId) {
         if let Some((step, _)) = deletion_step(self.state, id) {
             let owner = self.state.instance(id).row.resource;
-            self.set_pending(owner, step, Work::Delete(id), false);
+            self.set_progress(owner, step, Work::Delete(id), Progress::Finished);
         }
     }
 }

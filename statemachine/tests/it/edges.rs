@@ -460,7 +460,7 @@ fn step_of_a_plan_is_scheduled_once_and_over_several_entries() {
             .chain([PlanItem::new("hub", ActionSet::DELETE)])
             .collect(),
     }));
-    let step = |actions, after| PlannedStep { actions, after };
+    let step = PlannedStep::new;
     let order = vec![
         step(StepActions::DeleteFirst(vec![old]), Vec::new()),
         step(

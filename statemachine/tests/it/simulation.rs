@@ -445,6 +445,7 @@ fn dictated_actions_preserve_invariants() {
     let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 2, make_config, random_leader);
     let required = [
         "a delete waits for a step",
+        "an update waits for its group",
         "a deletion is postponed",
         "a failed deletion is undone",
         "a plan deletes an instance first",

@@ -114,7 +114,8 @@ pub(super) fn planned_actions(
     if !plan.blocks.by_name.is_empty() {
         let mut blocks = blocks::collect(replica, stack, plan, &removed, &created_first);
         blocks.extend(postconditions(stack, plan, is_declared));
-        actions.order = order::steps(blocks);
+        let has_groups = replica.read(StateMachine::feature_level) >= Feature::StepGroups.since();
+        actions.order = order::steps(blocks, has_groups);
     }
     check_size(&actions, has_permits(replica))?;
     Ok(actions)

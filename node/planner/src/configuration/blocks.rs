@@ -1,6 +1,6 @@
 //! Groups the actions of a plan by block, and links the blocks by their stored dependencies.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use anneal_statemachine::{StateMachine, command::ReplacementPolicy, id::InstanceId, row::Role};
 use anneal_store::replica::Replica;
@@ -28,13 +28,6 @@ pub(super) fn collect(
         .iter()
         .filter(|stored| !stored.is_deposed && plan.blocks.by_name.contains_key(&stored.name));
     let managed: HashSet<_> = managed.map(|stored| InstanceId(stored.id)).collect();
-    let by_name: HashMap<&String, InstanceId> = (plan.instances.iter())
-        .filter_map(|planned| Some((&planned.name, InstanceId(planned.instance?))))
-        .collect();
-    let types: HashMap<&String, &str> = (plan.instances.iter())
-        .map(|planned| (&planned.name, planned.type_name.as_str()))
-        .collect();
-    let mut related = BTreeSet::new();
     for planned in &plan.instances {
         let Some(block) = plan.blocks.by_name.get(&planned.name) else {
             continue;
@@ -57,29 +50,7 @@ pub(super) fn collect(
         }
         block.type_name = planned.type_name.as_str().into();
         block.creates += usize::from(planned.action != InstanceAction::Update);
-        let name = planned.name.as_str().into();
-        let holders = (plan.blocks.name_holders.get(&planned.name)).and_then(|holders| {
-            // A holder of another type stands for all deleted objects of both types.
-            let is_foreign = |holder: &&String| {
-                types
-                    .get(*holder)
-                    .is_some_and(|other| *other != planned.type_name.as_str())
-            };
-            let foreign = Vec::from_iter(holders.iter().filter(is_foreign));
-            if !foreign.is_empty() {
-                let others = foreign
-                    .into_iter()
-                    .filter_map(|name| plan.blocks.by_name.get(name));
-                related.extend(others.map(|other| (plan.blocks.by_name[&planned.name], *other)));
-                return None;
-            }
-            let ids = holders.iter().map(|holder| by_name.get(holder).copied());
-            ids.collect::<Option<Vec<_>>>()
-        });
-        match holders.filter(|_| planned.action != InstanceAction::Update) {
-            Some(holders) => block.recreated.push((name, holders)),
-            None => block.applied.push(name),
-        }
+        block.applied.push(planned.name.as_str().into());
     }
     for page in stack.instances.chunks(PAGE) {
         replica.read(|state| {
@@ -103,8 +74,8 @@ pub(super) fn collect(
         let is_moved = moved.contains(&stored.id) && !deleted.contains(&InstanceId(stored.id));
         collector.blocks[collector.by_instance[&stored.id]].is_kept |= is_declared || is_moved;
     }
-    for (new, old) in related {
-        merge_types(&mut collector.blocks, new, old);
+    for (new, old) in &plan.blocks.type_changes {
+        merge_types(&mut collector.blocks, *new, *old);
     }
     collector.blocks
 }

@@ -301,9 +301,9 @@ pub struct BlockGraph {
     pub by_name: BTreeMap<String, usize>,
     /// For each block, the indices of the blocks on which it depended before this plan.
     pub dependencies: Vec<BTreeSet<usize>>,
-    /// Maps a resource to the other resources whose deleted objects may have the name of its new
-    /// object. Without an entry, any deleted object of the type may have that name.
-    pub name_holders: BTreeMap<String, Vec<String>>,
+    /// Pairs of a block with a new object, and a removed block of another type that may have managed
+    /// that object.
+    pub type_changes: BTreeSet<(usize, usize)>,
     /// The blocks with a dependency that their instances do not record, or that may take over their
     /// removed objects. Their deletions are never postponed.
     pub unlinked: BTreeSet<usize>,

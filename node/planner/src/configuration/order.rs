@@ -10,9 +10,9 @@
 //!   dependencies, and after all actions on its former dependents and its successor's dependents.
 //! - Without `create_first`, an object is deleted before any other object of its type is created.
 //!   Providers do not say which arguments identify an object, so the two may share a name. The
-//!   create would then fail, or the deletion would remove the new object. If the values narrow
-//!   down which objects may have its name, a create waits only for those. Waiting for an unrelated
-//!   deletion that fails would leave a replaced resource without an object.
+//!   create would then fail, or the deletion would remove the new object. The create does not need
+//!   the deletion to succeed, or an unrelated failure would leave a replaced resource without an
+//!   object.
 //!
 //! If no rule applies to a deletion, the deletion gets no step and runs at the default time. A
 //! replaced object is then deleted once the dependencies of its replacement are ready, and a
@@ -25,10 +25,6 @@ use anneal_statemachine::{
     id::{InstanceId, Text},
 };
 
-/// The most dependencies between steps that giving single deletions their own steps may produce. The
-/// number grows quadratically if shifted blocks depend on each other, and the stack's row stores it.
-const MAX_SPLIT_DEPENDENCIES: usize = 50_000;
-
 /// The planned actions on all instances of a single block of a Terraform configuration.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Block {
@@ -38,11 +34,9 @@ pub(super) struct Block {
     pub(super) successors_used: BTreeSet<usize>,
     /// The type of the objects that the plan creates or deletes.
     pub(super) type_name: Text,
-    /// The resources that are created, updated or replaced, except for those in `recreated`.
+    /// The resources that are created, updated or replaced.
     pub(super) applied: Vec<Text>,
-    /// The resources whose new objects can have the name of only the listed instances' objects.
-    pub(super) recreated: Vec<(Text, Vec<InstanceId>)>,
-    /// The number of resources in `applied` and `recreated` that get a new object.
+    /// The number of resources in `applied` that get a new object.
     pub(super) creates: usize,
     /// The instances that are deleted before their replacements are created.
     pub(super) replaced: Vec<InstanceId>,
@@ -62,16 +56,7 @@ pub(super) struct Block {
 
 impl Block {
     pub(super) fn has_apply(&self) -> bool {
-        !self.applied.is_empty() || !self.recreated.is_empty()
-    }
-
-    /// Returns whether a new object of the block may have the name of any deleted object.
-    fn may_take_any_name(&self) -> bool {
-        self.creates > self.recreated.len()
-    }
-
-    fn may_take_name(&self) -> bool {
-        self.may_take_any_name() || self.recreated.iter().any(|(_, held)| !held.is_empty())
+        !self.applied.is_empty()
     }
 
     fn deletes_last(&self) -> bool {
@@ -87,14 +72,12 @@ impl Block {
     }
 }
 
-/// The kind of a step. Until [`split`], a block has at most one step of each kind. The plan lists
+/// The kind of a step. A block has at most one step of each kind. The plan lists
 /// steps in the order of these variants.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
     DeleteFirst,
     Apply,
-    /// Like `Apply`, but waits only for certain deletions of the same type.
-    Recreate,
     Remove,
     DeleteLast,
 }
@@ -103,11 +86,15 @@ enum Phase {
 /// dependents come before their dependencies.
 type StepKey = (Phase, usize);
 
-/// Identifies one of the parts into which [`split`] divides a step.
-type PartKey = (StepKey, usize);
+struct Step {
+    actions: StepActions,
+    /// The steps that must finish first.
+    after: BTreeSet<StepKey>,
+    /// See [`PlannedStep::group`]. Each type with contested names has a group.
+    group: u32,
+}
 
-/// Maps each step to its actions, and to the steps that must finish first.
-type Steps<Key> = BTreeMap<Key, (StepActions, BTreeSet<Key>)>;
+type Steps = BTreeMap<StepKey, Step>;
 
 /// Summarizes the planned changes to everything that a block depends on, directly or indirectly.
 /// Those changes may have to wait until the block's old objects are deleted.
@@ -121,7 +108,7 @@ struct Upstream {
     has_early_deletion: bool,
     has_deletion: bool,
     has_late_deletion: bool,
-    /// The first `Apply` and `Recreate` steps along each chain of dependencies from this block.
+    /// The first `Apply` steps along each chain of dependencies from this block.
     applies: BTreeSet<StepKey>,
 }
 
@@ -140,50 +127,56 @@ struct Downstream {
 }
 
 /// Converts the blocks' actions to steps, each with a list of the steps that must finish first.
-/// Steps that take part in no ordering constraint are omitted.
-pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
+/// Steps that take part in no ordering constraint are omitted. Unless the cluster `has_groups`, a
+/// create needs the deletions of its type to succeed.
+pub(super) fn steps(blocks: Vec<Block>, has_groups: bool) -> Vec<PlannedStep> {
     let blocks = dependents_first(blocks);
     let mut creates = BTreeMap::new();
     for block in &blocks {
         *creates.entry(block.type_name.clone()).or_default() += block.creates;
     }
-    let takers = blocks.iter().filter(|block| block.may_take_name());
-    let contested: BTreeSet<&Text> = takers.map(|block| &block.type_name).collect();
-    let collides =
-        |block: &Block| contested.contains(&block.type_name) && block.may_collide(&creates);
-    let collides = Vec::from_iter(blocks.iter().map(collides));
+    let collides = Vec::from_iter(blocks.iter().map(|block| block.may_collide(&creates)));
     let upstream = summarize_upstream(&blocks, &collides);
-    // The `DeleteFirst` steps for which the creates of each type wait.
-    let mut colliding = BTreeMap::<Text, BTreeSet<StepKey>>::new();
-    for (rank, block) in blocks.iter().enumerate().filter(|(at, _)| collides[*at]) {
-        let steps = colliding.entry(block.type_name.clone()).or_default();
-        steps.insert((Phase::DeleteFirst, rank));
+    let mut groups = BTreeMap::new();
+    for (block, _) in blocks
+        .iter()
+        .zip(&collides)
+        .filter(|(_, collides)| **collides)
+    {
+        let next = groups.len() as u32 + 1;
+        groups.entry(block.type_name.clone()).or_insert(next);
     }
     let mut downstream = vec![Downstream::default(); blocks.len()];
     let mut steps = BTreeMap::new();
-    let recreated = blocks.iter().flat_map(|block| &block.recreated);
-    let holders: BTreeMap<_, _> = recreated.cloned().collect();
     let used = Vec::from_iter(blocks.iter().map(|block| block.successors_used.clone()));
     for (rank, mut block) in blocks.into_iter().enumerate() {
         let dependencies = std::mem::take(&mut block.dependencies);
         let mut waits = std::mem::take(&mut downstream[rank]);
         waits.is_in_use |= block.is_in_use;
-        let deletions = colliding
-            .get(&block.type_name)
-            .filter(|_| block.may_take_any_name());
-        for (phase, actions, mut after) in
-            block_steps(block, collides[rank], &upstream[rank], &waits)
-        {
+        let of_type = groups.get(&block.type_name).copied().unwrap_or(0);
+        let creates = block.creates > 0;
+        for (phase, actions, after) in block_steps(block, collides[rank], &upstream[rank], &waits) {
             // `waits` holds the prerequisites to pass on to the next blocks. Add this step, and
             // drop this step's own prerequisites, which are now implied.
             match phase {
                 Phase::DeleteFirst => waits.first_deletions = [(phase, rank)].into(),
                 Phase::DeleteLast => waits.all.retain(|(_, other)| *other == rank),
-                Phase::Apply => after.extend(deletions.into_iter().flatten()),
-                Phase::Recreate | Phase::Remove => {}
+                Phase::Apply | Phase::Remove => {}
             }
             waits.all.insert((phase, rank));
-            steps.insert((phase, rank), (actions, after));
+            let group = match phase {
+                Phase::DeleteFirst if collides[rank] => of_type,
+                Phase::Apply if creates => of_type,
+                _ => 0,
+            };
+            steps.insert(
+                (phase, rank),
+                Step {
+                    actions,
+                    after,
+                    group,
+                },
+            );
         }
         for dependency in dependencies {
             let next = &mut downstream[dependency];
@@ -195,86 +188,39 @@ pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
         }
     }
     await_new_dependents(&mut steps, &used);
-    let awaited = holders.values().flatten().copied().collect();
-    let mut parts = split(&steps, &holders, &awaited);
-    let waits = steps.iter().flat_map(|(key, (_, after))| {
-        let parts = &parts;
-        (after.iter()).map(move |earlier| parts[key].len() * parts[earlier].len())
-    });
-    let own_waits = parts.values().flatten().map(|(_, after)| after.len());
-    if waits.chain(own_waits).sum::<usize>() > MAX_SPLIT_DEPENDENCIES {
-        parts = split(&steps, &holders, &BTreeSet::new());
+    if !has_groups {
+        dissolve_groups(&mut steps);
     }
-    number(link(&steps, &parts))
+    number(steps)
+}
+
+/// Makes the creates of each group wait for its deletions to finish.
+fn dissolve_groups(steps: &mut Steps) {
+    let mut deletions = BTreeMap::<u32, Vec<StepKey>>::new();
+    // The keys sort all `DeleteFirst` steps ahead of the steps that wait for them.
+    for (key, step) in steps.iter_mut().filter(|(_, step)| step.group != 0) {
+        let of_group = deletions
+            .entry(std::mem::take(&mut step.group))
+            .or_default();
+        match key.0 {
+            Phase::DeleteFirst => of_group.push(*key),
+            _ => step.after.extend(of_group.iter()),
+        }
+    }
 }
 
 /// Keeps old objects until the users of their successors are applied, because such a user may copy
 /// data from an old object. `used` holds each block's [`Block::successors_used`].
-fn await_new_dependents(steps: &mut Steps<StepKey>, used: &[BTreeSet<usize>]) {
+fn await_new_dependents(steps: &mut Steps, used: &[BTreeSet<usize>]) {
     let keys = steps.keys().copied();
-    let applies = keys.filter(|(phase, _)| matches!(phase, Phase::Apply | Phase::Recreate));
+    let applies = keys.filter(|(phase, _)| *phase == Phase::Apply);
     for (phase, rank) in Vec::from_iter(applies) {
         for successor in &used[rank] {
-            if let Some((_, after)) = steps.get_mut(&(Phase::DeleteLast, *successor)) {
-                after.insert((phase, rank));
+            if let Some(step) = steps.get_mut(&(Phase::DeleteLast, *successor)) {
+                step.after.insert((phase, rank));
             }
         }
     }
-}
-
-/// The parts of each step, each with the deletions that free its names.
-type Parts = BTreeMap<StepKey, Vec<(StepActions, BTreeSet<PartKey>)>>;
-
-/// Gives each early deletion in `separate` its own part, and groups the resources of an `Apply` step
-/// by the parts that delete their `holders`.
-fn split(
-    steps: &Steps<StepKey>,
-    holders: &BTreeMap<Text, Vec<InstanceId>>,
-    separate: &BTreeSet<InstanceId>,
-) -> Parts {
-    let (mut all, mut deleted_by) = (Parts::new(), BTreeMap::new());
-    // The keys sort all `DeleteFirst` steps ahead of the steps that wait for them.
-    for (key, (actions, _)) in steps {
-        let parts = all.entry(*key).or_default();
-        match actions {
-            StepActions::DeleteFirst(ids) => {
-                let mut groups = BTreeMap::<_, Vec<_>>::new();
-                for id in ids {
-                    groups.entry(separate.get(id)).or_default().push(*id);
-                }
-                for ids in groups.into_values() {
-                    deleted_by.extend(ids.iter().map(|id| (*id, (*key, parts.len()))));
-                    parts.push((StepActions::DeleteFirst(ids), BTreeSet::new()));
-                }
-            }
-            StepActions::Apply(names) => {
-                let mut groups = BTreeMap::<BTreeSet<PartKey>, Vec<_>>::new();
-                for name in names {
-                    let ids = holders.get(name).into_iter().flatten();
-                    let after = ids.filter_map(|id| deleted_by.get(id).copied()).collect();
-                    groups.entry(after).or_default().push(name.clone());
-                }
-                for (after, names) in groups {
-                    parts.push((StepActions::Apply(names), after));
-                }
-            }
-            StepActions::DeleteLast(_) => parts.push((actions.clone(), BTreeSet::new())),
-        }
-    }
-    all
-}
-
-/// Makes each part of a step wait for all parts of that step's prerequisites.
-fn link(steps: &Steps<StepKey>, parts: &Parts) -> Steps<PartKey> {
-    let keys = |step: StepKey| (0..parts[&step].len()).map(move |at| (step, at));
-    let mut linked = Steps::new();
-    for (step, (_, after)) in steps {
-        let inherited: BTreeSet<PartKey> = after.iter().copied().flat_map(keys).collect();
-        for (key, (actions, own)) in keys(*step).zip(&parts[step]) {
-            linked.insert(key, (actions.clone(), &inherited | own));
-        }
-    }
-    linked
 }
 
 /// Splits a block's actions into steps. Returns `(phase, actions, prerequisites)` for each nonempty
@@ -310,11 +256,6 @@ fn block_steps(
     if !block.applied.is_empty() {
         let actions = StepActions::Apply(block.applied);
         steps.push((Phase::Apply, actions, awaited.clone()));
-    }
-    if !block.recreated.is_empty() {
-        let names = block.recreated.into_iter().map(|(name, _)| name);
-        let actions = StepActions::Apply(names.collect());
-        steps.push((Phase::Recreate, actions, awaited.clone()));
     }
     if !block.removed.is_empty() {
         let actions = StepActions::DeleteLast(block.removed);
@@ -352,12 +293,7 @@ fn summarize_upstream(blocks: &[Block], collides: &[bool]) -> Vec<Upstream> {
             if !direct.has_apply() {
                 own.applies.extend(&beyond.applies);
             } else if any_deletes_last {
-                let steps = [
-                    (Phase::Apply, direct.applied.len()),
-                    (Phase::Recreate, direct.recreated.len()),
-                ];
-                let steps = steps.into_iter().filter(|(_, count)| *count > 0);
-                (own.applies).extend(steps.map(|(phase, _)| (phase, *dependency)));
+                own.applies.insert((Phase::Apply, *dependency));
             }
         }
         all[rank] = own;
@@ -400,19 +336,20 @@ fn dependents_first(mut blocks: Vec<Block>) -> Vec<Block> {
 
 /// Converts the steps to a list in which they refer to each other by index. Drops any step that
 /// neither waits for another step nor is waited for.
-fn number(steps: Steps<PartKey>) -> Vec<PlannedStep> {
-    let awaited = steps.values().flat_map(|(_, after)| after);
-    let awaited: BTreeSet<PartKey> = awaited.copied().collect();
+fn number(steps: Steps) -> Vec<PlannedStep> {
+    let awaited = steps.values().flat_map(|step| &step.after);
+    let awaited: BTreeSet<StepKey> = awaited.copied().collect();
     let mut steps = Vec::from_iter(steps);
-    steps.retain(|(key, (_, after))| !after.is_empty() || awaited.contains(key));
+    steps.retain(|(key, step)| !step.after.is_empty() || step.group != 0 || awaited.contains(key));
     // Sort by phase, then put dependents before their dependencies. `min` gives `DeleteLast` the
     // same sort key as `Remove`, because the state machine expects both kinds of steps in one
     // sequence.
-    steps.sort_by_key(|(((phase, rank), _), _)| ((*phase).min(Phase::Remove), *rank));
-    let positions: BTreeMap<PartKey, u32> = steps.iter().map(|(key, _)| *key).zip(0..).collect();
-    let steps = steps.into_iter().map(|(_, (actions, after))| PlannedStep {
-        actions,
-        after: after.iter().map(|key| positions[key]).collect(),
+    steps.sort_by_key(|((phase, rank), _)| ((*phase).min(Phase::Remove), *rank));
+    let positions: BTreeMap<StepKey, u32> = steps.iter().map(|(key, _)| *key).zip(0..).collect();
+    let steps = steps.into_iter().map(|(_, step)| PlannedStep {
+        actions: step.actions,
+        after: step.after.iter().map(|key| positions[key]).collect(),
+        group: step.group,
     });
     steps.collect()
 }

@@ -51,7 +51,7 @@ impl Planner<'_> {
                 open.extend(new_dependents(&name));
             }
         }
-        let step = |actions, after| PlannedStep { actions, after };
+        let step = PlannedStep::new;
         vec![
             step(StepActions::Apply(Vec::from_iter(awaited)), Vec::new()),
             step(StepActions::DeleteLast(delayed), vec![0]),

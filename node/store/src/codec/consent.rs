@@ -119,6 +119,7 @@ pub(super) fn step(step: &PlannedStep) -> proto::PlannedStep {
         instances: instance_ids(instances),
         resources: resources.iter().map(parts::text).collect(),
         after: step.after.clone(),
+        group: step.group,
     }
 }
 
@@ -132,8 +133,11 @@ pub(super) fn read_steps(steps: Vec<proto::PlannedStep>) -> Result<Vec<PlannedSt
                 StepActions::Apply(step.resources.into_iter().map(Into::into).collect())
             }
         };
-        let after = step.after;
-        Ok(PlannedStep { actions, after })
+        Ok(PlannedStep {
+            actions,
+            after: step.after,
+            group: step.group,
+        })
     };
     steps.into_iter().map(read).collect()
 }

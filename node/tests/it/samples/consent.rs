@@ -183,7 +183,7 @@ fn stack_with_plan(is_template: bool) -> Row {
 }
 
 fn steps() -> Vec<PlannedStep> {
-    let step = |actions, after| PlannedStep { actions, after };
+    let step = PlannedStep::new;
     vec![
         step(StepActions::DeleteFirst(vec![InstanceId(2)]), Vec::new()),
         step(StepActions::Apply(vec!["web".into()]), vec![0]),

@@ -73,10 +73,11 @@ pub(super) fn report(result: ActionResult) -> CommandKind {
     CommandKind::Report { items: vec![item] }
 }
 
-fn ordered_template_change() -> CommandKind {
+fn ordered_template_change(group: u32) -> CommandKind {
     let step = PlannedStep {
         actions: StepActions::DeleteLast(vec![InstanceId(2)]),
         after: Vec::new(),
+        group,
     };
     let plan = Plan {
         template_order: vec![step],
@@ -92,10 +93,10 @@ fn ordered_template_change() -> CommandKind {
 
 pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
     let steps = ConfigurationSteps {
-        order: vec![PlannedStep {
-            actions: StepActions::DeleteFirst(vec![InstanceId(2)]),
-            after: Vec::new(),
-        }],
+        order: vec![PlannedStep::new(
+            StepActions::DeleteFirst(vec![InstanceId(2)]),
+            Vec::new(),
+        )],
         skip: vec![InstanceId(8)],
         host: Some("host-b".into()),
         home: None,
@@ -162,7 +163,8 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
             CommandKind::RegisterEngine(worker),
         ),
         ("change_with_permits", update),
-        ("change_with_template_order", ordered_template_change()),
+        ("change_with_template_order", ordered_template_change(0)),
+        ("update_with_step_group", ordered_template_change(7)),
         ("stage_part_with_plan", part),
         ("stage_part_with_refresh", refresh_part()),
         (

@@ -11,6 +11,9 @@ pub struct PlannedStep {
     /// [`StepActions::DeleteLast`] can wait for any kind of step. Other steps can wait only for a
     /// [`StepActions::DeleteFirst`].
     pub after: Vec<u32>,
+    /// A [`StepActions::Apply`] also waits until every [`StepActions::DeleteFirst`] of its group has
+    /// ended or is blocked, successful or not. 0 is no group. Requires feature level 4.
+    pub group: u32,
 }
 
 /// The actions of a [`PlannedStep`].
@@ -32,6 +35,24 @@ pub enum StepActions {
 }
 
 impl PlannedStep {
+    /// Creates a step without a group.
+    pub fn new(actions: StepActions, after: Vec<u32>) -> Self {
+        Self {
+            actions,
+            after,
+            group: 0,
+        }
+    }
+
+    pub fn awaits_group(&self) -> bool {
+        self.group != 0 && matches!(self.actions, StepActions::Apply(_))
+    }
+
+    /// Returns whether the step may have to wait for another step.
+    pub fn is_ordered(&self) -> bool {
+        !self.after.is_empty() || self.awaits_group()
+    }
+
     pub fn deletes_first(&self) -> bool {
         matches!(self.actions, StepActions::DeleteFirst(_))
     }

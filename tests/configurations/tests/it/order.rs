@@ -166,7 +166,7 @@ fn count_shift_deletes_the_old_objects_before_it_creates_new_ones() {
 }
 
 #[test]
-fn refused_deletion_in_a_count_shift_blocks_only_the_create_that_needs_its_name() {
+fn refused_deletion_in_a_count_shift_blocks_no_create() {
     let project = applied(&[]);
     let stuck = fault(&project, "delete").replace(
         "fault = ",
@@ -187,8 +187,8 @@ fn refused_deletion_in_a_count_shift_blocks_only_the_create_that_needs_its_name(
     project.fails(&["apply", "--yes"]);
     let mut changes = project.cloud.take_changes();
     changes.sort();
-    let expected = ["create b", "create c", "delete a", "delete b", "delete c"];
-    assert_eq!(changes, expected);
+    assert_eq!(changes[..3], ["create b", "create c", "create d"]);
+    assert_eq!(changes[3..], ["delete a", "delete b", "delete c"]);
 }
 
 #[test]
@@ -206,18 +206,39 @@ fn refused_deletions_do_not_keep_unrelated_replacements_from_finishing() {
         "main.tf",
         &project.read("main.tf").replace("\"x\"", "\"y\""),
     );
-    // A create without a predecessor may be a rename, and must wait.
     project.write("old.tf", &thing("new", ""));
     project.fails(&["apply", "--yes"]);
     let mut changes = project.cloud.take_changes();
     changes.sort();
-    let expected = ["create p1", "create single", "delete p1", "delete single"];
-    assert_eq!(changes, expected);
+    let created = ["create new", "create p1", "create single"];
+    assert_eq!(
+        changes,
+        [&created[..], &["delete p1", "delete single"]].concat()
+    );
+}
+
+#[test]
+fn create_does_not_wait_for_a_deletion_that_a_failure_blocks() {
+    let project = applied(&[]);
+    let stuck = format!(
+        "refs = [terraform_data.old.id]\n{}",
+        fault(&project, "delete")
+    );
+    let data = |label: &str| format!("resource \"terraform_data\" \"{label}\" {{}}\n");
+    apply_initial(&project, &[data("old"), thing("child", &stuck)]);
+    let user = thing("user", "refs = [terraform_data.new.id]");
+    project.write("main.tf", &(data("new") + &user));
+    project.fails(&["apply", "--yes"]);
+    assert_eq!(project.cloud.take_changes(), ["create user"]);
 }
 
 #[test]
 fn create_before_destroy_keeps_an_object_that_its_create_has_overwritten() {
-    let project = applied(&[thing("file-a", &format!("place = \"x\"\n{CREATE_FIRST}"))]);
+    let project = Project::new("").with_provider();
+    project.install_provider("1.0.0", "REHEARSAL_IDENTITY_VERSION=1");
+    let project = project.served();
+    let file = thing("file-a", &format!("place = \"x\"\n{CREATE_FIRST}"));
+    apply_initial(&project, &[file]);
     project.edit("\"x\"", "\"y\"");
     assert_applies(&project, &[], &["create file-a"]);
     // The leftover of a failed create is the old object too.

@@ -75,7 +75,50 @@ impl<'a> ReferenceModel<'a> {
         let is_deferred = self.steps(resource).iter().any(|step| lists(&step.actions))
             && (self.stack_of(resource))
                 .is_some_and(|row| row.deferred_resources.contains(&resource));
-        !is_unknown && (is_deferred || self.awaits_step(resource, lists))
+        !is_unknown
+            && (is_deferred || self.awaits_step(resource, lists) || self.awaits_group(resource))
+    }
+
+    /// Returns whether a deletion in the group of the resource's step can still run.
+    pub fn awaits_group(&self, resource: ResourceId) -> bool {
+        let (steps, row) = (self.steps(resource), self.resources[&resource]);
+        let lists = |step: &&PlannedStep| matches!(&step.actions, StepActions::Apply(all) if all.contains(&row.name));
+        let Some(own) = steps.iter().find(lists).filter(|step| step.group != 0) else {
+            return false;
+        };
+        let mut members = steps.iter().filter(|step| step.group == own.group);
+        self.is_staging(row.stack)
+            || members.any(|step| {
+                self.first_deletions(step).any(|id| !self.is_stuck(id))
+                    && !self.is_stalled(steps, step)
+            })
+    }
+
+    fn first_deletions(&self, step: &PlannedStep) -> impl Iterator<Item = InstanceId> {
+        let ids = match &step.actions {
+            StepActions::DeleteFirst(ids) => &ids[..],
+            _ => &[],
+        };
+        let exists = |id: &InstanceId| self.instances.contains_key(id);
+        (ids.iter().copied().filter(exists)).filter(|id| self.is_deleted_first(*id))
+    }
+
+    fn is_stuck(&self, instance: InstanceId) -> bool {
+        self.instances[&instance].on_hold || self.has_failed(RetrySubject::Instance(instance))
+    }
+
+    /// Returns whether `step` waits for a deletion that is stuck, directly or indirectly.
+    fn is_stalled(&self, steps: &[PlannedStep], step: &PlannedStep) -> bool {
+        let mut earlier = step.after.iter().map(|at| &steps[*at as usize]);
+        earlier.any(|earlier| {
+            (self.first_deletions(earlier))
+                .any(|id| self.is_stuck(id) || self.is_stalled(steps, earlier))
+        })
+    }
+
+    fn is_staging(&self, stack: StackId) -> bool {
+        let is_plan = |step: &PendingStep| matches!(step, PendingStep::ApplyStage { consent, .. } if *consent == ConsentScope::Plan);
+        self.has_permits() && self.stacks[&stack].queue.iter().any(is_plan)
     }
 
     /// Returns whether the instance's deletion must wait for an earlier step of the stack's plan.
@@ -128,8 +171,7 @@ impl<'a> ReferenceModel<'a> {
         let (steps, stack) = (self.steps(resource), self.resources[&resource].stack);
         let own = steps.iter().filter(|step| selects(&step.actions));
         let mut awaited = own.flat_map(|step| &step.after);
-        let is_plan = |step: &PendingStep| matches!(step, PendingStep::ApplyStage { consent, .. } if *consent == ConsentScope::Plan);
-        let is_staging = self.has_permits() && self.stacks[&stack].queue.iter().any(is_plan);
+        let is_staging = self.is_staging(stack);
         awaited.any(|at| is_staging || self.is_unfinished(stack, &steps[*at as usize].actions))
     }
 

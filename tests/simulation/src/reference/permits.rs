@@ -14,6 +14,10 @@ impl ReferenceModel<'_> {
         self.level >= Feature::Permits.since()
     }
 
+    pub fn has_step_groups(&self) -> bool {
+        self.level >= Feature::StepGroups.since()
+    }
+
     pub fn has_whole_templates(&self) -> bool {
         self.level >= Feature::WholeTemplates.since()
     }

@@ -72,7 +72,7 @@ fn deletions_last(model: &ReferenceModel, declaration: &ExpectedDeclaration) -> 
     let awaited = names.step_by(2).map(|name| name.as_str().into()).collect();
     // The state machine ignores the instances of other stacks.
     let delayed = model.instances.keys().step_by(2).copied().collect();
-    let step = |actions, after| PlannedStep { actions, after };
+    let step = PlannedStep::new;
     vec![
         step(StepActions::Apply(awaited), Vec::new()),
         step(StepActions::DeleteLast(delayed), vec![0]),

@@ -67,8 +67,14 @@ fn random_steps(
             }
             _ => StepActions::DeleteLast(some.collect()),
         };
-        let after = (0..=at as u32).filter(|_| rng.percent(60)).collect();
-        steps.push(PlannedStep { actions, after });
+        let after = Vec::from_iter((0..=at as u32).filter(|_| rng.percent(60)));
+        // Drawing no number keeps the histories of recorded seeds.
+        let group = u32::from(model.has_step_groups()) * (after.len() as u32 % 3);
+        steps.push(PlannedStep {
+            actions,
+            after,
+            group,
+        });
     }
     steps
 }
@@ -101,6 +107,10 @@ impl Sim {
                 (
                     !is_obsolete && is_settled && is_outdated,
                     "a skipped instance is not updated",
+                ),
+                (
+                    !is_obsolete && !is_settled && model.awaits_group(row.resource),
+                    "an update waits for its group",
                 ),
                 (model.is_deletion_postponed(*id), "a deletion is postponed"),
             ];
