@@ -5,7 +5,7 @@ mod sweep;
 mod sync;
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeSet, HashMap, HashSet},
     fs::{self, File},
     io::{self, Write},
     path::Path,
@@ -194,6 +194,7 @@ impl LocalFiles {
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 self.discard(&mut index, name, &error);
+                self.forget_deleted(&mut index)?;
                 Ok(None)
             }
             Err(error) => Err(error),
@@ -270,6 +271,16 @@ impl LocalFiles {
         let mut content = Vec::new();
         let is_found = self.copy_to(id, &mut content)?;
         is_found.then(|| Listing::decode(content)).transpose()
+    }
+
+    /// Forgets the files that are no longer on the disk. Whatever has deleted one file has probably
+    /// deleted others, which would not be stored again while the index lists them.
+    fn forget_deleted(&self, index: &mut Index) -> io::Result<()> {
+        let present = HashSet::<Name>::from_iter(self.layout.names()?);
+        (index.entries)
+            .retain(|name, entry| entry.stage == Stage::Unsynced || present.contains(name));
+        *lock(&self.is_created) = false;
+        Ok(())
     }
 
     /// Forgets a file that cannot be trusted.

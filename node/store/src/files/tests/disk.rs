@@ -63,6 +63,17 @@ fn parts_of_a_listing_last_as_long_as_their_bundle() {
 }
 
 #[test]
+fn files_are_stored_again_after_their_directory_was_deleted() {
+    let fixture = Fixture::new(&[&[1]]);
+    let store = fixture.start(1);
+    let id = commit(&store, &[b"content"]);
+    fs::remove_dir_all(fixture.root.path().join("1/files")).unwrap();
+    assert!(store.bundle(id).is_err());
+    commit(&store, &[b"content"]);
+    assert_reads(&store, b"content");
+}
+
+#[test]
 fn only_a_member_without_peers_collects_old_files_at_startup() {
     for has_peer in [false, true] {
         let fixture = Fixture::new(&[&[1]]);
