@@ -18,13 +18,13 @@ use anneal_planner::configuration::{DirectoryStore, FileId, StoredHome};
 use anneal_provider_core::Sandbox;
 use serde::{Deserialize, Serialize};
 
-use super::listing::{Collector, Listing, Stored};
+use super::listing::{Collector, Listing, Stored, version_key};
 use super::owner;
 use super::storage::{
     APPLY, LISTING, MANIFEST, MARKER, Manifest, PLAN, PREVIEWS, STAGED, StackKey, Storage,
     read_json, write_json,
 };
-use super::tree::{self, Entry, Tree};
+use super::tree::{self, Entry, Stamps, Tree};
 
 /// Records which stored files `apply/` has.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -116,7 +116,7 @@ impl Cache<'_> {
                 Some(upload) if has_snapshot && self.install_staged(&upload)? => upload,
                 upload => self.restore(store, combine(store, home, upload)?, is_restored)?,
             };
-            marker.fingerprint = fingerprint(&listing.tree());
+            marker.fingerprint.clear();
             self.remember(listing)?;
         }
         match position.filter(|_| has_snapshot) {
@@ -142,10 +142,15 @@ impl Cache<'_> {
             return Ok(Vec::new());
         };
         let apply = self.storage.path(APPLY);
-        let entries = owner::run_as(self.sandbox, || tree::scan(&apply))?;
-        let (mut marker, scanned) = (self.marker()?.unwrap_or_default(), fingerprint(&entries));
-        let is_stored = |home: &StoredHome| home.snapshot.is_none_or(|id| store.files.contains(id));
-        if marker.fingerprint == scanned && store.home.as_ref().is_some_and(is_stored) {
+        let (entries, stamps) = owner::run_as(self.sandbox, || tree::scan_stamped(&apply))?;
+        let (mut marker, scanned) = (
+            self.marker()?.unwrap_or_default(),
+            fingerprint(&entries, &stamps),
+        );
+        let is_stored =
+            |home: &&StoredHome| home.snapshot.is_none_or(|id| store.files.contains(id));
+        let stored = store.home.as_ref().filter(is_stored);
+        if marker.fingerprint == scanned && stored.is_some() {
             return Ok(Vec::new());
         }
         let known = self.known()?;
@@ -153,17 +158,23 @@ impl Cache<'_> {
             files: &*store.files,
             sandbox: self.sandbox,
             known: &known,
+            is_verified: &|path, id| known.verified.contains(&version_key(stamps[path], id)),
             room: room()?,
         };
-        let listing = collector.collect(manifest, &entries, |_| &apply)?;
-        let id = listing.commit(&*store.files)?;
-        marker.snapshots.push(id);
-        self.write_marker(&store, marker.clone())?;
-        record(Snapshot {
-            id,
-            previous: store.home.as_ref().and_then(|home| home.snapshot),
-            has_local_files: !listing.local_files.is_empty(),
-        })?;
+        let mut listing = collector.collect(manifest, &entries, |_| &apply)?;
+        // The log may still accept a snapshot that differs from `known`.
+        let is_settled = stored.is_some_and(|home| marker.snapshots == home.snapshot.as_slice());
+        if !(is_settled && listing.has_same_files(&known)) {
+            let id = listing.commit(&*store.files)?;
+            marker.snapshots.push(id);
+            self.write_marker(&store, marker.clone())?;
+            record(Snapshot {
+                id,
+                previous: store.home.as_ref().and_then(|home| home.snapshot),
+                has_local_files: !listing.local_files.is_empty(),
+            })?;
+        }
+        listing.mark_verified(&stamps);
         write_json(&self.storage.path(LISTING), &listing)?;
         marker.fingerprint = scanned;
         self.write_marker(&store, marker)?;
@@ -183,6 +194,7 @@ impl Cache<'_> {
     fn remember(&self, mut listing: Listing) -> io::Result<()> {
         (listing.plan, listing.manifest.stack) = (None, self.stack.clone());
         listing.local_files.clear();
+        listing.verified = self.known()?.verified;
         write_json(&self.storage.path(LISTING), &listing)
     }
 
@@ -318,7 +330,7 @@ fn combine(
     }
 }
 
-fn fingerprint(entries: &Tree) -> String {
+fn fingerprint(entries: &Tree, stamps: &Stamps) -> String {
     let mut hasher = blake3::Hasher::new();
     for (path, entry) in entries {
         hasher.update(path.as_os_str().as_encoded_bytes());
@@ -333,6 +345,7 @@ fn fingerprint(entries: &Tree) -> String {
                 mode,
             } => {
                 let modified = modified.duration_since(UNIX_EPOCH).unwrap_or_default();
+                stamps[path].hash(&mut hasher);
                 (hasher.update(b"\0f").update(&bytes.to_le_bytes()))
                     .update(&modified.as_nanos().to_le_bytes())
                     .update(&mode.to_le_bytes())

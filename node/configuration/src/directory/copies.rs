@@ -18,7 +18,7 @@ use super::layout::Layout;
 use super::listing::{Collector, PlannedFrom};
 use super::owner;
 use super::storage::{APPLY, FileMetadata, Manifest, PLAN, StackKey, Storage, file_hasher};
-use super::tree::{self, Entry, Tree};
+use super::tree::{self, Entry, Stamps, Tree, digest};
 
 /// The old path and the entry of each part of `apply/` that is kept, by its new path.
 type Survivors = BTreeMap<PathBuf, (PathBuf, Entry)>;
@@ -62,6 +62,7 @@ pub(super) struct Copies<'a> {
     touched: BTreeSet<PathBuf>,
     /// The entries of `plan/` before the plan started.
     prepared: Tree,
+    prepared_stamps: Stamps,
     _lock: FileLock,
 }
 
@@ -99,11 +100,13 @@ impl<'a> Copies<'a> {
             reverted: Vec::new(),
             touched: BTreeSet::new(),
             prepared: Tree::new(),
+            prepared_stamps: Stamps::new(),
             _lock: lock,
         };
         owner::create(&copies.plan, sandbox)?;
         owner::run_as(sandbox, || copies.rebuild_plan())?;
-        copies.prepared = owner::run_as(sandbox, || tree::scan(&copies.plan))?;
+        (copies.prepared, copies.prepared_stamps) =
+            owner::run_as(sandbox, || tree::scan_stamped(&copies.plan))?;
         Ok(copies)
     }
 
@@ -176,35 +179,37 @@ impl<'a> Copies<'a> {
         self.storage.mark_destroyed(&self.upload.stack)
     }
 
-    /// Returns the entries of `apply/` to carry over to the new upload.
-    fn survivors(&self) -> io::Result<Survivors> {
+    /// Returns the entries of `apply/` to carry over to the new upload, and the stamps of its files.
+    fn survivors(&self) -> io::Result<(Survivors, Stamps)> {
         let mut survivors = BTreeMap::new();
         let Some(previous) = &self.previous else {
-            return Ok(survivors);
+            return Ok(Default::default());
         };
-        let uploaded = previous.paths();
-        for (old, entry) in tree::scan(&self.apply)? {
+        let (uploaded, (entries, stamps)) = (previous.paths(), tree::scan_stamped(&self.apply)?);
+        for (old, entry) in entries {
             let new = relocate(&old, &previous.root, &self.manifest.root);
             let is_implied = entry == Entry::Directory && uploaded.contains(&*old);
             if !is_implied && previous.files.get(&old) == self.manifest.files.get(&new) {
                 survivors.insert(new, (old, entry));
             }
         }
-        Ok(survivors)
+        Ok((survivors, stamps))
     }
 
     /// Updates `plan/` in place, because running plugins have their working directory there.
     fn rebuild_plan(&mut self) -> io::Result<()> {
         let sandbox = self.upload.sandbox;
-        let survivors = self.survivors()?;
-        let existing = tree::scan(&self.plan)?;
+        let (survivors, originals) = self.survivors()?;
+        let (existing, copies) = tree::scan_stamped(&self.plan)?;
         let mut wanted = self.manifest.paths();
         wanted.extend(survivors.keys().flat_map(|path| path.ancestors()));
         for path in existing.keys().filter(|it| !wanted.contains(it.as_path())) {
             tree::remove(&self.plan.join(path))?;
         }
         for (new, (old, entry)) in &survivors {
-            if existing.get(new) != Some(entry) {
+            let stamps = copies.get(new).zip(originals.get(old));
+            let is_stale = stamps.is_some_and(|(copy, original)| copy.changed <= original.changed);
+            if is_stale || existing.get(new) != Some(entry) {
                 let from = self.apply.join(old);
                 tree::if_exists(tree::copy(&from, &self.plan, new, entry, sandbox))?;
             }
@@ -312,7 +317,8 @@ impl<'a> Copies<'a> {
         let previous = self.previous.as_ref();
         let previous = previous.filter(|it| it.root == self.manifest.root);
         let sandbox = self.upload.sandbox;
-        let mut entries = owner::run_as(sandbox, || tree::scan(&self.plan))?;
+        let (mut entries, stamps) = owner::run_as(sandbox, || tree::scan_stamped(&self.plan))?;
+        let is_as_prepared = |path: &Path| stamps.get(path) == self.prepared_stamps.get(path);
         let (mut whole, mut kept) = (entries.clone(), BTreeSet::new());
         let mut metadata = self.manifest.metadata.clone();
         if let Some(previous) = previous {
@@ -340,7 +346,7 @@ impl<'a> Copies<'a> {
             entries.retain(|path, entry| {
                 let differs = match entry {
                     Entry::Directory if uploaded.contains(&**path) => !applied.contains_key(path),
-                    _ => !self.is_inherited(path, entry),
+                    _ => !self.is_inherited(path, entry, is_as_prepared(path)),
                 };
                 is_changed |= differs;
                 differs || self.touched.contains(path)
@@ -377,6 +383,11 @@ impl<'a> Copies<'a> {
             files: &*store.files,
             sandbox,
             known: &self.upload.cache(&self.storage).known()?,
+            is_verified: &|path, _| {
+                self.inherited.contains_key(path)
+                    && !self.touched.contains(path)
+                    && is_as_prepared(path)
+            },
             room,
         };
         let top = |path: &Path| {
@@ -399,10 +410,10 @@ impl<'a> Copies<'a> {
 
     /// Returns whether the entry at `path` in `plan/` still equals the entry that was copied from
     /// `apply/`. A file that was rewritten with the same content and mode counts as equal.
-    fn is_inherited(&self, path: &Path, entry: &Entry) -> bool {
+    fn is_inherited(&self, path: &Path, entry: &Entry, is_as_prepared: bool) -> bool {
         let digest = |top: &Path| digest(&top.join(path), self.upload.sandbox).ok();
         match (self.inherited.get(path), entry) {
-            (Some(inherited), _) if inherited == entry => true,
+            (Some(inherited), _) if inherited == entry && is_as_prepared => true,
             (Some(Entry::File { mode: old, .. }), Entry::File { mode, .. }) if old == mode => {
                 digest(&self.plan).is_some_and(|new| Some(new) == digest(&self.apply))
             }
@@ -422,11 +433,6 @@ fn lacks_upload(store: &DirectoryStore) -> io::Result<bool> {
         store.files.fetch(&Vec::from_iter(ids))
     };
     Ok(tree::if_exists(home.upload.map_or(Ok(()), fetch))?.is_none())
-}
-
-fn digest(path: &Path, sandbox: &Sandbox) -> io::Result<blake3::Hash> {
-    let file = tree::open(path, sandbox)?;
-    Ok(blake3::Hasher::new().update_reader(file)?.finalize())
 }
 
 /// Returns the new path of an entry after the root module has moved from `old_root` to `new_root`.

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::owner;
 use super::storage::Manifest;
-use super::tree::{self, Entry, Tree};
+use super::tree::{self, Entry, Stamp, Stamps, Tree};
 
 /// Maximum size of a generated file that is stored, in bytes.
 pub(super) const MAX_FILE_BYTES: u64 = 256 << 20;
@@ -29,6 +29,18 @@ pub(super) struct Listing {
     pub(super) local_files: BTreeSet<String>,
     /// Set if this is the directory after a plan, rather than after an action.
     pub(super) plan: Option<PlannedFrom>,
+    /// The [`version_key`] of each file in `apply/` that is known to have its listed content. Only a
+    /// host's own copy of the listing has these keys.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) verified: BTreeSet<u64>,
+}
+
+/// Returns a key that links a version of a local file to the content `id`.
+pub(super) fn version_key(stamp: Stamp, id: FileId) -> u64 {
+    let (mut hasher, mut key) = (blake3::Hasher::new(), [0; 8]);
+    stamp.hash(&mut hasher);
+    hasher.update(&id.0).finalize_xof().fill(&mut key);
+    u64::from_le_bytes(key)
 }
 
 /// What a plan has started from, and what it has changed.
@@ -87,8 +99,10 @@ impl Stored {
 pub(super) struct Collector<'a> {
     pub(super) files: &'a dyn FileStorage,
     pub(super) sandbox: &'a Sandbox,
-    /// An earlier listing. A file with the same path, size, time and mode is not read again.
+    /// An earlier listing, whose files are not stored again.
     pub(super) known: &'a Listing,
+    /// Returns whether a file certainly has the content that `known` lists, and need not be read.
+    pub(super) is_verified: &'a dyn Fn(&Path, FileId) -> bool,
     /// By how many bytes the namespace's quota lets the generated files grow.
     pub(super) room: u64,
 }
@@ -146,8 +160,14 @@ impl Collector<'_> {
             .entries
             .get(path)
             .filter(|it| it.entry() == *entry);
+        let has_content = |id: FileId| {
+            let digest = || tree::digest(&top.join(path), self.sandbox);
+            (self.is_verified)(path, id)
+                || owner::run_as(self.sandbox, digest).is_ok_and(|digest| digest == id.0)
+        };
         let known = known.and_then(Stored::file);
-        let (id, bytes) = if let Some(file) = known.filter(|(id, _)| self.files.contains(*id)) {
+        let known = known.filter(|(id, _)| self.files.contains(*id) && has_content(*id));
+        let (id, bytes) = if let Some(file) = known {
             file
         } else {
             let open = || tree::open(&top.join(path), self.sandbox);
@@ -180,6 +200,28 @@ impl Listing {
             files: self.entries.values().filter_map(Stored::file).collect(),
             data: serde_json::to_vec(self)?,
         })
+    }
+
+    /// Records that the files with these `stamps` have their listed content.
+    pub(super) fn mark_verified(&mut self, stamps: &Stamps) {
+        let key = |(path, stamp): (&PathBuf, &Stamp)| {
+            Some(version_key(*stamp, self.entries.get(path)?.file()?.0))
+        };
+        self.verified = stamps.iter().filter_map(key).collect();
+    }
+
+    /// Returns whether both listings have the same entries, apart from the modes of directories.
+    pub(super) fn has_same_files(&self, other: &Self) -> bool {
+        let is_same = |pair: (&Stored, &Stored)| {
+            pair.0 == pair.1 || matches!(pair, (Stored::Directory { .. }, Stored::Directory { .. }))
+        };
+        self.local_files == other.local_files
+            && self.entries.keys().eq(other.entries.keys())
+            && self
+                .entries
+                .values()
+                .zip(other.entries.values())
+                .all(is_same)
     }
 
     pub(super) fn tree(&self) -> Tree {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, ErrorKind, Write as _};
-use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -29,20 +29,56 @@ pub(super) enum Entry {
 /// The entries of a tree, by their paths from the top. Parents sort before their children.
 pub(super) type Tree = BTreeMap<PathBuf, Entry>;
 
+/// Identifies one version of a file on this host. An [`Entry`] cannot, because a build may give two
+/// versions the same size and modification time. No program can preserve a stamp.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Stamp {
+    /// The time of the last status change, in seconds and nanoseconds.
+    pub(super) changed: (i64, i64),
+    inode: u64,
+}
+
+/// The stamps of a tree's files.
+pub(super) type Stamps = BTreeMap<PathBuf, Stamp>;
+
+impl Stamp {
+    pub(super) fn hash(self, hasher: &mut blake3::Hasher) {
+        let (seconds, nanoseconds) = self.changed;
+        (hasher.update(&seconds.to_le_bytes()))
+            .update(&nanoseconds.to_le_bytes())
+            .update(&self.inode.to_le_bytes());
+    }
+}
+
 /// Lists a directory recursively, except sockets, pipes and devices. Skips entries that disappear
 /// during the scan, because running actions may delete files.
 pub(super) fn scan(top: &Path) -> io::Result<Tree> {
+    scan_with(top, |_, _| ())
+}
+
+/// Like [`scan`], and also returns the stamps of the files.
+pub(super) fn scan_stamped(top: &Path) -> io::Result<(Tree, Stamps)> {
+    let mut stamps = Stamps::new();
+    let tree = scan_with(top, |path, stamp| {
+        stamps.insert(path.to_owned(), stamp);
+    })?;
+    Ok((tree, stamps))
+}
+
+fn scan_with(top: &Path, mut visit_file: impl FnMut(&Path, Stamp)) -> io::Result<Tree> {
     let mut tree = Tree::new();
     let mut pending = vec![PathBuf::new()];
     while let Some(directory) = pending.pop() {
         let children = if_exists(fs::read_dir(top.join(&directory)))?;
         for child in children.into_iter().flatten() {
             let path = directory.join(child?.file_name());
-            let Some(entry) = if_exists(describe(&top.join(&path)))?.flatten() else {
+            let Some((entry, stamp)) = if_exists(describe(&top.join(&path)))?.flatten() else {
                 continue;
             };
-            if entry == Entry::Directory {
-                pending.push(path.clone());
+            match entry {
+                Entry::Directory => pending.push(path.clone()),
+                Entry::File { .. } => visit_file(&path, stamp),
+                Entry::Link(_) => {}
             }
             tree.insert(path, entry);
         }
@@ -51,21 +87,26 @@ pub(super) fn scan(top: &Path) -> io::Result<Tree> {
     Ok(tree)
 }
 
-fn describe(path: &Path) -> io::Result<Option<Entry>> {
+fn describe(path: &Path) -> io::Result<Option<(Entry, Stamp)>> {
     let metadata = fs::symlink_metadata(path)?;
-    Ok(if metadata.is_dir() {
-        Some(Entry::Directory)
+    let entry = if metadata.is_dir() {
+        Entry::Directory
     } else if metadata.is_symlink() {
-        Some(Entry::Link(fs::read_link(path)?))
+        Entry::Link(fs::read_link(path)?)
     } else if metadata.is_file() {
-        Some(Entry::File {
+        Entry::File {
             bytes: metadata.len(),
             modified: metadata.modified()?,
             mode: metadata.permissions().mode(),
-        })
+        }
     } else {
-        None
-    })
+        return Ok(None);
+    };
+    let stamp = Stamp {
+        changed: (metadata.ctime(), metadata.ctime_nsec()),
+        inode: metadata.ino(),
+    };
+    Ok(Some((entry, stamp)))
 }
 
 pub(super) fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
@@ -167,6 +208,11 @@ pub(super) fn open(path: &Path, sandbox: &Sandbox) -> io::Result<File> {
     } else {
         Err(ErrorKind::NotFound.into())
     }
+}
+
+pub(super) fn digest(path: &Path, sandbox: &Sandbox) -> io::Result<blake3::Hash> {
+    let file = open(path, sandbox)?;
+    Ok(blake3::Hasher::new().update_reader(file)?.finalize())
 }
 
 /// Copies an entry with its permissions and its modification time.

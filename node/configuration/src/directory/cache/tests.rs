@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 
 use anneal_definition::Files;
 use anneal_planner::configuration::{Bundle, FileStorage};
+use anneal_proto::v1;
 use tempfile::TempDir;
 
 use super::*;
@@ -116,6 +117,15 @@ impl Cluster {
 
     /// Plans on `host`, and returns the bundle to commit.
     fn plan(&self, host: &str, files: &[(&str, &str)]) -> Option<FileId> {
+        self.plan_with(host, files, &[])
+    }
+
+    fn plan_with(
+        &self,
+        host: &str,
+        files: &[(&str, &str)],
+        metadata: &[v1::FileMetadata],
+    ) -> Option<FileId> {
         let files = files.iter();
         let files: Files = (files.map(|it| (it.0.to_owned(), it.1.as_bytes().into()))).collect();
         let store = self.log.borrow().clone();
@@ -123,7 +133,7 @@ impl Cluster {
             stack: self.stack.clone(),
             layout: Layout::new(None, None, None),
             files: &files,
-            metadata: &[],
+            metadata,
             directories: BTreeSet::new(),
             is_destroy: false,
             sandbox: &self.sandbox,
@@ -208,6 +218,43 @@ fn unchanged_files_are_not_stored_again() {
     cluster.generate("b", "z", "3");
     cluster.apply("b", &[("x", "1"), ("y", "changed")]);
     assert_eq!(*cluster.memory.puts.lock().unwrap(), 4);
+}
+
+#[test]
+fn upload_with_the_same_size_and_time_is_stored() {
+    let cluster = Cluster::new();
+    let metadata = [v1::FileMetadata {
+        name: "x".to_owned(),
+        mode: 0o644,
+        modified_ns: 1_000_000_000,
+    }];
+    for content in ["1", "2"] {
+        let bundle = cluster.plan_with("a", &[("x", content)], &metadata);
+        cluster.commit(|home| home.upload = bundle);
+        assert_eq!(cluster.files("b"), [format!("x={content}")]);
+    }
+}
+
+#[test]
+fn generated_file_with_the_same_size_and_time_is_stored_and_planned_with() {
+    let cluster = Cluster::new();
+    cluster.apply("a", &[]);
+    for content in ["1", "2"] {
+        let apply = cluster.storage("a").path(APPLY);
+        tree::write(
+            &apply,
+            Path::new("x"),
+            content.as_bytes(),
+            0o644,
+            UNIX_EPOCH,
+        )
+        .unwrap();
+        cluster.capture("a", u64::MAX);
+        assert_eq!(cluster.files("b"), [format!("x={content}")]);
+        cluster.plan("a", &[]);
+        let planned = fs::read_to_string(cluster.storage("a").path(PLAN).join("x"));
+        assert_eq!(planned.unwrap(), content);
+    }
 }
 
 #[test]
