@@ -58,7 +58,10 @@ pub(crate) fn spare(plan: &mut Plan, is_destroy: bool) -> Diagnostics {
             format!("destroying the object also removes it from {other}, which manages it too")
         } else {
             change.action = Action::Forget;
-            format!("the object is not destroyed, because {other} manages it too")
+            format!(
+                "the object is not destroyed, and no destroy provisioner runs, because {other} \
+                 manages it too"
+            )
         };
         Diagnostic::warning(summary).for_address(&change.address)
     });
