@@ -69,7 +69,20 @@ impl<'a> StoredFiles<'a> {
             let mut content = Vec::with_capacity(bytes);
             files.copy_to(id, &mut content).map(|()| content)
         });
-        content.await.ok_or_else(not_stored)
+        if let Some(content) = content.await {
+            return Ok(content);
+        }
+        // Reading a damaged file discards it, so that the full upload which follows is stored.
+        let ids = Vec::from_iter(sizes.keys().copied());
+        read_store(self.replica, move |files| {
+            ids.iter()
+                .try_for_each(|id| match files.copy_to(*id, &mut io::sink()) {
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+                    result => result,
+                })
+        })
+        .await;
+        Err(not_stored())
     }
 }
 

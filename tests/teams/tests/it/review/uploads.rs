@@ -125,3 +125,26 @@ async fn digest_gives_no_access_to_the_file_of_another_stack() {
         assert_eq!(is_refused, !is_stored);
     }
 }
+
+#[test]
+fn one_apply_replaces_all_damaged_files() {
+    let team = Team::start(1);
+    team.write("app/main.tf", MAIN);
+    team.write("app/app.zip", &"a".repeat(BYTES as usize));
+    team.write("app/lib.zip", &"b".repeat(BYTES as usize));
+    team.ann.ok("apply app --yes");
+    let stored = ["a", "b"].map(|letter| {
+        let name = blake3::hash(letter.repeat(BYTES as usize).as_bytes());
+        let data_dir = team.cluster.members[0].data_dir();
+        data_dir.join(format!("files/plain/{name}"))
+    });
+    for path in &stored {
+        assert!(path.exists());
+        std::fs::write(path, "").unwrap();
+    }
+    team.ann.ok("apply app --yes");
+    assert_eq!(
+        stored.map(|path| path.metadata().unwrap().len()),
+        [BYTES; 2]
+    );
+}
