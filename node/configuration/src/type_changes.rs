@@ -1,4 +1,4 @@
-//! Finds the resources whose type changes, so that a deletion does not follow the create of its object.
+//! Finds the resources whose type changes, so that the old object is deleted before the create.
 
 use std::collections::BTreeMap;
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use anneal_statemachine::{
     StateMachine,
     command::{
-        Definition, DeletionPolicy, Difference, MAX_PLANNED_ACTIONS, PlannedActions,
+        Definition, DeletionPolicy, Difference, MAX_PLANNED_ACTIONS, PlannedActions, PlannedStep,
         ReplacementPolicy, StepActions,
     },
     id::{InstanceId, StackId},
@@ -115,7 +115,7 @@ pub(super) fn planned_actions(
         let mut blocks = blocks::collect(replica, stack, plan, &removed, &created_first);
         blocks.extend(postconditions(stack, plan, is_declared));
         let has_groups = replica.read(StateMachine::feature_level) >= Feature::StepGroups.since();
-        actions.order = order::steps(blocks, has_groups);
+        actions.order = order_within_limits(blocks, has_groups);
     }
     check_size(&actions, has_permits(replica))?;
     Ok(actions)
@@ -272,22 +272,42 @@ pub(super) fn check_retention_is_supported(
     }
 }
 
-fn check_size(actions: &PlannedActions, is_staged: bool) -> Result<(), SubmitError> {
-    let ordered = actions.order.iter().map(|step| match &step.actions {
+/// Orders the actions of `blocks`. If the steps are too large for the log, creates do not wait for
+/// the deletions of their type, as in OpenTofu.
+fn order_within_limits(mut blocks: Vec<order::Block>, has_groups: bool) -> Vec<PlannedStep> {
+    let steps = order::steps(blocks.clone(), has_groups);
+    let (ordered, waits) = order_size(&steps);
+    if ordered <= MAX_ORDERED_ACTIONS && waits <= MAX_STEP_DEPENDENCIES {
+        return steps;
+    }
+    for block in &mut blocks {
+        block.creates = 0;
+    }
+    order::steps(blocks, has_groups)
+}
+
+/// Returns the number of actions in `steps`, and of dependencies between them.
+fn order_size(steps: &[PlannedStep]) -> (usize, usize) {
+    let ordered = steps.iter().map(|step| match &step.actions {
         StepActions::DeleteFirst(ids) | StepActions::DeleteLast(ids) => ids.len(),
         StepActions::Apply(names) => names.len(),
     });
-    let waits = actions.order.iter().map(|step| step.after.len());
+    let waits = steps.iter().map(|step| step.after.len());
+    (ordered.sum(), waits.sum())
+}
+
+fn check_size(actions: &PlannedActions, is_staged: bool) -> Result<(), SubmitError> {
+    let (ordered, waits) = order_size(&actions.order);
     let excess = if !is_staged && actions.count() > MAX_PLANNED_ACTIONS {
         format!(
             "the plan replaces, repairs or stops managing more than {MAX_PLANNED_ACTIONS} objects"
         )
-    } else if ordered.sum::<usize>() > MAX_ORDERED_ACTIONS {
+    } else if ordered > MAX_ORDERED_ACTIONS {
         format!(
             "the plan has more than {MAX_ORDERED_ACTIONS} actions whose order depends on a \
              deletion"
         )
-    } else if waits.sum::<usize>() > MAX_STEP_DEPENDENCIES {
+    } else if waits > MAX_STEP_DEPENDENCIES {
         format!(
             "the plan has more than {MAX_STEP_DEPENDENCIES} dependencies between the resources \
              that it changes"
@@ -401,5 +421,30 @@ pub(super) fn check_deletions_are_planned(
             instance.name
         ))),
         None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the group and the prerequisites of each step that replaces `count` objects of a block.
+    fn replace(count: usize, has_groups: bool) -> Vec<(u32, Vec<u32>)> {
+        let block = order::Block {
+            applied: (0..count).map(|at| at.to_string().into()).collect(),
+            creates: count,
+            replaced: (0..count as u64).map(InstanceId).collect(),
+            ..order::Block::default()
+        };
+        let steps = order_within_limits(vec![block], has_groups).into_iter();
+        steps.map(|step| (step.group, step.after)).collect()
+    }
+
+    #[test]
+    fn creates_follow_the_deletions_of_their_type_unless_the_plan_is_too_large() {
+        assert_eq!(replace(2, true), [(1, vec![]), (1, vec![])]);
+        assert_eq!(replace(2, false), [(0, vec![]), (0, vec![0])]);
+        assert_eq!(replace(1, true), []);
+        assert_eq!(replace(MAX_ORDERED_ACTIONS, true), []);
     }
 }

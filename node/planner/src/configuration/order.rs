@@ -72,8 +72,8 @@ impl Block {
     }
 }
 
-/// The kind of a step. A block has at most one step of each kind. The plan lists
-/// steps in the order of these variants.
+/// The kind of a step. A block has at most one step of each kind. The plan lists steps in the order
+/// of these variants.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
     DeleteFirst,
