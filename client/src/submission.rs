@@ -104,6 +104,9 @@ pub struct PlanOptions {
     pub restores: bool,
     /// Where the template is. `None` keeps the location that the stack has recorded.
     pub template_link: Option<v1::TemplateLink>,
+    /// Whether the plan is applied without a pause for review. The apply may then reuse what the
+    /// plan has read from the objects.
+    pub is_auto_approved: bool,
 }
 
 impl From<SubmitOptions> for PlanOptions {
@@ -222,6 +225,8 @@ impl Submission {
             nested_update: None,
             restores: plan.restores,
             template_link: plan.template_link.clone(),
+            is_for_viewers: false,
+            is_auto_approved: plan.is_auto_approved,
         }
     }
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import hashlib
+import os
 import re
 import subprocess
 import sys
@@ -73,6 +74,16 @@ def test_script_keeps_its_released_names(sandbox: Sandbox) -> None:
         assert sandbox.run(*arguments).stdout == f"job-{digest[:6]}::record a flow of {path}\n"
     assert [directory.name for directory in sandbox.flows.iterdir()] == [f"job-{digest[:8]}"]
     assert sandbox.lines("journal") == ["job a"]
+
+
+def test_command_line_finds_a_local_flow(sandbox: Sandbox) -> None:
+    for path, name in (("job.py", "near"), ("elsewhere/job.py", "far")):
+        sandbox.run(sandbox.write(path, steps("job") + f"run({name!r})"))
+    binary = os.environ["ANNEAL_BINARY"]
+    listing = sandbox.run("stack", "list", executable=binary).stdout
+    assert "near" in listing and "far" not in listing
+    assert "converged" in sandbox.run("stack", "show", "far", executable=binary).stdout
+    assert not (sandbox.path / ".anneal").exists()
 
 
 def test_packages_that_run_flows_on_import_are_separate(sandbox: Sandbox) -> None:

@@ -34,6 +34,9 @@ pub const OMITTED_MIDDLE: &str = "\n[…]\n";
 
 /// Shortest string that is searched for. A shorter string occurs in most texts by chance.
 const MIN_BYTES: usize = 3;
+/// Shortest secret that an operator's plan masks inside a public value. An operator may read the
+/// secret anyway, and must be able to review values that contain a word such as `postgres`.
+const MIN_OPERATOR_BYTES: usize = 12;
 /// Shortest line of a secret that is searched for by itself. Programs print keys line by line, but
 /// shorter lines are usually syntax.
 const MIN_LINE_BYTES: usize = 6;
@@ -44,6 +47,11 @@ const ENCODED_BYTES: std::ops::RangeInclusive<usize> = 6..=16_384;
 /// Returns whether `secret` is long enough to be found inside other text.
 pub fn can_mask(secret: &str) -> bool {
     secret.trim().len() >= MIN_BYTES
+}
+
+/// Returns whether a plan masks `secret` inside a value that is not itself secret.
+pub fn is_masked_in_plan(secret: &str, is_for_viewers: bool) -> bool {
+    is_for_viewers || secret.len() >= MIN_OPERATOR_BYTES
 }
 
 /// Replaces the value at each JSON pointer with [`MASK`]. The empty pointer selects the whole

@@ -102,6 +102,11 @@ impl SecretSet {
         self.find(text).next().is_some()
     }
 
+    /// Returns the parts of `text` that [`Self::mask`] replaces.
+    pub fn matches<'t>(&self, text: &'t str) -> impl Iterator<Item = &'t str> + use<'t> {
+        merged(self.find(text)).into_iter().map(|at| &text[at])
+    }
+
     /// Returns `text` with every secret replaced by [`MASK`].
     pub fn mask(&self, text: &str) -> String {
         self.replace(text, MASK)

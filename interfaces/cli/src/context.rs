@@ -3,6 +3,8 @@
 //!
 //! This module does not depend on any individual command.
 
+use std::io::IsTerminal as _;
+use std::path::Path;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -20,6 +22,7 @@ use crate::exit::{Failure, Outcome};
 use crate::interrupt::Interrupts;
 use crate::limits::TemplateLimits;
 use crate::output::{self, Out};
+use crate::place;
 use crate::sign_on::{TokenSource, login_cache};
 use crate::tls::ClientPem;
 use crate::token;
@@ -152,6 +155,37 @@ impl CliContext {
     /// Connects to the configured endpoints. Without endpoints, falls back to the embedded cluster
     /// if it exists, and then to the default local member.
     pub(crate) async fn open(&self, purpose: Purpose) -> Outcome<Session> {
+        let session = self.connect(purpose).await?;
+        self.name_place(&session, purpose);
+        Ok(session)
+    }
+
+    /// Says where a change happens. Some scripts treat any text on standard error as a failure, so
+    /// the line is left out of JSON output, and without a terminal if it would add nothing.
+    fn name_place(&self, session: &Session, purpose: Purpose) {
+        let is_distant_plan = purpose == Purpose::ReadObjects && place::other_directory().is_some();
+        let is_evident = if session.is_embedded() {
+            Embedded::directory() == Path::new(place::DIRECTORY)
+        } else {
+            std::env::args_os().any(|it| it.as_encoded_bytes().starts_with(b"--endpoints"))
+        };
+        if !(purpose.is_change() || is_distant_plan)
+            || self.format() != OutputFormat::Table
+            || output::stream::is_enabled()
+            || (is_evident && !std::io::stderr().is_terminal())
+        {
+            return;
+        }
+        output::note(&if session.is_embedded() {
+            let directory = Embedded::directory();
+            let directory = place::absolute(&directory).unwrap_or(directory);
+            format!("Using local state in {}.", directory.display())
+        } else {
+            format!("Using the cluster at {}.", self.endpoints_or_default())
+        });
+    }
+
+    async fn connect(&self, purpose: Purpose) -> Outcome<Session> {
         if self.has_endpoints() {
             return self
                 .connect_to_endpoints(&self.common.endpoints.join(","))
@@ -249,7 +283,11 @@ impl CliContext {
             // Ignore write errors: a closed stdout must not prevent the stack from being created.
             let _ = out.line(&notice).and_then(|()| out.finish());
         }
-        self.connect_to_embedded(embedded, purpose).await
+        let session = self.connect_to_embedded(embedded, purpose).await?;
+        if !is_new {
+            self.name_place(&session, purpose);
+        }
+        Ok(session)
     }
 
     /// Like [`CliContext::open`], for a command that changes a stack. With local state, the
@@ -345,12 +383,13 @@ impl CliContext {
 
     async fn connect_to_embedded(&self, embedded: Embedded, purpose: Purpose) -> Outcome<Session> {
         if embedded.is_shared()
+            && place::program_directory().is_none()
             && purpose.executes_actions()
             && self.format() == OutputFormat::Table
         {
             output::note(SHARED_MEMBER_NOTICE);
         }
-        let has_engine = embedded.is_owned() && purpose != Purpose::RequestOnly;
+        let has_engine = embedded.is_owned() && purpose.needs_engine();
         let session = Session {
             client: self
                 .client_builder(embedded.address())?
@@ -408,7 +447,7 @@ impl Session {
 
     /// Returns `true` if every stack of the session belongs to the working directory.
     pub(crate) fn belongs_to_directory(&self) -> bool {
-        self.is_embedded() && state_directory().is_none()
+        self.is_embedded() && state_directory().is_none() && place::program_directory().is_none()
     }
 
     /// Returns `true` if work on stacks continues after this command exits. This holds for a remote

@@ -8,10 +8,10 @@
 mod member;
 #[cfg(not(feature = "server"))]
 mod no_server;
+#[cfg(feature = "server")]
+mod program;
 
 use std::path::{Path, PathBuf};
-
-use anneal_tfconfig::identity::state_directory;
 
 #[cfg(feature = "server")]
 pub(crate) use self::member::Embedded;
@@ -19,16 +19,14 @@ pub(crate) use self::member::Embedded;
 pub(crate) use self::no_server::Embedded;
 use crate::cli::WaitMode;
 use crate::exit::{Failure, Outcome};
+use crate::place::{self, DIRECTORY};
 
-/// State directory, relative to the working directory.
-const DIRECTORY: &str = ".anneal";
-/// State directory within `ANNEAL_STATE_DIR`. A member needs a directory of its own, whose
-/// permissions it restricts.
-const SHARED_DIRECTORY: &str = "anneal-state";
 /// File whose presence marks an initialized data directory.
 const VERSION_FILE: &str = "VERSION";
 /// File with a random id and the path of the state directory, which tell a copy from a move.
 const LOCATION_FILE: &str = "location";
+/// Marks local state that only plans have opened.
+const UNUSED_FILE: &str = "unused";
 
 /// Controls whether, and when, the embedded member may read and change real objects. The embedded
 /// member is the cluster member that runs inside the CLI process to serve local state.
@@ -37,10 +35,11 @@ const LOCATION_FILE: &str = "location";
 /// since the member started. The unfinished work of other stacks stays pending.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// The embedded member serves reads and commits changes to its log, but creates, updates and
-    /// deletes no objects.
+    /// The embedded member serves requests, but creates, updates and deletes no objects.
     #[default]
     RequestOnly,
+    /// Like [`Self::RequestOnly`], for a command that commits a change.
+    CommitOnly,
     /// The embedded member reads the actual state of objects, for example for a plan, but never
     /// creates, updates or deletes them.
     ReadObjects,
@@ -62,9 +61,28 @@ impl Purpose {
     /// only committed, because the process exits at once and would interrupt any action.
     pub(crate) fn for_wait_mode(wait_mode: WaitMode) -> Self {
         match wait_mode {
-            WaitMode::UntilCommitted => Self::RequestOnly,
+            WaitMode::UntilCommitted => Self::CommitOnly,
             WaitMode::Unlimited | WaitMode::Limited(_) => Self::ChangeThenExecute,
         }
+    }
+
+    /// Returns the `Purpose` of a command that runs no actions.
+    pub(crate) fn unless_read(is_read: bool) -> Self {
+        if is_read {
+            Self::RequestOnly
+        } else {
+            Self::CommitOnly
+        }
+    }
+
+    /// Returns `true` if the member needs an engine, which reads and changes objects.
+    pub(crate) fn needs_engine(self) -> bool {
+        !matches!(self, Self::RequestOnly | Self::CommitOnly)
+    }
+
+    /// Returns `true` if the command changes something, and so names the place of that change.
+    pub(crate) fn is_change(self) -> bool {
+        matches!(self, Self::CommitOnly | Self::ChangeThenExecute)
     }
 
     /// Returns `true` if the command needs a member that executes actions.
@@ -97,7 +115,12 @@ impl Embedded {
 
     /// Returns the state directory.
     pub(crate) fn directory() -> PathBuf {
-        state_directory().map_or_else(|| DIRECTORY.into(), |path| path.join(SHARED_DIRECTORY))
+        place::data_directory()
+    }
+
+    /// Returns `true` if local state exists, and was not merely created by a plan.
+    pub(crate) fn is_used() -> bool {
+        Self::exists() && !Self::directory().join(UNUSED_FILE).exists()
     }
 
     /// Returns `true` if `directory` has local state.

@@ -27,11 +27,13 @@ mod embedded;
 mod follow;
 mod interrupt;
 mod limits;
+mod locate;
 #[cfg(feature = "jemalloc")]
 mod memory;
 mod misspelling;
 #[cfg(not(feature = "server"))]
 mod no_server;
+mod place;
 mod run;
 mod sign_on;
 mod size;

@@ -2,12 +2,12 @@
 //!
 //! A stack has the identity of the state that Terraform would use: the backend's effective settings
 //! and the workspace. Without a remote backend, the identity also includes the repository and the
-//! path. A tag on the stack holds a digest of the identity, so the stack's name is only a label.
+//! path. A tag on the stack holds a digest of that key, so the stack's name is only a label.
 
 mod complete;
 mod init;
+mod key;
 mod last_init;
-mod moved;
 mod names;
 mod repository;
 mod select;
@@ -23,7 +23,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-use anneal_proto::v1::Stack;
+use anneal_proto::{link::LinkTag, v1::Stack};
 
 pub(crate) use self::complete::all_settings;
 pub use self::init::{BackendOptions, has_backend_settings};
@@ -43,21 +43,13 @@ use crate::install;
 pub const INCOMPLETE_BACKEND: &str = "The backend's settings are incomplete, so all environments \
     would share one stack. Run `anneal init` with the -backend-config arguments of your environment.";
 
-/// The start of the tag that holds the digest of a stack's identity.
-const IDENTITY_TAG: &str = "tf-identity=";
+const IDENTITY_TAG: &str = LinkTag::Identity.prefix();
+const SOURCE_TAG: &str = LinkTag::Source.prefix();
+const BACKEND_TAG: &str = LinkTag::Backend.prefix();
 
-/// The start of the tag that shows the directory from which a stack was created.
-const SOURCE_TAG: &str = "tf-source=";
-
-/// The start of the tag that shows the state that Terraform would use.
-const BACKEND_TAG: &str = "tf-backend=";
-
-/// The start of the tag that recognizes a stack's repository by a commit, after a rename.
-const HISTORY_TAG: &str = "tf-history=";
-
-/// The directory that records the clusters of templates' stacks. The records cannot be in `.anneal`,
+/// The directory that records where templates were applied. The records cannot be in `.anneal`,
 /// because a member initializes only an empty directory.
-pub(crate) const TEMPLATE_RECORDS: &str = ".anneal-applied";
+pub const TEMPLATE_RECORDS: &str = ".anneal-applied";
 
 /// Number of hexadecimal digits in a digest. 128 bits rule out collisions, and fit in a tag.
 const DIGEST_CHARS: usize = 32;

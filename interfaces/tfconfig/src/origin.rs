@@ -84,6 +84,8 @@ struct Record {
     cluster_id: String,
     namespace: Option<String>,
     stack: String,
+    /// The directory that was applied, which tells a moved record from a copied one.
+    directory: Option<PathBuf>,
     /// The stack's identity tag.
     identity: Option<String>,
     /// The stack's id, and the revision that the apply created.
@@ -295,6 +297,7 @@ impl Origin {
             cluster_id: self.cluster_id.clone(),
             namespace: Some(header.namespace.clone()),
             stack: header.name.clone(),
+            directory: Some(self.location.directory().to_owned()),
             applied: reply.map(|reply| (reply.stack_id, reply.revision)),
             identity,
         };
@@ -345,6 +348,11 @@ impl Origin {
              state\n  do not import destroyed objects; to create the stack again, pass --start-empty"
         ))
     }
+}
+
+/// Returns whether only a client can notice that Terraform has applied the objects of `stack` again.
+pub fn depends_on_backend(stack: &Stack) -> bool {
+    stack.publication.is_none() && anneal_proto::link::imported_backend_state(&stack.tags).is_some()
 }
 
 /// Says where a plan creates its stack. For an empty backend and a fresh checkout, this is the only

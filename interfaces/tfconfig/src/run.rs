@@ -31,7 +31,7 @@ pub use self::root::{
     MissingVariable, backend_digest, missing_variables, shared_workspace_records, state_location,
     workspaces,
 };
-pub use self::saved::{origin_of_plan, relocate_plan};
+pub use self::saved::{origin_of_plan, origin_of_stack, relocate_plan};
 use self::session::{ROOT, Session};
 use crate::identity::{BackendOptions, StackIdentity};
 pub use crate::load::VariableOption;

@@ -29,6 +29,7 @@ pub mod problem;
 mod problem_code;
 pub mod provider;
 pub mod rename;
+pub mod sameness;
 mod schema;
 pub mod source_stack;
 pub mod stack_name;

@@ -63,9 +63,6 @@ pub struct OutputValue {
     /// from a HOT template.
     pub ty: Json,
     pub is_sensitive: bool,
-    /// Whether the output is sensitive only because it reads an attribute that also holds a secret.
-    /// A `.tf` reader masks such a value, but accepts it where a sensitive value is invalid.
-    pub is_unmarked: bool,
 }
 
 /// A stack that supplies outputs to another stack, called the consumer. Tracks which outputs are
@@ -183,11 +180,7 @@ impl SourceStack {
                 None => Json::Null,
                 Some(SourceOutput::Known(output)) if output.is_sensitive => {
                     secrets.insert(name.clone(), output.value.clone());
-                    if output.is_unmarked {
-                        json!({ "type": output.ty, "unmarked": true })
-                    } else {
-                        json!({ "type": output.ty })
-                    }
+                    json!({ "type": output.ty })
                 }
                 Some(SourceOutput::Known(output)) => {
                     json!({ "type": output.ty, "value": output.value })
@@ -221,8 +214,8 @@ impl SourceStack {
             let known = secret.or(entry.get("value")).map(|value| OutputValue {
                 value: value.clone(),
                 ty: entry["type"].clone(),
-                is_sensitive: secret.is_some(),
-                is_unmarked: entry["unmarked"] == true,
+                // Release 0.3.0 stored a public output among the secrets if its input had one.
+                is_sensitive: secret.is_some() && entry["unmarked"] != true,
             });
             let output = known.map_or(SourceOutput::Withheld, SourceOutput::Known);
             (name.clone(), output)
@@ -279,7 +272,6 @@ mod tests {
                     value: text.into(),
                     ty: "string".into(),
                     is_sensitive: *name == "password",
-                    is_unmarked: false,
                 }),
             };
             ((*name).to_owned(), output)

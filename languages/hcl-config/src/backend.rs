@@ -93,18 +93,6 @@ impl<'a> Backend<'a> {
         Ok(format!("{directory}/{}/{DEFAULT_FILE}", self.workspace))
     }
 
-    /// Returns the directory of the configuration that owns this `local` state file. Assumes that
-    /// the file is at Terraform's default location for the workspace.
-    pub fn local_directory(&self) -> Option<PathBuf> {
-        let depth = if self.workspace == DEFAULT_WORKSPACE {
-            1
-        } else {
-            3
-        };
-        let path = PathBuf::from(self.local_path().ok()?);
-        path.ancestors().nth(depth).map(normalized)
-    }
-
     /// Builds the identity of a state file in an object store such as S3. Uses the full object key,
     /// including any workspace prefix, because `terraform_remote_state` blocks often specify that
     /// key instead of setting `workspace`.

@@ -35,7 +35,7 @@ pub use changes::{
     Action, ActionReason, CheckKind, CheckResult, CheckStatus, DeposedObject, InstanceCheck,
     OutputChange, Plan, ResourceChange,
 };
-pub use copies::{SecretCopies, sensitive_strings};
+pub use copies::sensitive_strings;
 pub use coverage::{Coverage, DeferralReason};
 pub use interior::{Input, InputName, Interior, Omitted, OmittedState, SelectedAttribute};
 pub use late::{LateError, LateRequest, LateTarget};

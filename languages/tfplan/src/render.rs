@@ -30,19 +30,21 @@ const ACTIONS_HEADING: &str = "Anneal will perform the following actions:";
 
 /// Settings for the text of a plan.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Options {
+pub struct Options<'a> {
     /// Emits ANSI colors.
     pub color: bool,
     /// The plan was made with `-destroy`.
     pub destroy: bool,
     /// Whether the plan is incremental and has skipped some unchanged resource instances.
     pub omits_instances: bool,
+    /// The secrets to mask inside public values.
+    pub secrets: &'a [String],
 }
 
 /// Writes a plan as text: drift, resource changes and their totals, output changes, checks,
 /// deferred blocks and deposed objects.
-pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Result<()> {
-    let mut printer = Printer::new(options.color);
+pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options<'_>) -> io::Result<()> {
+    let mut printer = Printer::new(options.color, options.secrets);
     let drift = plan
         .drift
         .iter()

@@ -3,13 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_hcl_config::address::{ConfigResource, InstanceAddress};
-use anneal_hcl_plan::{Action, Plan, ResourceChange};
-use anneal_hcl_value::Value;
+use anneal_hcl_config::address::ConfigResource;
+use anneal_hcl_plan::{Action, Plan};
 use anneal_planner::configuration::{BlockGraph, PlannedInstance};
 
 use crate::stored::{Stored, managed_address};
-use crate::type_changes;
 
 /// Builds the graph of configuration blocks that orders deletions. The graph is empty if nothing is
 /// deleted. The old and the new address of a moved block share a node.
@@ -91,7 +89,6 @@ pub(crate) fn graph(
             }
         }
     }
-    unlinked.extend(absorbed_blocks(plan, &positions, &dependencies));
     let users = users_of_successors(plan, &positions);
     let successors = |block: &ConfigResource| users.get(block).cloned();
     let used = (positions.iter()).filter_map(|(block, own)| Some((*own, successors(block)?)));
@@ -103,99 +100,13 @@ pub(crate) fn graph(
         let used = successors(&change.address.config_resource())?;
         Some((change.address.to_resource_name(), used))
     });
-    let block = |address: &InstanceAddress| by_name.get(&address.to_resource_name()).copied();
-    let type_changes = type_changes::find(plan).into_iter();
-    let type_changes = type_changes.filter_map(|(new, old)| block(new).zip(block(old)));
     BlockGraph {
-        type_changes: type_changes.collect(),
         successors_used: used.collect(),
         successors_read: reads.collect(),
         unlinked,
         by_name,
         dependencies,
     }
-}
-
-/// Returns the blocks with a removed object that the update of a dependency may declare inline. A
-/// deletion after that update would remove the inline setting.
-fn absorbed_blocks(
-    plan: &Plan,
-    positions: &BTreeMap<ConfigResource, usize>,
-    dependencies: &[BTreeSet<usize>],
-) -> Vec<usize> {
-    let position =
-        |change: &ResourceChange| positions.get(&change.address.config_resource()).copied();
-    let mut added = BTreeMap::<usize, BTreeSet<&str>>::new();
-    let mut inlined = BTreeSet::new();
-    for change in &plan.resources {
-        if change.action == Action::Update
-            && let Some(block) = position(change)
-        {
-            added
-                .entry(block)
-                .or_default()
-                .extend(added_strings(change));
-            let type_name = &change.address.resource.type_name;
-            let types = inlined_types(type_name, &change.before, &change.after);
-            inlined.extend(types.into_iter().map(|prefix| (block, prefix)));
-        }
-    }
-    let removed = plan
-        .resources
-        .iter()
-        .filter(|change| change.action == Action::Delete);
-    let absorbed = removed.filter_map(|child| {
-        let block = position(child)?;
-        let values = child
-            .before
-            .children()
-            .flat_map(|value| value.items().iter().chain([value]));
-        let own: BTreeSet<&str> = values.filter_map(Value::as_str).collect();
-        let mut parents = dependencies[block]
-            .iter()
-            .filter_map(|parent| added.get(parent));
-        let is_inlined = inlined.iter().any(|(parent, prefix)| {
-            dependencies[block].contains(parent)
-                && child
-                    .address
-                    .resource
-                    .type_name
-                    .starts_with(prefix.as_str())
-        });
-        (is_inlined || parents.any(|strings| !strings.is_disjoint(&own))).then_some(block)
-    });
-    absorbed.collect()
-}
-
-/// Returns how the names of the types begin that may manage an argument which an update sets. By
-/// convention, `aws_sqs_queue_policy` manages the `policy` of `aws_sqs_queue`.
-fn inlined_types(type_name: &str, before: &Value, after: &Value) -> Vec<String> {
-    let mut prefixes = Vec::new();
-    for (name, value) in after.entries() {
-        if !value.is_null() && before.get(name) != Some(value) {
-            prefixes.push(format!("{type_name}_{}", name.trim_end_matches('s')));
-        }
-    }
-    prefixes
-}
-
-/// Returns the strings in the items that `update` adds to its lists, such as inline rules.
-fn added_strings(update: &ResourceChange) -> Vec<&str> {
-    let mut pending = Vec::<&Value>::new();
-    for (name, after) in update.after.entries() {
-        let old = update
-            .before
-            .get(name)
-            .map(Value::items)
-            .unwrap_or_default();
-        pending.extend(after.items().iter().filter(|item| !old.contains(item)));
-    }
-    let mut strings = Vec::new();
-    while let Some(value) = pending.pop() {
-        strings.extend(value.as_str().filter(|text| !text.is_empty()));
-        pending.extend(value.children());
-    }
-    strings
 }
 
 /// Maps each block to the positions of the blocks that delete an object last, and on which it depends
@@ -239,23 +150,4 @@ fn reaches(dependencies: &[BTreeSet<usize>], from: usize, to: usize) -> bool {
         }
     }
     visited.contains(&to)
-}
-
-#[cfg(test)]
-mod tests {
-    use anneal_terraform::value::ValueExt as _;
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn only_arguments_that_an_update_sets_take_over_a_type() {
-        let [before, after] = [
-            json!({"name": "a", "policy": "old", "redrive": "b", "tags": null}),
-            json!({"name": "a", "policy": "new", "redrive": null, "tags": {"a": "b"}}),
-        ]
-        .map(|object| Value::from_json(&object).expect("a value"));
-        let types = inlined_types("queue", &before, &after);
-        assert_eq!(types, ["queue_policy", "queue_tag"]);
-    }
 }

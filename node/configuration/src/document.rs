@@ -5,7 +5,7 @@ use std::io::Write as _;
 
 use anneal_hcl_config::InputValues;
 use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
-use anneal_hcl_plan::{Action, Context, DeposedObject, Plan, SecretCopies, StateObject};
+use anneal_hcl_plan::{Action, Context, DeposedObject, Plan, StateObject};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::Value;
 use anneal_planner::configuration::{PlannedInstance, StoredStack};
@@ -81,45 +81,31 @@ pub(crate) fn counts(plan: &Plan, instances: &[PlannedInstance]) -> v1::PreviewS
     }
 }
 
-/// Finds the unmarked copies of secrets. Includes the computed strings that the engine stored as
-/// secret, because an id can outlive the secret from which it was built.
-pub(crate) fn secret_copies(
+/// Returns the secrets that public values of the plan may quote. Call this before the marks for
+/// display are added, because the values that were computed from a copy have no marks.
+pub(crate) fn quoted_secrets(
     plan: &Plan,
     context: Context<'_>,
     stored: &Stored<'_>,
-) -> SecretCopies {
-    let mut copies = SecretCopies::of(plan, context.providers);
-    let changes = plan.resources.iter().chain(&plan.drift);
-    for change in changes.filter(|change| change.before.contains_marks()) {
-        let Some(instance) = stored.instance(plan.stored_address(change)) else {
-            continue;
-        };
-        let computed = instance.secret_attributes.iter().filter(|name| {
-            (instance.properties.as_ref()).is_some_and(|applied| !applied.contains_key(*name))
-        });
-        let values = computed.filter_map(|name| change.before.get(name));
-        let unmarked = values.filter(|value| !value.contains_marks());
-        for text in unmarked.filter_map(Value::as_str) {
-            copies.0.add(text);
+) -> Vec<String> {
+    let mut secrets = plan.quoted_secrets(context.providers);
+    for instance in &stored.stack.instances {
+        secrets.extend_from_slice(&instance.quoted_secrets);
+    }
+    // Only the engine marks the `output` of a `terraform_data`.
+    for (address, object) in &plan.prior_state.resources {
+        let marked = stored.instance(address).into_iter();
+        let values = marked.flat_map(|it| &it.secret_attributes);
+        let values = values.filter_map(|name| object.value.get(name));
+        for value in values.filter(|it| it.as_str().is_some() && !it.contains_marks()) {
+            secrets.extend(value.as_str().map(str::to_owned));
         }
     }
-    // A program that ran during an apply may have returned a secret that has been rotated since.
-    let programs = stored.stack.instances.iter().filter(|instance| {
-        instance.type_name == "data.external"
-            && instance
-                .secret_attributes
-                .iter()
-                .any(|name| name == "result")
-    });
-    let results = programs.filter_map(|instance| instance.attributes.get("result")?.as_object());
-    for text in results.flatten().filter_map(|(_, value)| value.as_str()) {
-        copies.0.add(text);
-    }
-    copies
+    secrets
 }
 
-/// Masks each unmarked argument that the engine found to contain a secret when it applied the
-/// object. Call this only to display the plan.
+/// Masks each unmarked argument that the engine computed from a secret when it applied the object.
+/// Call this only to display the plan.
 ///
 /// The stored marks are those of the last plan. They lack a secret that was copied through the
 /// `output` of a `terraform_data`, or that an unknown value selected.
@@ -154,14 +140,15 @@ pub(crate) fn write(
     context: Context<'_>,
     inputs: &InputValues,
     plan: &Plan,
-    omits_instances: bool,
+    secrets: &[String],
     notes: &[String],
 ) -> Result<Vec<u8>, Diagnostic> {
     let mut out = Vec::new();
     let style = render::Options {
         color: configuration.color,
         destroy: configuration.destroy,
-        omits_instances,
+        omits_instances: plan.omitted.instances > 0,
+        secrets,
     };
     let written = if configuration.terraform_json {
         json::write_plan(&mut out, plan, context, inputs)

@@ -340,8 +340,10 @@ pub(crate) fn digest_inputs(
     {
         (settings.local_directory, settings.root, settings.cwd) = Default::default();
     }
+    let planned_name = (configuration.as_mut()).map(|it| std::mem::take(&mut it.planned_name));
+    let planned_name = planned_name.filter(|name| !name.is_empty());
     let relevant = v1::SubmitHeader {
-        name: header.name.clone(),
+        name: planned_name.unwrap_or_else(|| header.name.clone()),
         options: header.options,
         tags: header.tags.clone(),
         replace: header.replace.clone(),

@@ -1,6 +1,7 @@
 //! The data source `terraform_remote_state`, which reads another stack or Terraform's state.
 
 mod backends;
+mod neighbour;
 mod secrets;
 mod stacks;
 mod usage;

@@ -21,7 +21,7 @@ use anneal_hcl_config::Config;
 use anneal_hcl_config::address::{InstanceAddress, ProviderAddress};
 use anneal_hcl_host::files::{LocalHost, Phase};
 use anneal_hcl_host::providers::{PluginOptions, PluginPool, Plugins, read_lock_file};
-use anneal_hcl_plan::{AppliedConfigs, Context, Options, Plan, Providers, SecretCopies, State};
+use anneal_hcl_plan::{AppliedConfigs, Context, Options, Plan, Providers, State};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
 use anneal_plan::id_of;
 use anneal_planner::configuration::publication::Destination;
@@ -48,7 +48,7 @@ use crate::remote_state::{FileSecrets, SourceStacks};
 use crate::stored::{self, Stored};
 use crate::{
     actions, archives, document, load, lost_creates, namespace, outputs, pin, relocation,
-    resources, shared_objects, state_import, unfinished_imports,
+    resources, shared_objects, state_import, type_changes, unfinished_imports,
 };
 
 const NO_REFRESH_NOTE: &str = "this plan relies on the last recorded drift check instead of reading \
@@ -205,6 +205,7 @@ impl Run<'_> {
         let abandoned = relocation::check(&plan, stored, &skipped.providers)?;
         diagnostics.extend(abandoned.iter().cloned().map(Diagnostic::warning));
         diagnostics.extend(shared_objects::spare(&mut plan, self.configuration.destroy));
+        diagnostics.extend(type_changes::warn(&plan));
         if self.directory.copies().is_some() {
             diagnostics.extend(pin::warn_about_programs(&loaded.config, &plan));
             diagnostics.extend(self.directory.warn_about_leftovers());
@@ -217,7 +218,6 @@ impl Run<'_> {
         }
         let mut file_secrets = FileSecrets::new(&record.run.data_sources, &stored.stack.parameters);
         file_secrets.add_program_results(&plan, self.request.sandbox);
-        file_secrets.add(&sources.unmarked_secrets());
         record.run.files = host.digests();
         let mut changes = self.compile_if_possible(&session, &mut plan, &record, diagnostics)?;
         let late = (changes.as_mut())
@@ -286,28 +286,18 @@ impl Run<'_> {
                     .trusts_observations
                     .then(|| NO_REFRESH_NOTE.to_owned()),
             );
-            let copies = document::secret_copies(&plan, context, stored);
-            if !self.configuration.terraform_json {
-                file_secrets.mask(&mut plan);
-            }
+            let mut secrets = document::quoted_secrets(&plan, context, stored);
+            secrets.extend(file_secrets.all().cloned());
+            let is_for_viewers = self.request.header.is_for_viewers;
+            secrets.retain(|secret| anneal_mask::is_masked_in_plan(secret, is_for_viewers));
             plan.mark_copied_secrets();
             plan.imports_state = self.request.terraform_state.is_some();
             extra_documents = document::extras(self.configuration, context, inputs, &plan, stored);
             if !self.configuration.terraform_json {
                 document::mask_stored_secrets(&mut plan, stored);
-                // The stored marks reveal further copies, such as an id with an encoded secret.
-                SecretCopies::of(&plan, context.providers).mask(&mut plan);
-                copies.mask(&mut plan);
             }
-            let omits_instances = plan.omitted.instances > 0;
-            document = document::write(
-                self.configuration,
-                context,
-                inputs,
-                &plan,
-                omits_instances,
-                &notes,
-            )?;
+            document =
+                document::write(self.configuration, context, inputs, &plan, &secrets, &notes)?;
             resources = match &changes {
                 Some(changes) => resources::list(&plan, &changes.instances),
                 None => {

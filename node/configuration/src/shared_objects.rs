@@ -5,20 +5,31 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use anneal_definition::sameness::{ObjectDescription, Sameness, compare};
 use anneal_hcl_config::address::InstanceAddress;
 use anneal_hcl_plan::{Action, Plan};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::Value;
 
-/// The providers whose objects exist only in the state, and so are never shared.
-const LOGICAL_PROVIDERS: [&str; 3] = ["random", "time", "tls"];
+/// The stored state of an object. A plan reads no identities.
+struct StoredObject<'a>(&'a Value);
+
+impl ObjectDescription for StoredObject<'_> {
+    fn has_equal_state(&self, other: &Self) -> bool {
+        self.0.known_equals(other.0) == Some(true)
+    }
+
+    fn text(&self, name: &str) -> Option<&str> {
+        self.0.get(name)?.as_str()
+    }
+
+    fn identity(&self) -> Option<&serde_json::Value> {
+        None
+    }
+}
 
 /// Turns the deletion of each shared object into a removal from the state, and returns a warning
 /// for each. A replacement or a targeted destroy asks for the deletion, and only gets the warning.
-///
-/// Ids alone prove nothing, because some providers give many objects the same id. Two instances
-/// share an object if their provider configuration and all of their attributes are equal, because
-/// the provider could not tell their delete requests apart.
 pub(crate) fn spare(plan: &mut Plan, is_destroy: bool) -> Diagnostics {
     let ends = |action| matches!(action, Action::Delete | Action::Forget);
     let (mut ended, mut deletions) = (BTreeSet::new(), BTreeMap::<_, Vec<usize>>::new());
@@ -42,11 +53,15 @@ pub(crate) fn spare(plan: &mut Plan, is_destroy: bool) -> Diagnostics {
         let candidates = key(address, &object.value).and_then(|key| deletions.get(&key));
         for index in candidates.into_iter().flatten() {
             let change = &plan.resources[*index];
+            let source = object.provider.config.provider.to_string();
             if change.address != *address
                 && change.address.resource.mode == address.resource.mode
-                && !LOGICAL_PROVIDERS.contains(&&*object.provider.config.provider.type_name)
                 && change.provider == object.provider
-                && change.before.known_equals(&object.value) == Some(true)
+                && compare(
+                    &source,
+                    &StoredObject(&change.before),
+                    &StoredObject(&object.value),
+                ) == Sameness::Same
             {
                 shared.insert(*index, address.clone());
             }

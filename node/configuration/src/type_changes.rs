@@ -1,14 +1,16 @@
-//! Finds the resources whose type changes, so that the old object is deleted before the create.
+//! Warns if a plan may create an object that it also deletes under another resource type.
 
 use std::collections::BTreeMap;
 
+use anneal_definition::sameness::canonical_type;
 use anneal_hcl_config::address::InstanceAddress;
 use anneal_hcl_plan::{Action, Plan};
+use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::Value;
 
-/// Pairs each new resource with the removed resources of related types that may have its object, as
-/// when `aws_s3_object` succeeds `aws_s3_bucket_object`. The two must share a string argument.
-pub(crate) fn find(plan: &Plan) -> Vec<(&InstanceAddress, &InstanceAddress)> {
+/// Returns a warning for each new block that shares a string argument with a removed resource of a
+/// related type, as when `aws_s3_object` succeeds `aws_s3_bucket_object`.
+pub(crate) fn warn(plan: &Plan) -> Diagnostics {
     let with_action = |action: Action| {
         plan.resources
             .iter()
@@ -16,27 +18,29 @@ pub(crate) fn find(plan: &Plan) -> Vec<(&InstanceAddress, &InstanceAddress)> {
     };
     let mut removed = BTreeMap::<_, BTreeMap<&str, &InstanceAddress>>::new();
     for change in with_action(Action::Delete) {
-        let type_name = &*change.address.resource.type_name;
+        let type_name = canonical_type(&change.address.resource.type_name);
         for argument in strings(&change.before) {
             let by_type = removed.entry((family(type_name), argument)).or_default();
             by_type.insert(type_name, &change.address);
         }
     }
-    let entries = with_action(Action::Create).filter_map(|change| {
-        let type_name = &*change.address.resource.type_name;
-        let mut others = BTreeMap::<&str, &InstanceAddress>::new();
-        for argument in strings(plan.configs.get(&change.address)?) {
-            others.extend(
-                removed
-                    .get(&(family(type_name), argument))
-                    .cloned()
-                    .unwrap_or_default(),
+    let mut warnings = BTreeMap::new();
+    for change in with_action(Action::Create).filter(|_| !removed.is_empty()) {
+        let type_name = canonical_type(&change.address.resource.type_name);
+        let arguments = plan.configs.get(&change.address).map(strings);
+        let mut others = (arguments.into_iter().flatten())
+            .filter_map(|argument| removed.get(&(family(type_name), argument)))
+            .flatten();
+        if let Some((_, old)) = others.find(|(other, _)| **other != type_name) {
+            let summary = format!(
+                "if {old} is the same object, its deletion may remove the new object; in that \
+                 case, use a `removed` block with `destroy = false`"
             );
+            let warning = Diagnostic::warning(summary).for_address(&change.address);
+            warnings.insert(change.address.config_resource(), warning);
         }
-        others.remove(type_name);
-        Some(others.into_values().map(|old| (&change.address, old)))
-    });
-    entries.flatten().collect()
+    }
+    warnings.into_values().collect()
 }
 
 /// Returns the first and the last word of a type name, without a version such as `_v1`.
@@ -61,7 +65,7 @@ mod tests {
     #[test]
     fn successor_type_is_in_the_family_of_its_predecessor() {
         for (old, new, is_related) in [
-            ("local_file", "local_sensitive_file", true),
+            ("aws_s3_bucket_object", "aws_s3_object", true),
             ("kubernetes_secret", "kubernetes_secret_v1", true),
             ("aws_launch_configuration", "aws_launch_template", false),
             ("local_file", "archive_file", false),

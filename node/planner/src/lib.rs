@@ -5,5 +5,7 @@
 //! does not depend on engines, leases or gRPC services, and never modifies an external object.
 
 pub mod configuration;
+mod isolation;
+mod kept;
 pub mod preview;
 pub mod submitter;

@@ -17,6 +17,7 @@ pub mod mask;
 pub mod options;
 pub mod parameters;
 pub mod planned_result;
+pub mod quoted;
 pub mod sandbox;
 pub mod secrets;
 pub mod storage;

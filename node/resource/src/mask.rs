@@ -6,9 +6,9 @@
 use std::cell::LazyCell;
 
 use anneal_mask::MASK;
-use anneal_provider_core::{PropertyDifference, PropertyPath, Step, TypeSchema};
+use anneal_provider_core::{PropertyDifference, PropertyPath, Step, TypeSchema, scrub};
 
-use crate::secrets::{Secrets, contains_secret};
+use crate::secrets::Secrets;
 
 /// Values are truncated to this length, because differences are stored in log entries.
 const MAX_VALUE_BYTES: usize = 512;
@@ -46,23 +46,16 @@ pub fn masked(
             .and_then(|name| schema?.property(name))
             .is_some_and(|property| property.secret);
         let by_value = secrets.is_none_or(|secrets| {
-            // Mask the difference if its path is secret or if either value contains a secret. The
-            // path alone is not enough, because a provider may copy a secret into a property that
-            // the template does not set.
-            let mut sides = [&difference.desired, &difference.found].into_iter();
-            secrets
-                .at
-                .iter()
-                .any(|secret| pointers_overlap(&path, secret))
-                || sides.any(|side| contains_secret(side, &texts))
+            (secrets.at.iter()).any(|secret| pointers_overlap(&path, secret))
         });
-        let secret = by_schema || by_value;
         let show = |value: &serde_json::Value| {
-            if secret {
-                masked_json()
-            } else {
-                truncate_value(value.to_string())
+            if by_schema || by_value {
+                return masked_json();
             }
+            // A provider may copy a secret into a property that the template does not set.
+            let mut value = value.clone();
+            scrub::json(&texts, &mut value);
+            truncate_value(value.to_string())
         };
         MaskedDifference {
             desired: show(&difference.desired),
@@ -137,7 +130,8 @@ mod tests {
         let declared = json!({ "tags": { "key": "hunter2" } });
         let secrets = Secrets::at(declared.as_object().unwrap(), &["/tags/key".to_owned()]);
         let repeated = [difference(PropertyPath::property("tags_all").name("key"))];
-        assert!(masked(&repeated, Some(&secrets), None)[0].is_hidden());
+        let shown = masked(&repeated, Some(&secrets), None).remove(0);
+        assert_eq!((shown.desired, &*shown.found), (masked_json(), "\"other\""));
     }
 
     #[test]

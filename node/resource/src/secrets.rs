@@ -1,20 +1,19 @@
-//! Detects and redacts secrets in the values and messages that providers return.
+//! Decides which values are secret, and masks secrets in messages.
 //!
-//! Detection is based on string matching, so it works regardless of how a secret passed through the
-//! provider.
+//! A value is secret only by declaration, by schema, or because it was computed from a secret. A
+//! value that merely contains the text of a secret is public: see [`crate::quoted`].
 
 pub use anneal_mask::SecretSet;
-use anneal_provider_core::Values;
+use anneal_provider_core::{TERRAFORM_PROPERTY, TypeSchema, Values, groups::NESTED, is_hosted};
+use anneal_statemachine::command::Value;
 use serde_json::Value as Json;
 
 /// Known schemes of the `Authorization` header. For `Bearer abc`, the token `abc` is also masked by
 /// itself, because servers may echo a token without its scheme.
 const AUTHORIZATION_SCHEMES: [&str; 5] = ["ApiKey", "Basic", "Bearer", "OAuth", "Token"];
 
-/// Well-known passwords that are also common in field names.
-const DEFAULT_PASSWORDS: [&str; 10] = [
-    "admin", "default", "mysql", "password", "postgres", "redis", "root", "secret", "test", "user",
-];
+/// The Python package's step that lists the results of a map.
+const MAP_COLLECTOR: &str = "anneal::map::Collect";
 
 /// The secrets among a resource's properties.
 #[derive(Clone, Debug, Default)]
@@ -45,14 +44,61 @@ impl Secrets {
         self.texts.iter().collect()
     }
 
-    /// Returns whether `property` is secret or contains a secret.
-    pub fn covers_property(&self, property: &str) -> bool {
+    /// Marks the secret ones among the `values` that a resource with these secrets reports.
+    pub fn mark(&self, type_name: &str, schema: Option<&TypeSchema>, values: &mut [Value]) {
+        for value in values.iter_mut() {
+            value.sensitive |= self.covers_attribute(type_name, schema, value.name.as_deref());
+        }
+        mark_copied_id(values);
+    }
+
+    /// Returns whether an attribute of the resource is secret, by its schema or because its
+    /// provider derives it from a secret property. `None` stands for the id of `get_resource`.
+    pub fn covers_attribute(
+        &self,
+        type_name: &str,
+        schema: Option<&TypeSchema>,
+        attribute: Option<&str>,
+    ) -> bool {
+        let Some(name) = attribute else {
+            return type_name == NESTED && self.covers(&["reference_id"]);
+        };
+        let declared = schema.and_then(|schema| schema.attribute(name));
+        let source = declared.and_then(|declared| declared.computed_from.as_deref());
+        declared.is_some_and(|declared| declared.secret)
+            || source.is_some_and(|property| self.covers(&[property]))
+            || match (type_name, name) {
+                (NESTED, _) => self.covers(&["attributes", name]),
+                (MAP_COLLECTOR, _) => self.covers(&["results"]),
+                ("terraform_data", "output") => self.covers(&["input"]),
+                // After `anneal import`, a resource has no arguments, and lists its secret ones.
+                _ if is_hosted(type_name)
+                    && self.covers(&[TERRAFORM_PROPERTY, "secrets", name]) =>
+                {
+                    true
+                }
+                // Other types choose their attribute names freely.
+                _ => (declared.is_some() || is_hosted(type_name)) && self.covers(&[name]),
+            }
+    }
+
+    /// Returns whether the part of the properties at `path` is secret or contains a secret.
+    fn covers(&self, path: &[&str]) -> bool {
         self.at.iter().any(|pointer| {
-            let rest = pointer
-                .strip_prefix('/')
-                .and_then(|rest| rest.strip_prefix(property));
-            pointer.is_empty() || rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+            let steps = pointer.split('/').skip(1);
+            let steps = steps.map(|step| step.replace("~1", "/").replace("~0", "~"));
+            steps.zip(path).all(|(step, name)| step == *name)
         })
+    }
+}
+
+/// Marks the id among the reported `values` if the id is a copy of a secret attribute, such as the
+/// text of a random string.
+pub fn mark_copied_id(values: &mut [Value]) {
+    if let [id, attributes @ ..] = values
+        && id.name.is_none()
+    {
+        id.sensitive |= (attributes.iter()).any(|it| it.sensitive && it.digest == id.digest);
     }
 }
 
@@ -82,31 +128,6 @@ fn credentials_in(header: &str) -> Option<&str> {
     Some(credentials.trim()).filter(|it| is_header && !it.is_empty())
 }
 
-/// Returns whether a string, number or key in `value` contains any of `secrets`.
-pub fn contains_secret(value: &Json, secrets: &SecretSet) -> bool {
-    match value {
-        _ if secrets.is_empty() => false,
-        Json::Null | Json::Bool(_) => false,
-        Json::Number(number) => secrets.occurs_in(&number.to_string()),
-        Json::String(text) => !text.is_empty() && secrets.occurs_in(text),
-        Json::Array(items) => items.iter().any(|item| contains_secret(item, secrets)),
-        Json::Object(entries) => entries
-            .iter()
-            .any(|(key, item)| is_secret_key(key, secrets) || contains_secret(item, secrets)),
-    }
-}
-
-/// A field name such as `postgres_port` does not reveal the password `postgres`.
-fn is_secret_key(key: &str, secrets: &SecretSet) -> bool {
-    let is_only_match =
-        |word: &&str| key != *word && secrets.mask(key) == key.replace(word, anneal_mask::MASK);
-    let is_field_name = || {
-        key.bytes()
-            .all(|byte| byte.is_ascii_lowercase() || byte == b'_')
-    };
-    secrets.occurs_in(key) && !(is_field_name() && DEFAULT_PASSWORDS.iter().any(is_only_match))
-}
-
 /// Masks `secrets` in a message.
 pub fn masked(text: String, secrets: &[String]) -> String {
     if secrets.is_empty() {
@@ -130,36 +151,43 @@ fn visit_scalars(value: &Json, visit: &mut impl FnMut(&str)) {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use anneal_provider_core::{AttributeSchema, Kind};
 
     use super::*;
 
     #[test]
-    fn detects_secret_in_nested_value() {
-        let properties = json!({"user": "admin", "login": {"password": "swordfish", "pin": 12}});
-        let secrets = SecretSet::from_iter(texts_at(&properties, &["/login".to_owned()]));
-        assert!(contains_secret(
-            &json!({"url": ["http://admin:swordfish@x"]}),
-            &secrets
-        ));
-        assert!(contains_secret(&json!("12"), &secrets));
-        assert!(contains_secret(&json!([{"swordfish": true}]), &secrets));
-        assert!(contains_secret(&json!({"db://swordfish@x": 1}), &secrets));
-        assert!(contains_secret(&json!({"user_swordfish": 1}), &secrets));
-        let word = SecretSet::from_iter(["postgres".to_owned()]);
-        assert!(contains_secret(&json!({"postgres": 1}), &word));
-        assert!(!contains_secret(&json!({"postgres_port": 1}), &word));
-        assert!(!contains_secret(&json!("admin, 1234, swordfis"), &secrets));
-        assert!(!contains_secret(&json!(null), &secrets));
-    }
-
-    #[test]
-    fn property_is_secret_if_pointer_is_within_it() {
-        let secrets = Secrets {
-            texts: Vec::new(),
-            at: vec!["/content".to_owned(), "/login/password".to_owned()],
-        };
-        assert!(secrets.covers_property("content") && secrets.covers_property("login"));
-        assert!(!secrets.covers_property("path") && !secrets.covers_property("cont"));
+    fn attribute_is_secret_only_by_schema_or_data_flow() {
+        let attribute = |name| AttributeSchema::new(name, Kind::String, "An attribute.");
+        let mut schema = TypeSchema::new("T::T", "A type.");
+        schema.attributes = vec![
+            attribute("token").secret(),
+            attribute("digest").computed_from("content"),
+            attribute("path"),
+        ];
+        for (type_name, pointer, name, is_secret) in [
+            ("T::T", "/other", "token", true),
+            ("T::T", "/content/key", "digest", true),
+            ("T::T", "/contents", "digest", false),
+            ("T::T", "/path", "path", true),
+            ("T::T", "", "path", true),
+            ("T::T", "/undeclared", "undeclared", false),
+            ("aws_db", "/password", "password", true),
+            ("aws_db", "/password", "address", false),
+            ("aws_db", "/$terraform/secrets/user", "user", true),
+            ("aws_db", "/$terraform/secrets/user", "address", false),
+            ("terraform_data", "/input/key", "output", true),
+            ("terraform_data", "/triggers_replace", "output", false),
+            (NESTED, "/attributes/a~1b/0", "a/b", true),
+            (NESTED, "/attributes", "host", true),
+            (NESTED, "/attributes/key", "host", false),
+            (MAP_COLLECTOR, "/results/3", "result", true),
+        ] {
+            let secrets = Secrets {
+                texts: Vec::new(),
+                at: vec![pointer.to_owned()],
+            };
+            let found = secrets.covers_attribute(type_name, Some(&schema), Some(name));
+            assert_eq!(found, is_secret, "{type_name} {pointer} {name}");
+        }
     }
 }

@@ -58,6 +58,11 @@ impl ChunkValues {
         self.0.contains_key(resource)
     }
 
+    /// Returns the values that `resource` has produced, if any.
+    pub fn of(&self, resource: &Text) -> &[Value] {
+        self.0.get(resource).map_or(&[], |values| values)
+    }
+
     pub(crate) fn find(&self, reference: &Reference) -> Option<Option<StoredValue>> {
         let values = self.0.get(&reference.resource)?;
         let value = values

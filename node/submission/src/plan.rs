@@ -38,10 +38,20 @@ pub fn plan_base(replica: &Replica, header: &v1::SubmitHeader, prepared: &Prepar
 /// Returns the id of the last deleted stack that had the name in `header`.
 pub fn predecessor(replica: &Replica, header: &v1::SubmitHeader) -> Option<u64> {
     replica.read(|state| {
-        let mut deleted = state.deleted_stacks();
-        deleted
-            .rfind(|(_, row)| *row.namespace == header.namespace && *row.name == header.name)
-            .map(|(id, _)| id.0)
+        let last = |name: &str| {
+            let mut deleted = state.deleted_stacks();
+            let found =
+                deleted.rfind(|(_, row)| *row.namespace == header.namespace && *row.name == *name);
+            found.map(|(id, _)| id.0)
+        };
+        let planned = (header.configuration.as_ref()).map_or("", |it| &it.planned_name);
+        match state.stack_named(&header.namespace, planned) {
+            // The plan can only have created a stack that is newer than the one which took its name.
+            Some(holder) => {
+                (last(&header.name).filter(|id| *id > holder.0)).or_else(|| last(planned))
+            }
+            None => last(&header.name),
+        }
     })
 }
 

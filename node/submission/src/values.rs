@@ -3,9 +3,9 @@
 
 use anneal_definition::{
     Delegated, KnownValue, Lookup, ParameterValues, nested::is_internal_parameter,
-    source_stack::STATE_FILE_SECRETS,
 };
 use anneal_provider_core::{Reference, Registry};
+use anneal_resource::quoted;
 use anneal_statemachine::{
     StateMachine,
     id::{InstanceId, StackId, Text},
@@ -63,6 +63,21 @@ pub fn is_secret_by_type(registry: &Registry, type_name: &str, attribute: Option
 }
 
 impl StackValues<'_> {
+    /// Returns the secrets that the public attributes of `resource` quote.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if storage cannot be read.
+    pub fn quoted_secrets(&self, resource: &str) -> std::io::Result<Vec<String>> {
+        self.replica.read_then(
+            |state| {
+                let (id, _) = present_instance(state, self.stack, resource)?;
+                quoted::exist(state.instance(id)?.row).then_some(id)
+            },
+            |id, rows| id.map_or(Ok(Vec::new()), |id| quoted::load(rows, id)),
+        )
+    }
+
     fn find(&self, resource: &str, attribute: Option<&str>) -> Option<KnownValue> {
         let name = attribute.map(Text::from);
         let (type_name, row) = self.replica.read_then(
@@ -100,15 +115,6 @@ pub fn has_hidden_parameters(replica: &Replica, stack: StackId) -> bool {
         let mut values = values.iter();
         values.any(|(name, parameter)| parameter.hidden && !is_internal_parameter(name))
     })
-}
-
-/// Returns the secrets that the stack's data sources have returned without a mark, or `None` if
-/// the stack's parameters cannot be read.
-pub fn unmarked_secrets(replica: &Replica, stack: StackId) -> Option<Vec<String>> {
-    match stored_parameters(replica, stack)?.remove(STATE_FILE_SECRETS) {
-        Some(list) => serde_json::from_value(list.value).ok(),
-        None => Some(Vec::new()),
-    }
 }
 
 /// Returns the credentials that a user has delegated for the stack, if any.

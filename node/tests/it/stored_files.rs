@@ -127,7 +127,7 @@ async fn restore_and_recovery_keep_the_files() {
         let is_readable = bytes.windows(CONTENT.len()).any(|part| part == CONTENT);
         assert_eq!(is_readable, key.is_none());
         let head = backup::inspect(&file).unwrap();
-        assert!(head.stored_files > 3 && head.missing_files == 1);
+        assert_eq!((head.stored_files, head.missing_files), (13, 1));
         let (restored, recovered) = (with_key("restored"), with_key("original"));
         member::restore(&file, &restored, "test").await.unwrap();
         assert_has_content(restored, bundle).await;

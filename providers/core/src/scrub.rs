@@ -1,7 +1,7 @@
 //! Masks known secrets in JSON values and MIME messages, as well as in plain text.
 
 use anneal_mask::{MASK, SecretSet};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::mime::decoded_parts;
 
@@ -29,22 +29,40 @@ pub fn text(secrets: &SecretSet, content: &mut String) -> bool {
     has_secret
 }
 
-/// Masks every secret in the strings, numbers and keys of `value`. Returns `true` if any were
-/// found.
+/// Masks the parts of the strings, numbers and keys of `value` that match a secret. Returns `true`
+/// if any were found.
 pub fn json(secrets: &SecretSet, value: &mut Value) -> bool {
     let scrub = |found: bool, item: &mut Value| json(secrets, item) || found;
-    let is_secret = match value {
-        Value::Null | Value::Bool(_) => return false,
-        Value::String(content) => return text(secrets, content),
-        Value::Array(items) => return items.iter_mut().fold(false, scrub),
-        Value::Object(entries) if !entries.keys().any(|key| finds(secrets, key)) => {
-            return entries.values_mut().fold(false, scrub);
+    match value {
+        Value::Null | Value::Bool(_) => false,
+        Value::String(content) => text(secrets, content),
+        Value::Array(items) => items.iter_mut().fold(false, scrub),
+        Value::Object(entries) => {
+            let found = entries.values_mut().fold(false, scrub);
+            keys(secrets, entries) || found
         }
-        Value::Object(_) => true,
-        Value::Number(number) => secrets.occurs_in(&number.to_string()),
-    };
-    if is_secret {
-        *value = MASK.into();
+        Value::Number(number) => {
+            let mut digits = number.to_string();
+            let found = text(secrets, &mut digits);
+            if found {
+                *value = digits.into();
+            }
+            found
+        }
     }
-    is_secret
+}
+
+fn keys(secrets: &SecretSet, entries: &mut Map<String, Value>) -> bool {
+    if !entries.keys().any(|key| finds(secrets, key)) {
+        return false;
+    }
+    for (position, (mut key, value)) in std::mem::take(entries).into_iter().enumerate() {
+        text(secrets, &mut key);
+        // Two keys may differ only in their secrets.
+        if entries.contains_key(&key) {
+            key = format!("{key} ({position})");
+        }
+        entries.insert(key, value);
+    }
+    true
 }

@@ -51,16 +51,13 @@ impl ExportedConfiguration {
     }
 
     /// Like [`Self::read`], but leaves out the objects whose creation has no known result. Also
-    /// returns their addresses. The result is for display, and marks every masked attribute.
+    /// returns their addresses.
     ///
     /// # Errors
     ///
     /// Returns an error if the export is invalid.
     pub fn read_recorded(exported: &[u8]) -> Result<(Self, Vec<InstanceAddress>), Error> {
         let mut document = Document::parse(exported)?;
-        for object in &mut document.objects {
-            (object.secret_attributes).append(&mut object.masked_attributes);
-        }
         let pending = (document.objects)
             .extract_if(.., |object| {
                 object.state.is_none() && is_managed(&object.name)
@@ -190,9 +187,6 @@ pub(crate) struct StoredObject {
     /// The names of the sensitive attributes of an object that awaits deletion.
     #[serde(default)]
     secret_attributes: Vec<String>,
-    /// The attributes to mask only for display. OpenTofu does not consider them sensitive.
-    #[serde(default)]
-    masked_attributes: Vec<String>,
 }
 
 #[derive(Deserialize)]

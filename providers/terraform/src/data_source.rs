@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use anneal_provider_core::{
     Applied, ApplyRequest, Failure, Found, ObjectState, Observed, Plan, PlanRequest, PlannedAction,
-    Prior, PropertyPath, ReadRequest, Sandbox, Values, hosted_id, scrub,
+    Prior, PropertyPath, ReadRequest, Values, hosted_id,
 };
 use serde_json::Value as Json;
 
@@ -156,20 +156,12 @@ impl DataSource<'_> {
     }
 
     fn to_object(&self, attributes: Values) -> ObjectState {
-        let mut secret = secret_attributes(&self.schema.block);
-        // The program inherits the namespace's secrets.
-        if self.type_name == "external"
-            && let Some(result) = attributes.get("result")
-            && scrub::json(&Sandbox::current().secret_set(), &mut result.clone())
-        {
-            secret.push("result".to_owned());
-        }
         let id = attributes.get("id").and_then(Json::as_str);
         ObjectState {
             physical_id: hosted_id(id.unwrap_or_default(), self.instance),
             reference_id: id.map(str::to_owned),
             attributes,
-            secret_attributes: secret,
+            secret_attributes: secret_attributes(&self.schema.block),
             ..ObjectState::default()
         }
     }

@@ -207,6 +207,11 @@ pub enum Feature {
     StoredDirectories,
     /// Enables [`PlannedStep::group`](crate::command::PlannedStep::group).
     StepGroups,
+    /// Engines list the secrets that a public attribute quotes, and no longer mark that attribute.
+    /// A member of an earlier release would not mask the listed secrets.
+    QuotedSecrets,
+    /// Enables `ClusterRow::restored`.
+    RestoredFlag,
 }
 
 impl Feature {
@@ -277,7 +282,9 @@ impl Feature {
             | Self::FewObjectsVanish
             | Self::CallTakeover
             | Self::StoredDirectories
-            | Self::StepGroups => 4,
+            | Self::StepGroups
+            | Self::QuotedSecrets
+            | Self::RestoredFlag => 4,
         }
     }
 }

@@ -20,6 +20,7 @@ impl ApplyContext<'_> {
         }
         self.touch_cluster();
         self.state.cluster.paused = paused;
+        self.state.cluster.restored &= paused;
         if paused {
             let timed: Vec<StackId> = self.state.timed.iter().copied().collect();
             timed.into_iter().for_each(|id| self.suspend_timeout(id));
@@ -65,7 +66,9 @@ impl ApplyContext<'_> {
         self.discard_reviews();
         self.discard_scans();
         let index = self.index;
+        let has_flag = self.state.has(Feature::RestoredFlag);
         let cluster = &mut self.state.cluster;
+        cluster.restored = has_flag;
         cluster.last_resource = cluster.last_resource.max(index);
         cluster.last_instance = cluster.last_instance.max(index);
         cluster.last_member = cluster.last_member.max(index);

@@ -268,4 +268,9 @@ impl StateMachine {
     pub fn is_paused(&self) -> bool {
         self.state.cluster.paused
     }
+
+    /// Returns whether the cluster has been paused since it was restored or recovered.
+    pub fn is_restored(&self) -> bool {
+        self.state.cluster.restored
+    }
 }

@@ -136,3 +136,23 @@ fn deleted_stack_remains_until_its_publication_record_is_removed() {
     member.apply(remove(version));
     assert!(member.machine.stack(id).is_none());
 }
+
+#[test]
+fn cluster_counts_as_restored_until_it_is_resumed() {
+    let pause = |request, paused| CommandKind::PauseCluster {
+        request: RequestId([request; 16]),
+        paused,
+    };
+    let mut member = Member::new();
+    member.apply(CommandKind::FeatureLevel { level: 4 });
+    for (command, is_restored) in [
+        (pause(1, true), false),
+        (CommandKind::Rebootstrap, true),
+        (pause(2, true), true),
+        (pause(3, false), false),
+        (pause(4, true), false),
+    ] {
+        member.apply(command);
+        assert_eq!(member.restarted().machine.is_restored(), is_restored);
+    }
+}

@@ -211,7 +211,14 @@ impl Cluster {
             Self::Resume(resume) => return resume.run(ctx).await,
             _ => {}
         }
-        ctx.with_session(Purpose::RequestOnly, async |client| match self {
+        let is_read = match &self {
+            Self::Members(_) | Self::Status(_) | Self::Revoked(_) => true,
+            Self::Backup(_) | Self::Audit(_) => true,
+            Self::Alarms(alarms) => alarms.clear.is_none(),
+            Self::Settings(settings) => settings.heat_drift.is_none(),
+            _ => false,
+        };
+        ctx.with_session(Purpose::unless_read(is_read), async |client| match self {
             Self::Members(query) => members(ctx, client, &query).await,
             Self::Status(query) => status(ctx, client, &query).await,
             Self::Promote(target) => {

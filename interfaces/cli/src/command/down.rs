@@ -7,10 +7,10 @@ use clap::Args;
 
 use super::change::BaseRevision;
 use super::configuration::{Variables, check_deletion_by_name, existing_stack, find_stack, locate};
-use super::guess::confirm_only_stack;
-use super::plan::{edited_deletes, protection::ProtectedResources};
+use super::plan::{check_backend_before_deletion, edited_deletes, protection::ProtectedResources};
 use super::stack::snapshot::warn_of_kept_data;
-use super::target::{self, DEFAULT_TEMPLATE, Target, only_stack_name, template_stack};
+use super::target::{self, DEFAULT_TEMPLATE, Intent, Target, only_stack_name, template_stack};
+use super::unnamed::confirm_only_stack;
 use crate::cli::{RequestTimeout, WaitLimitArgs, WaitMode};
 use crate::client_error::failure;
 use crate::confirm::Confirmation;
@@ -18,6 +18,7 @@ use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
+use crate::locate::Inputs;
 
 /// Arguments of `anneal down`.
 #[derive(Debug, Args)]
@@ -61,11 +62,22 @@ impl Down {
     pub(crate) async fn run(mut self, ctx: &CliContext) -> Outcome {
         let is_named = (self.name.as_deref()).is_some_and(|name| Target::of_path(name).is_none());
         let file = self.name.as_ref().filter(|name| target::is_template(name));
-        let file = file.map(PathBuf::from).or(self.file.clone());
-        match &mut self.name {
-            Some(file) if target::is_template(file) => target::resolve_name(ctx, file).await?,
-            Some(name) => target::require_name(name)?,
-            None => {}
+        let mut file = file.map(PathBuf::from).or(self.file.clone());
+        let mut target = match (&self.name, file.clone()) {
+            (Some(name), Some(_)) => target::resolve(ctx, name, Intent::Manage).await?,
+            (Some(name), None) => {
+                target::require_name(name).map(|()| Target::Stack(name.clone()))?
+            }
+            (None, Some(file)) => Target::Template { file, stack: None },
+            (None, None) => Target::Unspecified,
+        };
+        target.locate(ctx, || Inputs::of(&[], &[])).await?;
+        if let Target::Template { file: located, .. } = &target {
+            file = Some(located.clone());
+            match &mut self.name {
+                Some(name) => target::name_of(ctx, &target, name).await?,
+                None => self.file.clone_from(&file),
+            }
         }
         let session = ctx.open(Purpose::ChangeThenExecute).await?;
         let outcome = async {
@@ -141,6 +153,7 @@ pub(super) async fn delete(
     let (client, request) = (&session.client, RequestId::fresh());
     let protected = ProtectedResources::find(ctx, client, stack, file).await?;
     protected.check_unplanned(client, stack).await?;
+    check_backend_before_deletion(ctx, client, stack).await?;
     let template = protected.template_with_commands();
     let edited = edited_deletes::request(ctx, client, stack, template).await?;
     let watch = watch_before_delete(client, stack, wait_mode).await?;

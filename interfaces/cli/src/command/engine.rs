@@ -95,7 +95,7 @@ impl Forget {
         // Ignore `--wait`, because this command has no work to wait for. The host is marked as lost
         // once the request commits. Each affected stack then recreates its resources on its own.
         let _ = self.wait;
-        let session = ctx.open(Purpose::RequestOnly).await?;
+        let session = ctx.open(Purpose::CommitOnly).await?;
         let outcome = self.forget(ctx, &session).await;
         session.close().await;
         outcome

@@ -10,7 +10,6 @@ pub(crate) mod down;
 pub(crate) mod engine;
 #[cfg(feature = "failpoints")]
 pub(crate) mod failpoints;
-mod guess;
 #[cfg(feature = "openstack")]
 mod heat;
 pub(crate) mod help;
@@ -38,6 +37,7 @@ pub(crate) mod tls;
 pub(crate) mod tofu;
 pub(crate) mod token;
 pub(crate) mod ui;
+mod unnamed;
 pub(crate) mod up;
 pub(crate) mod validate;
 pub(crate) mod version;

@@ -300,7 +300,7 @@ impl Retry {
 
 impl Restart {
     async fn run(self, ctx: &CliContext) -> Outcome {
-        ctx.with_session(Purpose::RequestOnly, async |client| {
+        ctx.with_session(Purpose::CommitOnly, async |client| {
             let resource = self.target.name(ctx, client).await;
             let restarted = client.restart_resource(&resource);
             let description = format!("restarting {}", self.target.resource);

@@ -98,7 +98,7 @@ async fn set(ctx: &CliContext, name: &str) -> Outcome {
     if value.trim() != value {
         output::note("warning: the value starts or ends with whitespace, which is stored too");
     }
-    ctx.with_session(Purpose::RequestOnly, async |client| {
+    ctx.with_session(Purpose::CommitOnly, async |client| {
         let request = RequestId::fresh();
         let reply = client.set_secret(&request, ctx.namespace(), name, &value);
         report(
@@ -152,7 +152,7 @@ async fn set_many(ctx: &CliContext) -> Outcome {
         let name = text::one_line(name);
         return Err(Failure::Usage(format!("secret {name} is given twice")));
     }
-    ctx.with_session(Purpose::RequestOnly, async |client| {
+    ctx.with_session(Purpose::CommitOnly, async |client| {
         let reply = client
             .set_secrets(&RequestId::fresh(), ctx.namespace(), &secrets)
             .await;
@@ -177,7 +177,7 @@ async fn set_many(ctx: &CliContext) -> Outcome {
 }
 
 async fn delete(ctx: &CliContext, name: &str) -> Outcome {
-    ctx.with_session(Purpose::RequestOnly, async |client| {
+    ctx.with_session(Purpose::CommitOnly, async |client| {
         let request = RequestId::fresh();
         let reply = client.delete_secret(&request, ctx.namespace(), name);
         report(

@@ -20,6 +20,7 @@ use crate::client_error::failure;
 use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
+use crate::locate::{self, Inputs};
 
 /// Template file used when no file is specified.
 pub(crate) const DEFAULT_TEMPLATE: &str = "anneal.yaml";
@@ -77,6 +78,27 @@ impl Target {
     fn template(file: impl Into<PathBuf>, stack: Option<&str>) -> Self {
         let (file, stack) = (file.into(), stack.map(str::to_owned));
         Self::Template { file, stack }
+    }
+
+    /// Selects the local state that has the target's stack, if the working directory has none.
+    pub(crate) async fn locate(
+        &mut self,
+        ctx: &CliContext,
+        inputs: impl FnOnce() -> Inputs,
+    ) -> Outcome {
+        match self {
+            Self::Template { file, stack } if !locate::is_decided(ctx) => {
+                let own = default_stack_name(file).ok();
+                match own.filter(|own| stack.as_ref().is_none_or(|name| name == own)) {
+                    Some(name) => {
+                        locate::follow_template(ctx, file, &ctx.stack(&name), inputs(), false)
+                    }
+                    None => Ok(()),
+                }
+            }
+            Self::Stack(name) => locate::find_flow(ctx, Some(name)).await,
+            _ => Ok(()),
+        }
     }
 
     /// Opens a session, and finds the target's stack. With local state, first changes into the
@@ -239,8 +261,14 @@ pub(crate) async fn select(
 /// Replaces `argument` with the name of the stack that the argument refers to. A path selects only
 /// a stack of its own language, and a directory only the stack that `anneal apply` would change.
 pub(crate) async fn resolve_name(ctx: &CliContext, argument: &mut String) -> Outcome {
-    let target = resolve(ctx, argument, Intent::Manage).await?;
-    let (identity, mut name) = match &target {
+    let mut target = resolve(ctx, argument, Intent::Manage).await?;
+    target.locate(ctx, || Inputs::Any).await?;
+    name_of(ctx, &target, argument).await
+}
+
+/// Replaces `argument` with the name of the stack of its `target`.
+pub(super) async fn name_of(ctx: &CliContext, target: &Target, argument: &mut String) -> Outcome {
+    let (identity, mut name) = match target {
         Target::Template { file, .. } => (None, default_stack_name(file)?),
         Target::Directory(path) => {
             let identity = configuration::locate(ctx, path, &Variables::default())?;
@@ -251,7 +279,7 @@ pub(crate) async fn resolve_name(ctx: &CliContext, argument: &mut String) -> Out
     ctx.with_session(Purpose::RequestOnly, async |client| {
         if let Some(identity) = &identity {
             name = configuration::existing_stack(ctx, client, identity, false).await?;
-        } else if let Target::Template { file, .. } = &target {
+        } else if let Target::Template { file, .. } = target {
             template_stack(ctx, client, file).await?;
         }
         match find_stack(client, &ctx.stack(&name)).await? {

@@ -128,7 +128,7 @@ impl Create {
         let grants = self.grants();
         let name = self.name.clone().unwrap_or_else(|| access::grants(&grants));
         let token = NewToken::generate();
-        ctx.with_session(Purpose::RequestOnly, async |client| {
+        ctx.with_session(Purpose::CommitOnly, async |client| {
             let request = RequestId::fresh();
             let created =
                 client.create_token(&request, &token, &name, grants.clone(), self.expires.0);
@@ -236,7 +236,7 @@ impl Revoke {
         if id.is_empty() {
             return Err(Failure::Usage("the token ID is empty".into()));
         }
-        ctx.with_session(Purpose::RequestOnly, async |client| {
+        ctx.with_session(Purpose::CommitOnly, async |client| {
             let revoked = client.revoke_token(&RequestId::fresh(), id).await;
             revoked.map_err(failure)?;
             let mut out = Out::new();

@@ -7,10 +7,10 @@ use anneal_client::{Client, Goal, Read, StackName, v1};
 use clap::Args;
 
 use super::change::{BaseRevision, Imports, Plan, StackOptions};
-use super::guess::confirm_template;
 use super::plan::request::PlanRequest;
 use super::stack::preview::preview;
 use super::target::{self, Intent, Target};
+use super::unnamed::confirm_template;
 use crate::cli::TemplateInputs;
 use crate::cli::{WaitLimitArgs, WaitMode};
 use crate::client_error::{failure, with_sources};
@@ -30,7 +30,7 @@ use crate::output::summary::ChangeSummary;
 #[command(
     after_help = "Submitting the same template again refreshes the existing resources and repairs \
         any drift.\n\nUnlike `anneal apply`, this command asks for confirmation only if the \
-        template declares no resources or seems to belong to another project. If there is no \
+        template declares no resources. If there is no \
         terminal for the prompt, the command prints a warning and continues. With --adopt, the \
         command also asks before it creates a possible duplicate, and fails if it cannot ask."
 )]
@@ -121,7 +121,7 @@ impl Up {
             let submitted = session.client.apply(&request.submission, &request.options);
             let reply = session.unless_interrupted(submitted).await?;
             let reply = reply.map_err(|error| with_sources(error, &request.sources()))?;
-            request.record_cluster(ctx);
+            request.record_place(ctx);
             request.warn(&reply.warnings);
             let (stack, wait_mode) = (request.stack(), self.wait.mode());
             refresh_and_wait(ctx, &session, stack, reply, !self.no_refresh, wait_mode).await

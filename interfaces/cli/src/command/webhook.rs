@@ -145,7 +145,7 @@ impl Add {
             replace: self.replace,
             ..Default::default()
         };
-        ctx.with_session(Purpose::RequestOnly, async |client| {
+        ctx.with_session(Purpose::CommitOnly, async |client| {
             let reply = client.add_webhook(&RequestId::fresh(), request).await;
             reply.map_err(failure)?;
             let Some(key) = new_key else {
@@ -168,7 +168,7 @@ impl Add {
 }
 
 async fn remove(ctx: &CliContext, name: &str) -> Outcome {
-    ctx.with_session(Purpose::RequestOnly, async |client| {
+    ctx.with_session(Purpose::CommitOnly, async |client| {
         let request = RequestId::fresh();
         let reply = client.remove_webhook(&request, ctx.namespace(), name);
         reply.await.map_err(failure)?;

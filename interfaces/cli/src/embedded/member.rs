@@ -12,12 +12,13 @@ use anneal_node::telemetry::alarms::STATE_LOCK_LEFT;
 use anneal_server::{encryption_key, member_error, providers};
 use anneal_tfconfig::identity::{state_directory, state_directory_problem};
 
-use super::{Purpose, VERSION_FILE};
+use super::program::{self, ProgramLock};
+use super::{Purpose, UNUSED_FILE, VERSION_FILE};
 use crate::duration::FOREVER;
 use crate::exit::{FAILURE, Failure, GAVE_UP, Outcome};
 use crate::interrupt::Interrupts;
 use crate::limits::TemplateLimits;
-use crate::output;
+use crate::{output, place};
 
 /// Pause between attempts to open `ANNEAL_STATE_DIR` while another command uses that directory.
 const BUSY_PAUSE: Duration = Duration::from_millis(100);
@@ -60,6 +61,12 @@ pub(crate) struct Embedded {
     member: Option<Member>,
     /// Whether another process runs the member and has [shared](Embedded::share) it.
     is_shared: bool,
+    /// Whether the state was unused, and stays so unless this command creates a stack.
+    may_be_unused: bool,
+    /// Set for the state of a Python program.
+    _lock: Option<ProgramLock>,
+    /// The directory to return to, if the state is in another project.
+    original_directory: Option<PathBuf>,
 }
 
 impl Embedded {
@@ -93,9 +100,81 @@ impl Embedded {
         purpose: Purpose,
         templates: TemplateLimits,
     ) -> Outcome<Self> {
+        if let Some(directory) = place::program_directory() {
+            return Box::pin(Self::open_program(directory, purpose, templates)).await;
+        }
+        let Some(directory) = place::other_directory() else {
+            return Self::open_here(purpose, templates).await;
+        };
+        let original = std::env::current_dir().ok();
+        std::env::set_current_dir(&directory).map_err(|error| {
+            Failure::new(format!(
+                "cannot use the directory {}: {error}",
+                directory.display()
+            ))
+        })?;
+        let mut embedded = Box::pin(Self::open_here(purpose, templates)).await?;
+        embedded.original_directory = original;
+        Ok(embedded)
+    }
+
+    /// Connects to the member of a running Python program, or else opens the program's state.
+    async fn open_program(
+        directory: PathBuf,
+        purpose: Purpose,
+        templates: TemplateLimits,
+    ) -> Outcome<Self> {
+        let lock = tokio::task::block_in_place(|| ProgramLock::acquire(&directory));
+        let lock = lock.map_err(|error| {
+            Failure::new(format!("cannot open {}: {error}", directory.display()))
+        })?;
+        let embedded = match lock.address.clone() {
+            Some(address) => Self::connected(address, true),
+            None if purpose.needs_engine() => {
+                return Err(Failure::with_hint(
+                    "the flow's Python program is not running, and only that program can run its \
+                     steps; nothing was changed",
+                    "repeat the command while the program runs, or without --wait",
+                ));
+            }
+            None => {
+                let embedded = start(purpose, templates).await.map_err(failure)?;
+                let member = embedded.member.as_ref();
+                let stop = member
+                    .map(|member| member.context().stop.clone())
+                    .unwrap_or_default();
+                tokio::spawn(stop.run_until_cancelled_owned(async {
+                    program::wanted(directory).await;
+                    output::note("error: the flow's program is starting; repeat this command");
+                    exit_immediately(FAILURE)
+                }));
+                embedded
+            }
+        };
+        let _lock = Some(lock);
+        Ok(Self { _lock, ..embedded })
+    }
+
+    fn connected(address: String, is_shared: bool) -> Self {
+        Self {
+            address,
+            member: None,
+            is_shared,
+            may_be_unused: false,
+            _lock: None,
+            original_directory: None,
+        }
+    }
+
+    async fn open_here(purpose: Purpose, templates: TemplateLimits) -> Outcome<Self> {
         if let Some(problem) = state_directory_problem() {
             return Err(Failure::new(problem));
         }
+        let may_be_unused = !Self::is_used()
+            && matches!(
+                purpose,
+                Purpose::RequestOnly | Purpose::ReadObjects | Purpose::ChangeThenExecute
+            );
         let mut attempts = 0;
         let error = loop {
             match start(purpose, templates).await {
@@ -106,7 +185,12 @@ impl Embedded {
                         let problem = format!("cannot write {}: {error}", file.display());
                         return Err(Failure::new(problem));
                     }
-                    return Ok(embedded);
+                    // The marker usually does not exist.
+                    let _ = std::fs::remove_file(Self::directory().join(UNUSED_FILE));
+                    return Ok(Self {
+                        may_be_unused,
+                        ..embedded
+                    });
                 }
                 Err(error @ MemberError::Directory(DirectoryError::InUse { .. }))
                     if state_directory().is_some() && !shared_file().exists() =>
@@ -125,11 +209,7 @@ impl Embedded {
             (MemberError::Directory(DirectoryError::InUse { .. }), Some(address))
                 if is_shared || !purpose.executes_actions() =>
             {
-                Ok(Self {
-                    address,
-                    member: None,
-                    is_shared,
-                })
+                Ok(Self::connected(address, is_shared))
             }
             _ => Err(failure(error)),
         }
@@ -176,9 +256,20 @@ impl Embedded {
     /// Waits for the member's running actions to finish, then shuts the member down. Ctrl-C or
     /// SIGTERM during the wait exits the process immediately.
     pub(crate) async fn close(self) {
-        let Some(member) = self.member else {
-            return;
-        };
+        if let Some(member) = self.member {
+            if self.may_be_unused && member.replica().read(|it| it.stacks().next().is_none()) {
+                // Without the marker, the state only counts as used.
+                let _ = std::fs::write(Self::directory().join(UNUSED_FILE), "");
+            }
+            Self::stop(member).await;
+        }
+        if let Some(directory) = self.original_directory {
+            // A directory that is gone has no files that the command could still need.
+            let _ = std::env::set_current_dir(directory);
+        }
+    }
+
+    async fn stop(member: Member) {
         // Ignore errors. A leftover address file only causes a refused connection, and the next
         // start overwrites the file.
         let _ = std::fs::remove_file(address_file());
@@ -225,7 +316,10 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
     config.allows_local_directory = true;
     config.plugins_survive = true;
     config.limits = templates.limits();
-    config.encryption = encryption_key::from_env();
+    // The Python package starts its members without a key.
+    if place::program_directory().is_none() {
+        config.encryption = encryption_key::from_env();
+    }
     config.replica = ReplicaConfig {
         heartbeat: HEARTBEAT,
         election_min: ELECTION.0,
@@ -234,9 +328,9 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
     };
     config.assigns_after = Some(Arc::default());
     let gate = StackGate::default().with_scans(purpose == Purpose::Serve);
-    config.stack_gate = Some(gate.with_engine(purpose != Purpose::RequestOnly));
+    config.stack_gate = Some(gate.with_engine(purpose.needs_engine()));
     match purpose {
-        Purpose::RequestOnly => config.capacity = 0,
+        Purpose::RequestOnly | Purpose::CommitOnly => config.capacity = 0,
         Purpose::ReadObjects | Purpose::ChangeThenExecute | Purpose::Serve => {
             // Enable the newest features immediately. A cluster normally delays raising its feature
             // level, because older releases cannot join afterwards. An embedded cluster has no
@@ -260,7 +354,7 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
     // The `shared` file tells other commands that they may run their changes on this member. A
     // killed process may have left the file behind, so remove it.
     let _ = std::fs::remove_file(shared_file());
-    if purpose != Purpose::RequestOnly {
+    if purpose.needs_engine() {
         // Shortly after startup, a single-member cluster upgrades itself to the newest feature
         // level. Wait for the upgrade, because the next request may need the new features. A
         // cluster with several members skips this upgrade.
@@ -276,9 +370,8 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
     // that the state directory is in use.
     let _ = std::fs::write(address_file(), &address);
     Ok(Embedded {
-        address,
         member: Some(member),
-        is_shared: false,
+        ..Embedded::connected(address, false)
     })
 }
 

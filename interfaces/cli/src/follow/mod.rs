@@ -292,6 +292,9 @@ pub(crate) async fn finish_with_goal(
             .await?;
         }
     }
+    if goal == Goal::Deleted && matches!(end, WaitResult::Reached(_)) && session.is_embedded() {
+        crate::locate::forget_template(change.stack);
+    }
     let remaining = wait_mode.remaining_after(started.elapsed());
     let published = publication::wait(session, &change, &mut end, remaining).await;
     let reported = report::report_result(ctx, session, &change, goal, end, &tracker).await;

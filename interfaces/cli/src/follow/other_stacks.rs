@@ -37,6 +37,9 @@ pub(crate) async fn note_unfinished_stacks(session: &Session, except: Option<&St
 pub(crate) fn resume_hint(name: &StackName, stack: &v1::Stack) -> String {
     let name = text::stack_arguments(name);
     match stack.status.as_str() {
+        _ if crate::place::program_directory().is_some() => {
+            "to continue the flow, run its program again".to_owned()
+        }
         "deleting" => format!("to resume the deletion, run: anneal destroy {name}"),
         _ => format!("to resume the change, run: anneal stack resume {name} --wait"),
     }

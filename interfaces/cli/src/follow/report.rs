@@ -63,6 +63,10 @@ async fn has_pending_work(session: &Session, stack: &StackName, goal: Goal) -> b
 pub(super) fn continuation_hint(stack: &StackName, goal: Goal) -> String {
     let name = &stack.name;
     match goal {
+        // Only the program has the code of its steps.
+        _ if crate::place::program_directory().is_some() => {
+            "to continue the flow, run its program again".to_owned()
+        }
         Goal::Deleted => {
             format!("to delete the remaining resources, run: anneal destroy {name}")
         }

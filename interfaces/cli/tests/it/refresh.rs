@@ -279,3 +279,25 @@ resources:
     run(&["stack", "resume", "shop", "--wait"]);
     assert!(dir.join("parent/done").exists());
 }
+
+#[test]
+fn apply_reads_each_object_as_often_as_a_plan() {
+    const TEMPLATE: &str = "heat_template_version: 2021-04-16
+resources:
+  watched:
+    type: Anneal::Command
+    properties: { create: touch made, read: echo >> reads; test -e made }
+  label: { type: OS::Heat::Value, properties: { value: LABEL } }
+";
+    let directory = tempfile::tempdir().expect("a directory");
+    let dir = directory.path();
+    let reads = |label: &str, arguments: &[&str]| {
+        fs::write(dir.join("shop.yaml"), TEMPLATE.replace("LABEL", label)).expect("a template");
+        fs::write(dir.join("reads"), "").expect("a file");
+        assert_eq!(anneal_in(dir, arguments).code, 0);
+        fs::read(dir.join("reads")).expect("a file").len()
+    };
+    reads("old", &["up", "shop.yaml"]);
+    assert_eq!(reads("new", &["plan", "shop.yaml"]), 1);
+    assert_eq!(reads("new", &["apply", "shop.yaml", "--yes"]), 1);
+}

@@ -90,3 +90,40 @@ fn misspelt_variable_causes_a_warning_unless_its_setting_is_given() {
     );
     assert_eq!((overridden.code, &*overridden.stderr), (0, ""));
 }
+
+#[test]
+fn template_finds_its_local_state_only_with_equal_parameters() {
+    let project = project();
+    let template = format!("{TEMPLATE}parameters: {{ env: {{ type: string, default: main }} }}");
+    fs::write(project.path().join("shop.yaml"), template).expect("a file");
+    let run = |directory: &str, arguments: &str| {
+        let directory = project.path().join(directory);
+        fs::create_dir_all(&directory).expect("a directory");
+        let result = anneal_in(&directory, &Vec::from_iter(arguments.split(' ')));
+        assert_eq!(result.code, 0, "{arguments}: {}", result.stderr);
+        (directory.join(".anneal").exists(), result)
+    };
+    assert!(run("dev", "apply ../shop.yaml --yes -p env=dev").0);
+    assert!(run("prod", "apply ../shop.yaml --yes -p env=prod").0);
+
+    let (has_state, result) = run(".", "apply shop.yaml --yes -p env=prod");
+    assert!(!has_state && result.stdout.contains("No changes"));
+    assert!(result.stderr.contains("prod/.anneal"), "{}", result.stderr);
+    let refused = anneal_in(project.path(), &["destroy", "shop.yaml", "-p", "env=test"]);
+    assert!(
+        refused
+            .stderr
+            .contains("with other parameters; nothing was changed")
+    );
+
+    // Neither the state that a plan leaves behind nor a spelt-out default selects another stack.
+    run("prod", "apply ../shop.yaml --yes");
+    run("ci", "plan ../shop.yaml -p env=test");
+    let (_, result) = run("ci", "apply ../shop.yaml --yes -p env=main");
+    assert!(result.stderr.contains("prod/.anneal"), "{}", result.stderr);
+    let refused = anneal_in(project.path(), &["destroy", "shop.yaml", "--yes"]);
+    assert!(refused.stderr.contains("in both"), "{}", refused.stderr);
+    run("ci", "destroy ../shop.yaml --yes -p env=main");
+    let (_, result) = run(".", "stack show shop.yaml");
+    assert!(result.stdout.contains("converged"), "{}", result.stdout);
+}

@@ -1,8 +1,7 @@
-//! Reads the address of a Git repository's remote, which needs no Git program, and its history.
+//! Reads the address of a Git repository's remote, which needs no Git program.
 
 use std::io;
 use std::path::Path;
-use std::process::Command;
 
 use anneal_hcl_config::backend::{normalized, url_location};
 
@@ -69,25 +68,6 @@ impl Remote {
         }
         format!("{host}/{}", segments.join("/"))
     }
-}
-
-/// Lists the history of the work tree at `top`, the oldest commit last. Returns `None`
-/// if Git is not installed, or cannot read the history.
-pub(super) fn commits(top: &Path) -> Option<Vec<String>> {
-    git_lines(top, &["rev-list", "--topo-order", "HEAD", "--"])
-}
-
-/// Returns whether the work tree at `top` is a clone that lacks the older commits.
-pub(super) fn is_shallow(top: &Path) -> bool {
-    git_lines(top, &["rev-parse", "--is-shallow-repository"]).is_some_and(|lines| lines == ["true"])
-}
-
-fn git_lines(top: &Path, arguments: &[&str]) -> Option<Vec<String>> {
-    let mut git = Command::new("git");
-    git.arg("--git-dir").arg(top.join(".git"));
-    let output = git.args(arguments).output().ok()?;
-    let text = String::from_utf8_lossy(&output.stdout);
-    (output.status.success()).then(|| text.lines().map(str::to_owned).collect())
 }
 
 /// Returns the first URL of each remote in a Git configuration file.

@@ -2,10 +2,12 @@
 //!
 //! A *legacy* stack was created before stacks had identities, and has at most a `tf-source` tag.
 
+use anneal_proto::link::{LinkTag, NAMED};
 use anneal_proto::v1::{ListStacksRequest, Stack};
 
-use super::stack::{INCOMPLETE, NAMED, Scope, StackIdentity};
-use super::{BACKEND_TAG, HISTORY_TAG, IDENTITY_TAG, SOURCE_TAG};
+use super::key::Scope;
+use super::stack::{INCOMPLETE, StackIdentity};
+use super::{BACKEND_TAG, IDENTITY_TAG, SOURCE_TAG};
 
 /// The flags that select a stack.
 #[derive(Clone, Debug, Default)]
@@ -28,16 +30,19 @@ pub struct Selection {
     pub identity: String,
     /// Whether the stack does not have `identity` yet.
     pub gains_identity: bool,
+    /// Whether `identity` replaces that of the same directory before its repository had a remote.
+    pub gains_repository: bool,
     /// The tags that link the stack to its configuration.
     pub link_tags: Vec<String>,
     /// The stack's other tags.
     pub user_tags: Vec<String>,
-    /// For a new stack, the existing stacks that may already manage the same objects.
+    /// For a new stack, the other stacks of the same directory. A recorded one is first.
     pub related: Vec<Related>,
+    /// For a new stack, the names to use if another stack takes `name` before the commit.
+    pub other_names: Vec<String>,
 }
 
-/// A stack that has the same directory or default name as a configuration, that the checkout last
-/// applied, or whose directory is gone, but that has another identity.
+/// A stack that was applied from the directory of a configuration, but has another identity.
 #[derive(Clone, Debug)]
 pub struct Related {
     pub name: String,
@@ -45,14 +50,9 @@ pub struct Related {
     pub origin: String,
     /// Whether `--stack` with this name selects the stack for the configuration.
     pub is_selectable: bool,
-    /// Whether the stack probably holds another environment of the configuration, so that moving
-    /// its identity would be a mistake.
-    pub is_other_environment: bool,
-    /// Whether the stack has only a name or another environment in common with the configuration.
-    /// Otherwise, the configuration's backend block may have been edited.
-    pub is_distinct: bool,
-    /// Whether the stack's directory has no configuration in this checkout.
-    pub is_missing: bool,
+    /// Whether the directory records that it last applied the stack, with the same backend and
+    /// workspace. Only then is a new stack refused.
+    pub is_recorded: bool,
 }
 
 /// The reason why no stack can be selected.
@@ -74,8 +74,7 @@ impl Choice {
 
 /// Returns whether Anneal maintains `tag`, so that `--tag` neither sets nor removes the tag.
 pub fn is_link_tag(tag: &str) -> bool {
-    let prefixes = [IDENTITY_TAG, SOURCE_TAG, BACKEND_TAG, HISTORY_TAG];
-    prefixes.iter().any(|prefix| tag.trim().starts_with(prefix))
+    LinkTag::of(tag).is_some_and(|kind| kind != LinkTag::Imported)
 }
 
 impl StackIdentity {
@@ -85,7 +84,7 @@ impl StackIdentity {
             namespace: namespace.to_owned(),
             ..Default::default()
         };
-        let tags = [self.tag(), self.source_tag()].into_iter();
+        let tags = [self.tag(), self.written_tag(), self.source_tag()].into_iter();
         let tags = tags.chain(self.last_applied.clone());
         let names = self.names.iter().chain([&self.legacy_name]);
         [
@@ -100,7 +99,8 @@ impl StackIdentity {
         ]
     }
 
-    /// Selects one of `stacks`, or a name for a new stack.
+    /// Selects one of `stacks`, or a name for a new stack. A stack without link tags needs its
+    /// `language`, which a listing omits.
     ///
     /// # Errors
     ///
@@ -118,11 +118,11 @@ impl StackIdentity {
                     hint: "to list the stacks, run: anneal stack list".into(),
                 });
             }
-            let tag = self.tag_for(stacks, name, self.scope == Scope::Global);
+            let tag = self.tag_for(stacks, name, self.written.scope == Scope::Global);
             return Ok(self.selection(name, None, tag));
         };
         let tag = match identity_of(stack) {
-            Some(tag) if tag == self.tag() || tag == self.named_tag(name) => tag.to_owned(),
+            Some(tag) if self.owns(name, tag) => tag.to_owned(),
             None if is_move => self.tag_for(stacks, name, true),
             None if self.may_adopt_by_name(stack) => self.tag_for(stacks, name, false),
             Some(tag) if is_move && tag.contains(NAMED) => self.named_tag(name),
@@ -157,6 +157,14 @@ impl StackIdentity {
             let tag = identity_of(stack).unwrap_or_default().to_owned();
             return Ok(self.selection(&stack.name, Some(stack), tag));
         }
+        let own_tag = (self.last_applied.as_ref()).filter(|tag| **tag == self.unversioned_tag);
+        if let Some(stack) = own_tag.and_then(|tag| stacks.iter().find(|it| it.tags.contains(tag)))
+        {
+            return Ok(Selection {
+                gains_repository: true,
+                ..self.selection(&stack.name, Some(stack), self.tag())
+            });
+        }
         if let Some(stack) = self.legacy_stack(stacks) {
             if self.is_parameterized {
                 return Err(self.mismatch(stack));
@@ -166,41 +174,28 @@ impl StackIdentity {
         }
         self.check_initialized(stacks)?;
         let is_free = |name: &&String| stacks.iter().all(|stack| stack.name != **name);
-        let name = self.names.iter().find(is_free).ok_or_else(|| Refusal {
+        let mut free = self.names.iter().filter(is_free);
+        let name = free.next().ok_or_else(|| Refusal {
             message: format!("other stacks have the names {}", self.names.join(", ")),
             hint: "choose a name with --stack NAME".into(),
         })?;
-        let related = stacks.iter().filter_map(|stack| self.relate(stack));
+        let mut related = Vec::from_iter(stacks.iter().filter_map(|stack| self.relate(stack)));
+        related.sort_by_key(|stack| (!stack.is_recorded, !stack.is_selectable));
         Ok(Selection {
-            related: related.collect(),
+            related,
+            other_names: free.cloned().collect(),
             ..self.selection(name, None, self.tag())
         })
     }
 
-    /// Returns `None` if `stack` cannot have the objects that a new stack would create.
     fn relate(&self, stack: &Stack) -> Option<Related> {
-        let (has_source, is_selectable) = (self.has_source(stack), self.is_named(stack));
-        let is_own = is_selectable || self.was_left_behind(stack);
-        if !(has_source || is_own || stack.name == self.default_name()) {
-            return None;
-        }
-        let is_other_environment = has_source
-            && !self.was_left_behind(stack)
-            && self.may_be_other_environment(&stack.tags);
-        let mut origin = describe(stack);
-        let has_backend = (self.backend_tag()).is_some_and(|tag| stack.tags.contains(&tag));
-        if has_source && has_backend && !is_own && !is_other_environment {
-            origin += ", at another address of the server; check the backend's endpoint";
-        }
-        Some(Related {
+        let is_recorded = (self.last_applied.as_ref()).is_some_and(|tag| stack.tags.contains(tag));
+        let is_selectable = self.is_named(stack);
+        (is_recorded || is_selectable || self.has_source(stack)).then(|| Related {
             name: stack.name.clone(),
-            origin,
+            origin: describe(stack),
             is_selectable,
-            is_other_environment,
-            is_distinct: !is_own
-                && identity_of(stack).is_some()
-                && (is_other_environment || !has_source),
-            is_missing: false,
+            is_recorded,
         })
     }
 
@@ -276,7 +271,10 @@ impl StackIdentity {
             .filter(|stack| self.has_source(stack))
             .collect();
         let stack = match (named, &same_source[..]) {
-            (Some(stack), _) if self.has_source(stack) || value(stack, SOURCE_TAG).is_none() => {
+            (Some(stack), _) if self.has_source(stack) => stack,
+            (Some(stack), _)
+                if value(stack, SOURCE_TAG).is_none() && !stack.language.is_empty() =>
+            {
                 stack
             }
             // The directory of the local state was renamed.
@@ -289,10 +287,11 @@ impl StackIdentity {
     /// Returns whether `--stack` suffices to give a legacy stack this identity.
     fn may_adopt_by_name(&self, stack: &Stack) -> bool {
         let workspace = |source: &str| Some(source.rsplit_once('@')?.1.to_owned());
-        let is_same_source = value(stack, SOURCE_TAG).is_none_or(|source| match self.scope {
-            Scope::Directory(_) => workspace(source) == workspace(&self.source_tag()),
-            _ => self.has_source(stack),
-        });
+        let is_same_source =
+            value(stack, SOURCE_TAG).is_none_or(|source| match self.written.scope {
+                Scope::Directory(_) => workspace(source) == workspace(&self.source_tag()),
+                _ => self.has_source(stack),
+            });
         is_same_source && !self.is_parameterized
     }
 
@@ -306,7 +305,8 @@ impl StackIdentity {
             && self
                 .legacy_stack(stacks)
                 .is_none_or(|stack| stack.name == name);
-        let is_default = self.is_default_name(name) && !matches!(self.scope, Scope::Directory(_));
+        let is_default =
+            self.is_default_name(name) && !matches!(self.written.scope, Scope::Directory(_));
         if is_free && (is_main || is_default) {
             self.tag()
         } else {
@@ -321,7 +321,6 @@ impl StackIdentity {
         if gains_identity {
             link_tags = vec![identity.clone(), self.source_tag()];
             link_tags.extend(self.backend_tag());
-            link_tags.extend(self.history_tags().next_back());
         }
         Selection {
             name: name.to_owned(),
@@ -330,12 +329,14 @@ impl StackIdentity {
             gains_identity,
             link_tags,
             user_tags,
-            related: Vec::new(),
+            ..Selection::default()
         }
     }
 
     fn holders<'a>(&self, stacks: &'a [Stack]) -> impl Iterator<Item = &'a Stack> + use<'a> {
-        let tag = self.tag();
+        let written = self.written_tag();
+        let is_written = stacks.iter().any(|stack| stack.tags.contains(&written));
+        let tag = if is_written { written } else { self.tag() };
         stacks.iter().filter(move |stack| stack.tags.contains(&tag))
     }
 
@@ -383,12 +384,12 @@ fn already_taken(holder: &Stack) -> Refusal {
     }
 }
 
-pub(super) fn identity_of(stack: &Stack) -> Option<&str> {
+fn identity_of(stack: &Stack) -> Option<&str> {
     let mut tags = stack.tags.iter().map(String::as_str);
     tags.find(|tag| tag.starts_with(IDENTITY_TAG))
 }
 
-pub(super) fn value<'a>(stack: &'a Stack, prefix: &str) -> Option<&'a str> {
+fn value<'a>(stack: &'a Stack, prefix: &str) -> Option<&'a str> {
     stack.tags.iter().find_map(|tag| tag.strip_prefix(prefix))
 }
 
@@ -405,7 +406,7 @@ pub(crate) fn workspace_of(stack: &Stack) -> Option<&str> {
     Some(workspace.unwrap_or(super::DEFAULT_WORKSPACE))
 }
 
-pub(super) fn describe(stack: &Stack) -> String {
+fn describe(stack: &Stack) -> String {
     let source = value(stack, SOURCE_TAG).unwrap_or("an unknown directory");
     match value(stack, BACKEND_TAG) {
         Some(backend) => format!("`{source}` with the state {backend}"),

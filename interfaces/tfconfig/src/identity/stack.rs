@@ -1,7 +1,7 @@
 //! Derives the identity of a stack from the effective settings of its backend.
 
-use std::collections::BTreeSet;
 use std::ffi::OsString;
+use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -9,19 +9,20 @@ use anneal_hcl_config::backend::{Backend, normalized, url_location};
 use anneal_hcl_config::{InputValues, Module, backend_settings};
 use anneal_hcl_functions::Host;
 use anneal_hcl_syntax::Diagnostic;
+use serde_json::Value as Json;
 
-use super::repository::Remote;
+use super::key::{Scope, StackKey};
 use super::settings::{self, Settings};
 use super::{
-    BACKEND_TAG, DEFAULT_WORKSPACE, IDENTITY_TAG, Identity, SOURCE_TAG, Storage, digest, init,
-    terragrunt,
+    BACKEND_TAG, DEFAULT_WORKSPACE, IDENTITY_TAG, Identity, SOURCE_TAG, Storage, data_dir, digest,
+    init, terragrunt,
 };
 
 /// The directory that records the last apply of each stack, within the data directory.
 pub(crate) const RECORDS: &str = "anneal-applied";
 
 /// Maximum number of characters in a stack's tag.
-pub(super) const MAX_TAG_CHARS: usize = 80;
+const MAX_TAG_CHARS: usize = 80;
 
 /// Maximum number of characters that a backend's settings add to a stack's name.
 const MAX_LABEL_CHARS: usize = 40;
@@ -29,12 +30,9 @@ const MAX_LABEL_CHARS: usize = 40;
 /// Number of digest characters that make a stack's name unique.
 const NAME_DIGEST_CHARS: usize = 8;
 
-/// Number of directories in the name of a Terragrunt unit's stack. Units are commonly nested as
+/// Maximum number of directories in a stack's name. Terragrunt's units are commonly nested as
 /// `ACCOUNT/REGION/ENVIRONMENT/UNIT`.
-const UNIT_NAME_DIRECTORIES: usize = 4;
-
-/// Marks an identity that includes the stack's name.
-pub(super) const NAMED: &str = "named:";
+const NAME_DIRECTORIES: usize = 4;
 
 /// Stands for the state of a backend whose settings do not name one.
 pub(super) const INCOMPLETE: &str = "(incomplete)";
@@ -54,10 +52,12 @@ pub(crate) struct Request<'a> {
 /// Determines which stack a configuration belongs to. Contains no credentials.
 #[derive(Clone, Debug)]
 pub struct StackIdentity {
-    /// The backend and the workspace.
-    state: Vec<String>,
-    pub(super) scope: Scope,
-    pub(super) module: Identity,
+    /// The key with the backend's path as the module spells it.
+    pub(super) written: StackKey,
+    /// The key of a new stack. Release 0.3.0 gave every stack the `written` key.
+    resolved: StackKey,
+    /// The tag that the directory had before its repository got a remote.
+    pub(super) unversioned_tag: String,
     /// The state that `terraform_remote_state` would name, or empty if settings are missing.
     pub reference: String,
     /// The state in the form for messages. `None` without a backend block.
@@ -65,10 +65,6 @@ pub struct StackIdentity {
     /// Whether an identifying setting is not a constant in the backend block. One directory can
     /// then have several environments.
     pub(super) is_parameterized: bool,
-    /// The identifying settings that are constants in the backend block.
-    constants: Vec<String>,
-    /// The addresses of the resources and module calls in the root module.
-    pub(super) blocks: BTreeSet<String>,
     /// The readable location and workspace.
     source: String,
     /// The names for a new stack, in order of preference.
@@ -79,25 +75,6 @@ pub struct StackIdentity {
     /// The identity tag of the stack that this checkout last applied with this backend and workspace.
     pub(super) last_applied: Option<String>,
     pub storage: Storage,
-}
-
-/// The place within which [`StackIdentity::state`] is unique.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Scope {
-    /// The settings of a remote backend name the state completely.
-    Global,
-    /// The directory of the local state, wherever that directory is moved.
-    LocalState,
-    /// A repository's address and a path in the repository.
-    Repository(String),
-    /// An absolute path that is not in a Git repository with a remote.
-    Directory(String),
-}
-
-impl Scope {
-    pub(super) fn repository(remote: &Remote, path: &Path) -> Self {
-        Self::Repository(format!("{}//{}", remote.address(), path.display()))
-    }
 }
 
 impl StackIdentity {
@@ -117,48 +94,49 @@ impl StackIdentity {
         let location = module.location();
         let reference = backend.identity(Path::new(&location)).unwrap_or_default();
         let state = state(&backend, &settings, &reference);
-        let (place, mut base) = place(request)?;
+        let (place, mut bases) = place(request)?;
         let is_global = !reference.is_empty() && is_unique(kind, &settings);
         let local_file = backend.local_path().ok().filter(|_| kind == "local");
         let storage = storage(module, local_file.as_ref().map(Path::new), is_global)?;
-        let resources = request.root.resources.keys().map(ToString::to_string);
-        let calls = request
-            .root
-            .module_calls
-            .keys()
-            .map(|name| format!("module.{name}"));
+        let distant = local_file.filter(|_| !request.is_local);
+        let distant = distant.and_then(|file| StackKey::of_distant_file(module, Path::new(&file)));
+        let scope = if is_global { Scope::Global } else { place };
+        let written = StackKey { scope, state };
+        let unversioned = StackKey {
+            scope: Scope::Directory(module.home().display().to_string()),
+            ..written.clone()
+        };
         let mut identity = Self {
-            blocks: resources.chain(calls).collect(),
+            unversioned_tag: unversioned.tag(),
             storage,
-            backend: block.map(|_| state[0].clone()),
-            state,
-            scope: if is_global { Scope::Global } else { place },
-            module: module.clone(),
+            backend: block.map(|_| written.state[0].clone()),
+            resolved: distant.unwrap_or_else(|| written.clone()),
+            written,
             reference,
             is_parameterized: !parameters.is_empty(),
-            constants: constants.into_values().flatten().collect(),
             source: module.with_workspace(if request.is_local { "." } else { &location }, '@'),
             names: Vec::new(),
             legacy_name: module.stack_name(&module.directory_name()),
             is_local: request.is_local,
             last_applied: None,
         };
-        let record_name = identity.record_name(&module.directory);
-        identity.last_applied = last_identity(request.data_dir, &record_name);
+        let records = request.data_dir.join(RECORDS);
+        identity.last_applied = last_identity(&records, &identity, &module.directory);
         if storage == Storage::Cache && terragrunt::unit(&module.directory).is_none() {
             // Only the backend tells which unit uses this copy.
-            (base, parameters) = ("unit".to_owned(), settings.clone());
+            (bases, parameters) = (vec!["unit".to_owned()], settings.clone());
         }
-        let name = module.stack_name(&base);
+        let name = module.stack_name(&bases[0]);
         let labelled =
             |settings| label(kind, settings, &name).map(|label| format!("{name}-{label}"));
         let digest = &identity.tag()[IDENTITY_TAG.len()..][..NAME_DIGEST_CHARS];
         let names = [
             Some(labelled(&parameters).unwrap_or_else(|| name.clone())),
             labelled(&settings),
-            Some(format!("{name}-{digest}")),
         ];
-        identity.names = names.into_iter().flatten().collect();
+        let longer = bases[1..].iter().map(|base| module.stack_name(base));
+        let names = names.into_iter().flatten().chain(longer);
+        identity.names = names.chain([format!("{name}-{digest}")]).collect();
         Ok(identity)
     }
 
@@ -174,46 +152,31 @@ impl StackIdentity {
 
     /// Returns a digest of the backend's settings and the workspace.
     pub(crate) fn state_digest(&self) -> String {
-        self.digest(&Scope::Global, "")
+        self.written.digest(&Scope::Global, "")
     }
 
     /// Returns a file name that is unique to the backend, the workspace and `directory`.
     pub(crate) fn record_name(&self, directory: &Path) -> String {
-        self.digest(&Scope::Directory(directory.display().to_string()), "")
+        (self.written).digest(&Scope::Directory(directory.display().to_string()), "")
     }
 
     /// Returns whether the stack `name`, which has the identity `tag`, belongs to this identity.
     pub(crate) fn owns(&self, name: &str, tag: &str) -> bool {
-        tag == self.tag() || tag == self.named_tag(name)
+        tag == self.tag() || tag == self.written_tag() || tag == self.named_tag(name)
     }
 
     /// Returns the tag of the stack that commands select without `--stack`.
     pub(crate) fn tag(&self) -> String {
-        format!("{IDENTITY_TAG}{}", self.digest(&self.scope, ""))
+        self.resolved.tag()
     }
 
-    /// Returns the tag of a stack that only `--stack NAME` selects. Outside a repository, the name
-    /// takes the place of the absolute path, which may differ for every job.
+    /// Returns [`Self::tag`] as release 0.3.0 computed it.
+    pub(crate) fn written_tag(&self) -> String {
+        self.written.tag()
+    }
+
     pub(super) fn named_tag(&self, name: &str) -> String {
-        let scope = match &self.scope {
-            Scope::Directory(_) => &Scope::Directory(String::new()),
-            scope => scope,
-        };
-        format!("{IDENTITY_TAG}{NAMED}{}", self.digest(scope, name))
-    }
-
-    /// Stacks store this digest, so its inputs must never change.
-    fn digest(&self, scope: &Scope, name: &str) -> String {
-        let (kind, place) = match scope {
-            Scope::Global => ("global", ""),
-            Scope::LocalState => ("local", ""),
-            Scope::Repository(place) => ("repository", place.as_str()),
-            Scope::Directory(place) => ("directory", place.as_str()),
-        };
-        let state = self.state.iter().map(String::as_str);
-        digest(&Vec::from_iter(
-            [kind, place, name].into_iter().chain(state),
-        ))
+        self.written.named_tag(name)
     }
 
     pub(super) fn source_tag(&self) -> String {
@@ -228,26 +191,6 @@ impl StackIdentity {
             prefix = format!("{prefix}{}...", &digest(&[state])[..NAME_DIGEST_CHARS]);
         }
         Some(readable_tag(&prefix, state))
-    }
-
-    /// Returns whether other parameters alone may select the state that a stack's `tags` name.
-    /// Otherwise, the backend block was added or edited, or its server has another address.
-    pub(super) fn may_be_other_environment(&self, tags: &[String]) -> bool {
-        let find = |prefix| tags.iter().find(|tag| tag.starts_with(prefix));
-        let Some((ours, theirs)) = self.backend_tag().zip(find(BACKEND_TAG)) else {
-            // The backend of a legacy stack is unknown. Any other stack has no backend block.
-            return self.is_parameterized && find(IDENTITY_TAG).is_none();
-        };
-        // A full tag may have lost its start, which names the backend's type and bucket.
-        let is_whole = ours.len().max(theirs.len()) < MAX_TAG_CHARS;
-        let is_other_kind = is_whole && ours.split(':').next() != theirs.split(':').next();
-        let is_alias = ours == *theirs && !self.is_incomplete();
-        let delimited = |text: &str| format!("/{}/", text.replace([':', '='], "/"));
-        let (ours, theirs) = (delimited(&ours), delimited(theirs));
-        let mut constants = self.constants.iter().map(|text| delimited(&readable(text)));
-        let is_edited =
-            constants.any(|constant| ours.contains(&constant) && !theirs.contains(&constant));
-        self.is_parameterized && !(is_edited || is_other_kind || is_alias)
     }
 }
 
@@ -388,31 +331,38 @@ fn storage(
     Err(Diagnostic::error(summary).with_detail(detail))
 }
 
-/// Returns the scope of the root module, and the module's name, which is the same in every clone.
-fn place(request: &Request<'_>) -> Result<(Scope, String), Diagnostic> {
-    let module = request.module;
+/// Returns the scope of the root module, and the module's names with more and more of its parent
+/// directories. The names are the same in every clone.
+fn place(request: &Request<'_>) -> Result<(Scope, Vec<String>), Diagnostic> {
+    let (module, home) = (request.module, request.module.home());
     if request.is_local {
-        return Ok((Scope::LocalState, module.directory_name()));
+        return Ok((Scope::LocalState, vec![module.directory_name()]));
     }
     let remote = module
         .remote()
         .map_err(|error| Diagnostic::error(error.to_string()))?;
     // All environments have units with the same names, so a unit's name includes its parents.
-    let is_unit = module.home() != module.directory;
-    let name = |path: &Path, directories| {
-        let names = Vec::from_iter(path.iter().map(|name| name.to_string_lossy()));
-        let count = if is_unit { directories } else { 1 };
-        names[names.len().saturating_sub(count)..].join("-")
+    let is_unit = home != module.directory;
+    let names = |path: &Path, unit_directories: usize, fallback: String| {
+        let parts = path.iter().filter(|part| *part != "/");
+        let parts = Vec::from_iter(parts.map(|part| part.to_string_lossy()));
+        let least = if is_unit { unit_directories } else { 1 }.min(parts.len());
+        let name = |count| match count {
+            0 => fallback.clone(),
+            _ => parts[parts.len() - count..].join("-"),
+        };
+        Vec::from_iter((least..=parts.len().min(NAME_DIRECTORIES)).map(name))
     };
-    let Some((remote, path)) = remote else {
-        let home = module.home();
-        let name = home.file_name().map(|_| name(home, 2));
-        let scope = Scope::Directory(home.display().to_string());
-        return Ok((scope, name.unwrap_or_else(|| module.directory_name())));
-    };
-    let scope = Scope::repository(&remote, path);
-    let name = path.file_name().map(|_| name(path, UNIT_NAME_DIRECTORIES));
-    Ok((scope, name.unwrap_or_else(|| remote.name().to_owned())))
+    Ok(match remote {
+        Some((remote, path)) => {
+            let names = names(path, NAME_DIRECTORIES, remote.name().to_owned());
+            (Scope::repository(&remote, path), names)
+        }
+        None => {
+            let scope = Scope::Directory(home.display().to_string());
+            (scope, names(home, 2, module.directory_name()))
+        }
+    })
 }
 
 /// Returns the words of the most specific setting that adds something to the stack's `name`. For
@@ -440,7 +390,7 @@ fn label(kind: &str, settings: &Settings, name: &str) -> Option<String> {
 }
 
 /// Replaces the characters that a tag cannot contain.
-pub(super) fn readable(text: &str) -> String {
+fn readable(text: &str) -> String {
     text.replace(|c: char| c == ',' || !c.is_ascii_graphic(), "_")
 }
 
@@ -451,9 +401,23 @@ pub(super) fn readable_tag(prefix: &str, text: &str) -> String {
     format!("{prefix}{}", &text[excess..])
 }
 
-/// Returns the identity tag in the record `name`. The `origin` module reports a damaged record.
-fn last_identity(data_dir: &Path, name: &str) -> Option<String> {
-    let bytes = std::fs::read(data_dir.join(RECORDS).join(name)).ok()?;
-    let record: serde_json::Value = serde_json::from_slice(&bytes).ok()?;
+/// Returns the identity tag with which `directory` was last applied to the state of `identity`, even
+/// if the directory has been moved since. The `origin` module reports a damaged record.
+fn last_identity(records: &Path, identity: &StackIdentity, directory: &Path) -> Option<String> {
+    let read = |file: &Path| serde_json::from_slice::<Json>(&fs::read(file).ok()?).ok();
+    let moved = || {
+        fs::read_dir(records).ok()?.flatten().find_map(|entry| {
+            let record = read(&entry.path())?;
+            let former = Path::new(record["directory"].as_str()?);
+            // The original of a copied directory still has the record.
+            let original = former
+                .join(data_dir())
+                .join(RECORDS)
+                .join(entry.file_name());
+            (entry.file_name() == *identity.record_name(former) && !original.exists())
+                .then_some(record)
+        })
+    };
+    let record = read(&records.join(identity.record_name(directory))).or_else(moved)?;
     record["identity"].as_str().map(str::to_owned)
 }

@@ -113,59 +113,41 @@ fn tag(remote: &str, block: &'static str, input: &'static str) -> String {
 }
 
 #[test]
-fn edited_constant_of_a_partial_backend_is_not_another_environment() {
-    let (mut clone, mut stacks) = (Checkout::new("h:a/infra", PARTIAL), Vec::new());
-    clone.init(&["key=prod"]).unwrap();
-    clone.apply(&mut stacks, &Choice::ByIdentity).unwrap();
-    let is_distinct = |clone: &Checkout, key: &str| {
-        clone.init(&[key]).unwrap();
-        let selected = clone.apply(&mut stacks.clone(), &Choice::ByIdentity);
-        selected.unwrap().related[0].is_distinct
-    };
-    assert!(is_distinct(&clone, "key=staging"));
-    clone.block = r#"backend "s3" { bucket = "b2" }"#;
-    assert!(!is_distinct(&clone, "key=prod"));
-}
-
-#[test]
-fn added_backend_or_other_endpoint_is_not_another_environment() {
-    let local = r#"backend "local" {}"#;
-    for (block, before, after) in [
-        ("", &[][..], &["key=a"][..]),
-        (local, &[], &["key=a"]),
-        (
-            PARTIAL,
-            &["key=a", "endpoint=http://minio"],
-            &["key=a", "endpoint=http://store"],
-        ),
+fn directories_with_one_name_get_longer_stack_names() {
+    let (mut clone, mut stacks) = (Checkout::new("h:a/infra", ""), Vec::new());
+    for (directory, name) in [
+        ("dev/eu/queue", "queue"),
+        ("prod/eu/queue", "eu-queue"),
+        ("test/eu/queue", "test-eu-queue"),
     ] {
-        let (mut clone, mut stacks) = (Checkout::new("h:a/infra", block), Vec::new());
-        clone.init(before).unwrap();
-        clone.apply(&mut stacks, &Choice::ByIdentity).unwrap();
-        clone.block = r#"backend "s3" {}"#;
-        clone.init(&[after, &["bucket=b"]].concat()).unwrap();
+        clone.directory = directory.into();
         let selected = clone.apply(&mut stacks, &Choice::ByIdentity).unwrap();
-        let related = &selected.related[0];
-        assert!(
-            !related.is_distinct && !related.is_other_environment,
-            "{block}"
-        );
+        assert_eq!((&*selected.name, selected.related.len()), (name, 0));
     }
 }
 
 #[test]
-fn long_key_hides_neither_the_bucket_nor_the_endpoint() {
-    let (clone, mut stacks) = (Checkout::new("h:a/infra", r#"backend "s3" {}"#), Vec::new());
-    let key = format!("key={}", "long/".repeat(20));
-    let apply = |bucket: &str, endpoint: &str, stacks: &mut Vec<Stack>| {
-        clone.init(&[&key, bucket, endpoint]).unwrap();
-        clone.apply(stacks, &Choice::ByIdentity).unwrap()
-    };
-    apply("bucket=a", "endpoint=http://one", &mut stacks);
-    let alias = apply("bucket=a", "endpoint=http://two", &mut stacks.clone());
-    assert!(!alias.related[0].is_other_environment);
-    let other = apply("bucket=b", "endpoint=http://one", &mut stacks);
-    assert!(other.related[0].is_other_environment);
+fn stack_of_a_template_only_takes_the_name() {
+    let selected = Checkout::new("h:a/infra", "")
+        .apply(&mut vec![stack("web", &["blue"])], &Choice::ByIdentity)
+        .unwrap();
+    assert!(!selected.exists && selected.name.starts_with("web-"));
+}
+
+#[test]
+fn local_backend_counts_with_its_resolved_path() {
+    let own = tag("h:a/infra", "", "");
+    let distant = r#"backend "local" { path = "../web/terraform.tfstate" }"#;
+    let mut clone = Checkout::new("h:a/infra", distant);
+    clone.directory = "other".into();
+    assert_eq!(clone.tag(), own);
+    assert_ne!(tag("h:b/infra", distant, ""), own);
+
+    // A stack of release 0.3.0 keeps its tag, even beside a stack with the resolved key.
+    let written = clone.identity().unwrap().written_tag();
+    let mut stacks = vec![stack("web", &[own]), stack("old", &[&written])];
+    let selected = clone.apply(&mut stacks, &Choice::ByIdentity).unwrap();
+    assert_eq!((&*selected.name, selected.identity), ("old", written));
 }
 
 #[test]
@@ -367,40 +349,6 @@ fn legacy_stack_is_adopted_only_if_its_environment_is_certain() {
 }
 
 #[test]
-fn stack_is_related_once_its_directory_is_gone() {
-    let long = "environments/production/europe-west/customer-facing/payments/database";
-    for remote in ["h:a/infra", ""] {
-        for old in ["old", "a/my café", "a/b@c", long] {
-            let mut clone = Checkout::new(remote, "");
-            if remote.is_empty() {
-                clone.write(".git/config", "");
-            }
-            let mut stacks = Vec::new();
-            clone.directory = old.into();
-            clone.write(&format!("{old}/main.tf"), "");
-            clone.apply(&mut stacks, &Choice::ByIdentity).unwrap();
-            let related = |clone: &Checkout| {
-                let (identity, mut selection) = (clone.identity().unwrap(), Selection::default());
-                assert!(identity.may_have_moved(&selection, &Choice::ByIdentity));
-                identity.relate_moved(&stacks, &mut selection);
-                selection.related.len()
-            };
-            clone.directory = format!("{old}-new");
-            assert_eq!(related(&clone), 0, "{remote} {old}");
-            fs::remove_file(clone.top.path().join(old).join("main.tf")).unwrap();
-            assert_eq!(related(&clone), 1, "{remote} {old}");
-            clone.block = r#"backend "local" { path = "../moved.tfstate" }"#;
-            assert!(old.contains('@') || related(&clone) == 1, "{remote} {old}");
-            clone.workspace = "prod";
-            assert_eq!(related(&clone), 0, "{remote} {old}");
-            if old == "old" {
-                assert_eq!(related(&Checkout::new("h:b/infra", "")), 0);
-            }
-        }
-    }
-}
-
-#[test]
 fn explicitly_named_stack_never_becomes_the_default_stack() {
     let prod = Choice::Named("prod".into());
     let (clone, mut stacks) = (Checkout::new("h:a/infra", ""), Vec::new());
@@ -505,64 +453,4 @@ fn templates_differ_only_if_both_are_in_one_checkout() {
     let other = identity(&checkout("h:b/infra"), "staging");
     assert_eq!(other.location, "git:h/b/infra//staging/db.yaml");
     assert!(other.check("db", linked).unwrap().is_some());
-}
-
-#[test]
-fn stack_of_a_renamed_repository_is_related_by_its_history() {
-    let checkout = |remote: &str, message: &str| {
-        let mut clone = Checkout::new(remote, "");
-        clone.directory.clear();
-        for arguments in [&["init"][..], &["commit", "--allow-empty", "-m", message]] {
-            let mut git = std::process::Command::new("git");
-            git.env_clear()
-                .envs(env::var_os("PATH").map(|path| ("PATH", path)));
-            git.envs(["GIT_AUTHOR_DATE", "GIT_COMMITTER_DATE"].map(|name| (name, "@1 +0000")));
-            git.args(["-c", "user.name=a", "-c", "user.email=a@b"]);
-            let output = git
-                .args(arguments)
-                .current_dir(&clone.top)
-                .output()
-                .unwrap();
-            assert!(output.status.success(), "{output:?}");
-        }
-        clone
-    };
-    let mut stacks = Vec::new();
-    checkout("h:a/infra", "first")
-        .apply(&mut stacks, &Choice::ByIdentity)
-        .unwrap();
-    for (message, workspace, expected) in [
-        ("first", "default", 1),
-        ("first", "b", 0),
-        ("other", "default", 0),
-    ] {
-        let mut clone = checkout("h:a/platform", message);
-        clone.workspace = workspace;
-        let identity = clone.identity().unwrap();
-        let mut selection = identity.select(&stacks, &Choice::ByIdentity).unwrap();
-        identity.relate_moved(&stacks, &mut selection);
-        assert_eq!(selection.related.len(), expected, "{message} {workspace}");
-        assert!(identity.uncompared(&stacks, &selection).is_empty());
-    }
-
-    // A shallow clone lacks the first commit, so similar resources cause a warning.
-    let clone = checkout("h:a/platform", "later");
-    let top: &Path = clone.top.as_ref();
-    fs::write(
-        top.join(".git/shallow"),
-        repository::commits(top).unwrap().concat(),
-    )
-    .unwrap();
-    let mut identity = clone.identity().unwrap();
-    identity.blocks = ["a_b.c".to_owned()].into();
-    let selection = identity.select(&stacks, &Choice::ByIdentity).unwrap();
-    assert_eq!(identity.uncompared(&stacks, &selection).len(), 1);
-    for (name, expected) in [("a_b.other", false), ("a_b.c[1]", true)] {
-        let resource = anneal_proto::v1::Resource {
-            name: name.into(),
-            ..Default::default()
-        };
-        let warning = identity.similarity_warning(&stacks[0], &[resource]);
-        assert_eq!(warning.is_some(), expected, "{name}");
-    }
 }

@@ -4,15 +4,14 @@
 //! Neither depends on a checkout, and the record of a deleted stack keeps the tag.
 
 use anneal_backend::{Publisher, State};
+use anneal_proto::link::{FROM_FILE, LinkTag};
 use anneal_proto::v1::{ListStacksRequest, Stack};
 
 use crate::identity::Refusal;
 
-const TAG_PREFIX: &str = "tf-imported=";
+const TAG_PREFIX: &str = LinkTag::Imported.prefix();
 /// The import tag of a stack that was created when its backend had no objects.
 pub const EMPTY_BACKEND_TAG: &str = "tf-imported=none";
-/// Ends the tag of a state that was imported from a file, which need not be the backend's state.
-const FILE_SUFFIX: &str = ":file";
 /// Number of hexadecimal digits of the lineage's digest. A tag has at most 80 characters.
 const DIGEST_CHARS: usize = 24;
 
@@ -20,7 +19,7 @@ const IMPORT_FILE: &str = "import a file from `terraform state pull` with --impo
 
 /// Returns whether `tag` names the state that a stack imported.
 pub fn is_import_tag(tag: &str) -> bool {
-    tag.trim().starts_with(TAG_PREFIX)
+    LinkTag::of(tag) == Some(LinkTag::Imported)
 }
 
 /// Stacks store this digest, so its inputs must never change.
@@ -44,9 +43,8 @@ pub(super) struct ImportTag<'a> {
 
 impl<'a> ImportTag<'a> {
     pub(super) fn of(stack: &'a Stack) -> Option<Self> {
-        let mut tags = stack.tags.iter();
-        let value = tags.find_map(|tag| tag.strip_prefix(TAG_PREFIX))?;
-        let from_file = value.strip_suffix(FILE_SUFFIX);
+        let value = LinkTag::Imported.find(&stack.tags)?;
+        let from_file = value.strip_suffix(FROM_FILE);
         let (lineage_digest, serial) = from_file.unwrap_or(value).split_once(':')?;
         Some(Self {
             lineage_digest,
@@ -73,7 +71,7 @@ impl ImportableState {
     /// Returns the tag of a stack that imports this state.
     pub fn tag(&self, is_from_backend: bool) -> String {
         let (digest, serial) = (lineage_digest(&self.0.lineage), self.0.serial);
-        let suffix = if is_from_backend { "" } else { FILE_SUFFIX };
+        let suffix = if is_from_backend { "" } else { FROM_FILE };
         format!("{TAG_PREFIX}{digest}:{serial}{suffix}")
     }
 

@@ -84,8 +84,11 @@ pub fn shared_workspace_records(invocation: &Invocation) -> Option<PathBuf> {
         let mut session = enter(invocation).ok()?;
         session.identity.workspace = DEFAULT_WORKSPACE.into();
         let identity = session.identify(false).ok()?;
-        let tag = identity.select(&[], &Choice::ByIdentity).ok()?.identity;
-        Some(directory.join("anneal-workspaces").join(tag))
+        Some(
+            directory
+                .join("anneal-workspaces")
+                .join(identity.written_tag()),
+        )
     })
 }
 

@@ -5,10 +5,11 @@ use std::path::Path;
 
 use anneal_hcl_config::{InputSource, resolve_inputs};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source};
-use anneal_proto::v1::{Configuration, SubmitHeader, VariableSource, variable_source::Kind};
+use anneal_proto::link::LinkTag;
+use anneal_proto::v1::{Configuration, Stack, SubmitHeader, VariableSource, variable_source::Kind};
 
 use super::{Invocation, enter, evaluate};
-use crate::identity::Refusal;
+use crate::identity::{Refusal, workspace_of};
 use crate::origin::Origin;
 
 /// Returns the origin of the plan for `header`. The backend is evaluated with the plan's variables.
@@ -67,6 +68,29 @@ pub fn origin_of_plan(
                 .into(),
         }
     })
+}
+
+/// Returns the origin of `stack` and the header of its deletion, if the invocation's directory
+/// selects that stack. Blocks, like [`origin_of_plan`].
+pub fn origin_of_stack(
+    invocation: &Invocation,
+    endpoints: &[String],
+    stack: &Stack,
+) -> Option<(Origin, SubmitHeader)> {
+    let is_identity = |tag: &&String| LinkTag::of(tag) == Some(LinkTag::Identity);
+    let header = SubmitHeader {
+        namespace: stack.namespace.clone(),
+        name: stack.name.clone(),
+        configuration: Some(Configuration {
+            identity: stack.tags.iter().find(is_identity)?.clone(),
+            workspace: workspace_of(stack)?.to_owned(),
+            destroy: true,
+            ..Configuration::default()
+        }),
+        ..SubmitHeader::default()
+    };
+    let origin = origin_of_plan(invocation, endpoints, &header, Path::new("")).ok()?;
+    Some((origin, header))
 }
 
 /// Makes a plan for local state run in the root module `directory`, which may be another checkout

@@ -9,7 +9,7 @@ use anneal_definition::{
 };
 use anneal_hcl_plan::{Context, Plan, ResourceChange};
 use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::{Marks, Value};
+use anneal_hcl_value::{Marks, Name, Value};
 
 use super::resource::Members;
 use super::{CompileOptions, Compiler, rejection, settings};
@@ -72,10 +72,10 @@ impl<'a> Compiler<'a> {
         let mut meta = settings::meta(block, creates_first, is_protected, &self.meta);
         meta.restricted_actions.insert("update".to_owned());
         meta.drift = Some(DriftPolicy::Report);
-        // An engine masks the attributes that contain a sensitive value of the definition.
+        // An engine marks the attributes that have an entry in `secrets`.
         let (secrets, mut reserved) = (sensitive_arguments(change), Members::new());
         if !secrets.is_empty() {
-            reserved.insert("secrets".into(), Value::tuple(secrets).into());
+            reserved.insert("secrets".into(), Value::object(secrets).into());
         }
         let (type_name, provider) = (address.resource.type_name.clone(), &change.provider);
         let definition = self.definition(type_name, provider, Members::new(), reserved, meta)?;
@@ -90,21 +90,17 @@ impl<'a> Compiler<'a> {
     }
 }
 
-/// Returns the sensitive parts of an imported object, except for the attributes that the provider
-/// itself reports as sensitive.
-fn sensitive_arguments(change: &ResourceChange) -> Vec<Value> {
+/// Returns the attributes of an imported object that have a sensitive part, except for those that the
+/// provider itself reports as sensitive.
+fn sensitive_arguments(change: &ResourceChange) -> Vec<(Name, Value)> {
     let attributes = &change.schema.block.attributes;
     let is_reported = |name: &str| attributes.get(name).is_some_and(|schema| schema.sensitive);
-    let others = (change.after.entries().iter()).filter(|(name, _)| !is_reported(name));
-    let (mut pending, mut secrets) = (Vec::from_iter(others.map(|(_, value)| value)), Vec::new());
-    while let Some(value) = pending.pop() {
-        if value.marks().sensitive {
-            secrets.push(value.clone());
-        } else {
-            pending.extend(value.children());
-        }
-    }
+    let entries = change.after.entries().iter();
+    let secrets =
+        entries.filter(|(name, value)| value.deep_marks().sensitive && !is_reported(name));
     secrets
+        .map(|(name, value)| (name.clone(), value.clone()))
+        .collect()
 }
 
 /// Returns a body that has the current value of the stored output `body`, and no references.

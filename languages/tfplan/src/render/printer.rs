@@ -3,8 +3,12 @@
 
 use std::io::{self, Write};
 
-use anneal_hcl_plan::Action;
+use anneal_hcl_plan::{Action, sensitive_strings};
 use anneal_hcl_syntax::printable;
+use anneal_hcl_value::Marks;
+use anneal_mask::SecretSet;
+
+use crate::embedded_json::decode_json;
 
 const INDENT: usize = 4;
 /// Width of the longest change symbol at the start of a plan line, such as `-/+`.
@@ -50,11 +54,18 @@ pub(super) struct Printer {
     buffer: String,
     color: bool,
     depth: usize,
+    /// The secrets to mask inside public values.
+    pub(super) secrets: SecretSet,
 }
 
 impl Printer {
-    pub(super) fn new(color: bool) -> Self {
+    pub(super) fn new(color: bool, secrets: &[String]) -> Self {
+        // A string that holds JSON is printed field by field.
+        let documents = secrets.iter().filter_map(|secret| decode_json(secret));
+        let documents = Vec::from_iter(documents.map(|it| it.with_marks(Marks::SENSITIVE)));
+        let fields = sensitive_strings(documents.iter());
         Self {
+            secrets: secrets.iter().map(String::as_str).chain(fields).collect(),
             buffer: String::new(),
             color,
             depth: 0,

@@ -84,6 +84,7 @@ fn lines(printer: &mut Printer, texts: [Option<&str>; 2]) {
         .map(|(symbol, _)| !is_update || *symbol != Symbol::UNCHANGED)
         .collect();
     printer.with_context(&changed, CONTEXT_LINES, "line", |printer, index| {
-        printer.line(lines[index].0, lines[index].1)
+        let (symbol, text) = lines[index];
+        printer.line(symbol, &printer.secrets.mask(text))
     });
 }

@@ -89,7 +89,7 @@ fn change(address: &str, action: Action, before: &str, after: &str) -> ResourceC
     }
 }
 
-fn text_with(plan: &Plan, options: Options) -> String {
+fn text_with(plan: &Plan, options: Options<'_>) -> String {
     let mut out = Vec::new();
     write_plan(&mut out, plan, options).unwrap();
     String::from_utf8(out).unwrap()
@@ -312,6 +312,33 @@ fn escape_sequences_appear_only_as_requested_colors() {
         },
     );
     assert!(colored.contains("\x1b[32m+\x1b[0m zone") && !colored.contains("\x1b[2J"));
+}
+
+#[test]
+fn quoted_secret_is_masked_without_hiding_the_change() {
+    let values = |secret: &str, port: u16| {
+        let key = serde_json::json!({ "key": "private-part" }).to_string();
+        let script = format!("login {secret}\nlisten {port}");
+        serde_json::json!({ "zone": format!("a/{secret}"), "script": script, "tags": { secret: key } })
+            .to_string()
+    };
+    let (before, after) = (values("old-secret", 1), values("new-secret", 2));
+    let plan = Plan {
+        resources: vec![change("x_server.a", Action::Update, &before, &after)],
+        ..Plan::default()
+    };
+    let secrets = ["old-secret", "new-secret", r#"{"key":"private-part"}"#].map(String::from);
+    let options = Options {
+        secrets: &secrets,
+        ..Options::default()
+    };
+    let text = text_with(&plan, options);
+    assert!(text.contains(r#""a/******" -> "a/******""#), "{text}");
+    assert!(text.contains("+ listen 2"), "{text}");
+    assert!(
+        !text.contains("-secret") && !text.contains("private"),
+        "{text}"
+    );
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 use anneal_hcl_syntax::{is_identifier, quote};
 use anneal_hcl_value::{Data, Type, Value};
+use anneal_mask::SecretSet;
 
 use super::diff::Diff;
 use super::printer::{Printer, Symbol};
@@ -67,7 +68,8 @@ pub(super) fn entry(printer: &mut Printer, label: &Label, diff: &Diff<'_>) {
             &notes,
         );
     };
-    match diff.sides().map(inline).collect::<Vec<_>>().as_slice() {
+    let sides = diff.sides().map(|value| inline(value, &printer.secrets));
+    match Vec::from_iter(sides).as_slice() {
         [Some(text)] => line(printer, text),
         [Some(text), Some(_)] if diff.symbol() == Symbol::UNCHANGED => line(printer, text),
         [Some(before), Some(after)] => line(printer, &format!("{before} -> {after}")),
@@ -83,13 +85,13 @@ pub(super) fn entry(printer: &mut Printer, label: &Label, diff: &Diff<'_>) {
 }
 
 /// Returns the text of a value that fits on a line.
-fn inline(value: &Value) -> Option<String> {
+fn inline(value: &Value, secrets: &SecretSet) -> Option<String> {
     Some(match value.data() {
         Data::Null => "null".into(),
         Data::Unknown(_) => UNKNOWN.into(),
         Data::Bool(value) => value.to_string(),
-        Data::Number(number) => number.to_string(),
-        Data::String(text) if !strings::is_structured(text) => quote(text),
+        Data::Number(number) => secrets.mask(&number.to_string()),
+        Data::String(text) if !strings::is_structured(text) => quote(&secrets.mask(text)),
         Data::String(_) => return None,
         _ if value.children().next().is_some() => return None,
         Data::Map(_) | Data::Object(_) => "{}".into(),
@@ -146,14 +148,9 @@ fn mapping(printer: &mut Printer, diff: &Diff<'_>) {
         if is_update && part.is_unremarkable() && !is_identifying(key, &part) {
             hidden += 1;
         } else {
-            shown.push((
-                if is_object && is_identifier(key) {
-                    key.into()
-                } else {
-                    quote(key)
-                },
-                part,
-            ));
+            let key = printer.secrets.mask(key);
+            let is_bare = is_object && is_identifier(&key);
+            shown.push((if is_bare { key } else { quote(&key) }, part));
         }
     }
     let width = Label::width(shown.iter().map(|(key, _)| key.as_str())).unwrap_or(0);

@@ -2,7 +2,6 @@
 
 use std::fmt::Write as _;
 
-use anneal_hcl_plan::SecretCopies;
 use anneal_hcl_syntax::is_identifier;
 use anneal_hcl_value::schema::{AttributeKind, Block, Nesting};
 use anneal_hcl_value::{Data, Marks, Path, Step, Type, Value};
@@ -14,18 +13,11 @@ const INDENT: &str = "    ";
 
 /// Returns the text of a state. Masks sensitive values, unless `shows_sensitive` is set.
 pub fn to_text(state: &State, shows_sensitive: bool) -> String {
-    let mut copies = SecretCopies::default();
-    for object in state.objects.iter().chain(&state.others) {
-        let schema = &object.schema.block.attributes;
-        copies.add(&[&object.marked_value()], |name| {
-            schema.get(name).is_some_and(|attribute| attribute.computed)
-        });
-    }
     let disclose = |value: Value| {
         if shows_sensitive {
             value.unmark_deep().0
         } else {
-            copies.marked(&value)
+            value
         }
     };
     if state.is_empty() {

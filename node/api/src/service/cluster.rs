@@ -108,6 +108,8 @@ impl Cluster for Api {
             healthy: self.replica.has_active_leader() && behind <= MAX_HEALTHY_LAG,
             releases,
             paused,
+            restored: (feature_level >= anneal_statemachine::level::Feature::RestoredFlag.since())
+                .then(|| self.replica.read(|state| state.is_restored())),
             alarms,
         }))
     }

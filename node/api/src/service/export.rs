@@ -151,7 +151,7 @@ impl ExportWriter {
         let head = row.head.map(|digest| stored_head(&self.replica, digest));
         let mut head = head.transpose()?.unwrap_or_default();
         if let Some(language) = head_language(&head.template) {
-            return self.write_configuration(&row.name, &language, &head, row.parameters);
+            return self.write_configuration(&row.name, &language, &head);
         }
         if let Some(redactor) = &self.redactor {
             let earlier = self.earlier.iter().flat_map(|then| then.resources.values());

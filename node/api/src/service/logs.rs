@@ -276,7 +276,12 @@ fn secrets(api: &Api, rows: &Rows<'_>, log_source: &LogSource) -> io::Result<Vec
         secret: SecretScope::Any,
     };
     let mut secrets = hidden_parameters(rows, log_source)?;
+    secrets.extend(anneal_resource::quoted::load(
+        rows,
+        log_source.object.instance,
+    )?);
     for source in &log_source.dependencies {
+        secrets.extend(anneal_resource::quoted::load(rows, *source)?);
         let attributes = rows.attributes(*source)?.into_iter().map(|(_, row)| row);
         let reference = rows.attribute(*source, None)?;
         for row in attributes.chain(reference).filter(|row| row.sensitive) {

@@ -1,23 +1,20 @@
 //! Evaluates stack outputs on demand from the resources' current attributes.
 
-use std::cell::OnceCell;
-
 use anneal_definition::{EvaluatedOutput, Evaluator, KnownValue, Lookup, nested::NestedView};
-use anneal_mask::{MASK, mask_pointers};
+use anneal_mask::mask_pointers;
 use anneal_policy::Policy;
 use anneal_proto::{stored::v1 as stored, v1};
-use anneal_provider_core::{Registry, scrub};
+use anneal_provider_core::Registry;
 use anneal_resource::ceilings::evaluate_for_read;
-use anneal_resource::secrets::{SecretSet, Secrets, contains_secret};
 use anneal_statemachine::{
     id::StackId,
     view::{Phase, Status},
 };
 use anneal_store::replica::Replica;
-use anneal_submission::values::{SecretScope, StackValues, present_instance, unmarked_secrets};
+use anneal_submission::values::{SecretScope, StackValues, present_instance};
 use serde_json::Value as Json;
 
-use super::redact::{MarkingLookup, Redactor};
+use super::redact::{LoadingLookup, Redactor};
 use crate::access::disclosure::Disclosure;
 
 /// Evaluates the outputs of a stack or nested template, masking the secrets that the caller may not
@@ -44,8 +41,8 @@ const RESPONSE_FULL: &str =
     "omitted because the response is too large: request this output by name";
 const TOO_LARGE: &str = "the value exceeds the maximum response size";
 
-/// Masks the secrets inside each attribute, instead of marking the whole attribute. An attribute
-/// stays marked if its secret cannot be found.
+/// Masks the secret parts of each attribute that copies a property, instead of marking the whole
+/// attribute.
 struct MaskingLookup<'a>(&'a OutputRenderer<'a>);
 
 impl Lookup for MaskingLookup<'_> {
@@ -85,32 +82,25 @@ impl Lookup for MaskingLookup<'_> {
                 |digest, rows| rows.definition(digest?).ok()?,
             )?;
             let applied = evaluator.evaluate(&definition.body, &values).ok()?;
-            let secrets = Secrets::at(&applied.properties, &applied.sensitive);
-            known.sensitive = !scrub::json(&secrets.set(), &mut known.value);
-            mask_declared_paths(attribute, &mut known.value, &applied.sensitive);
+            known.sensitive = !mask_copied_parts(attribute, &mut known.value, &applied.sensitive);
         }
-        let redactor = self.0.redactor.as_ref()?;
-        redactor.load_resource(resource);
-        redactor.value(&mut known.value);
         Some(known)
     }
 }
 
-/// Masks the parts of an attribute at which a property declares a secret. With `ignore_changes`,
-/// such a part holds an older secret, whose text is unknown.
-fn mask_declared_paths(attribute: &str, value: &mut Json, pointers: &[String]) {
-    for pointer in pointers {
+/// Masks the parts of an attribute at which the copied property has a secret. Returns whether the
+/// rest of the attribute is public.
+fn mask_copied_parts(attribute: &str, value: &mut Json, pointers: &[String]) -> bool {
+    let parts = Vec::from_iter(pointers.iter().filter_map(|pointer| {
         let path = pointer.trim_start_matches('/');
         let (property, inner) = path.split_at(path.find('/').unwrap_or(path.len()));
         // `terraform_data` copies `input` to `output`.
-        let is_copy = property == attribute || (property, attribute) == ("input", "output");
-        if let Some(part) = value
-            .pointer_mut(inner)
-            .filter(|_| is_copy || !inner.is_empty())
-        {
-            *part = MASK.into();
-        }
-    }
+        (property == attribute || (property, attribute) == ("input", "output")).then_some(inner)
+    }));
+    let is_inner = |part: &&str| !part.is_empty() && value.pointer(part).is_some();
+    let are_found = !parts.is_empty() && parts.iter().all(is_inner);
+    mask_pointers(value, &parts);
+    are_found
 }
 
 impl OutputRenderer<'_> {
@@ -130,11 +120,11 @@ impl OutputRenderer<'_> {
 
     fn evaluate_all(&self, outputs: &[&stored::Output]) -> Vec<v1::Output> {
         let (mut remaining, mut is_full) = (MAX_VALUES_BYTES, false);
-        let (mut rendered, unmarked) = (Vec::new(), OnceCell::new());
+        let mut rendered = Vec::new();
         for output in outputs {
             let mut error = RESPONSE_FULL;
             if !is_full {
-                let evaluated = self.output(output, &unmarked);
+                let evaluated = self.output(output);
                 let bytes = evaluated.json.len();
                 if bytes <= remaining {
                     remaining -= bytes;
@@ -157,27 +147,15 @@ impl OutputRenderer<'_> {
         rendered
     }
 
-    /// Returns whether a `.tf` output is not sensitive in Terraform, and keeps its `value` when the
-    /// secrets in its inputs are masked.
-    pub(crate) fn is_unmarked(&self, output: &stored::Output, value: &Json) -> bool {
-        let evaluated = self
-            .evaluator
-            .evaluate_typed_output(&output.body, &MaskingLookup(self));
-        let (Ok((mut masked, Some(_))), Some(redactor)) = (evaluated, &self.redactor) else {
-            return false;
-        };
-        masked.sensitive.is_empty()
-            && masked.unknown.is_empty()
-            && masked.value == *value
-            && !redactor.value(&mut masked.value)
+    /// Returns whether a `.tf` output reads only the public parts of its inputs.
+    fn is_public(&self, output: &stored::Output, value: &Json) -> bool {
+        let evaluated = (self.evaluator).evaluate_typed_output(&output.body, &MaskingLookup(self));
+        matches!(evaluated, Ok((masked, Some(_)))
+            if masked.sensitive.is_empty() && masked.unknown.is_empty() && masked.value == *value)
     }
 
-    /// Evaluates and masks a single output. `unmarked` caches the stack's [`unmarked_secrets`].
-    fn output(
-        &self,
-        output: &stored::Output,
-        unmarked: &OnceCell<Option<SecretSet>>,
-    ) -> v1::Output {
+    /// Evaluates and masks a single output.
+    fn output(&self, output: &stored::Output) -> v1::Output {
         let rendered = v1::Output {
             name: output.name.clone(),
             description: output.description.clone(),
@@ -187,7 +165,7 @@ impl OutputRenderer<'_> {
             let error = format!("resource {name} is tainted, or has failed a postcondition");
             return v1::Output { error, ..rendered };
         }
-        let (evaluated, ty) = match self.evaluate(output, SecretScope::Any) {
+        let (mut evaluated, ty) = match self.evaluate(output, SecretScope::Any) {
             Ok(evaluated) => evaluated,
             Err(mut error) => {
                 if let Some(redactor) = &self.redactor {
@@ -205,6 +183,12 @@ impl OutputRenderer<'_> {
         {
             return v1::Output { error, ..rendered };
         }
+        if !evaluated.sensitive.is_empty()
+            && ty.is_some()
+            && self.is_public(output, &evaluated.value)
+        {
+            evaluated.sensitive.clear();
+        }
         let sensitive = !evaluated.sensitive.is_empty();
         // A masked value has no type, because an object type would reveal the value's keys.
         let type_json = |is_masked: bool| match &ty {
@@ -218,21 +202,12 @@ impl OutputRenderer<'_> {
             return v1::Output {
                 json: value.to_string(),
                 type_json: type_json(is_masked),
-                sensitive: is_masked,
-                hidden: is_masked,
+                sensitive,
+                hidden: sensitive,
                 ..rendered
             };
         }
-        // A `.tf` plan compiles the result of a data source to a constant, which has no mark.
-        let load =
-            || unmarked_secrets(self.replica, self.stack).map(|texts| texts.iter().collect());
-        let has_copy = ty.is_some()
-            && unmarked
-                .get_or_init(load)
-                .as_ref()
-                .is_none_or(|secrets| contains_secret(&evaluated.value, secrets));
         let hidden = match sensitive.then(|| self.evaluate(output, SecretScope::Hidden)) {
-            _ if has_copy => vec![String::new()],
             None => Vec::new(),
             Some(Ok((again, _))) if again.value == evaluated.value => again.sensitive,
             // The output is evaluated a second time to locate its hidden parts. That evaluation
@@ -247,7 +222,7 @@ impl OutputRenderer<'_> {
         v1::Output {
             json: value.to_string(),
             type_json: type_json(is_masked),
-            sensitive: sensitive || has_copy,
+            sensitive,
             hidden: !hidden.is_empty(),
             ..rendered
         }
@@ -266,7 +241,7 @@ impl OutputRenderer<'_> {
             secret,
         };
         let values = super::floating_ips::WithFloatingIps(values);
-        let values = MarkingLookup {
+        let values = LoadingLookup {
             redactor: self.redactor.as_ref(),
             values: &values,
         };

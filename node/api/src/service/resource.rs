@@ -437,6 +437,9 @@ impl ResourceSnapshot {
                 });
             }
         }
+        if let Some(current) = self.current.filter(|_| !detail.show_secrets) {
+            self.mask_quoted(replica, rows, current)?;
+        }
         Ok(self.resource)
     }
 

@@ -187,31 +187,26 @@ impl Api {
     }
 
     /// Returns the outputs of stack `id`, withholding sensitive outputs unless `reads_secrets` is
-    /// set. An output is sensitive if any part of it would be masked for a viewer.
+    /// set.
     fn permitted_outputs(
         &self,
         id: StackId,
         declared: &[stored::Output],
         reads_secrets: bool,
     ) -> SourceOutputs {
-        let renderer = self.output_renderer(id, Disclosure::Redacted);
-        let redacted = declared.iter().zip(renderer.outputs(declared));
-        let permitted = redacted.map(|(declared, redacted)| {
-            let output = match (redacted.sensitive, reads_secrets) {
-                (false, _) => Some(source_output(redacted, false)),
-                (true, false) => None,
-                (true, true) => {
-                    let renderer = self.output_renderer(id, Disclosure::Full);
-                    let full = renderer.outputs([declared]).pop();
-                    full.map(|it| source_output(it, true))
-                }
-            };
-            let mut output = output.unwrap_or(SourceOutput::Withheld);
-            if let SourceOutput::Known(value) = &mut output {
-                value.is_unmarked =
-                    value.is_sensitive && renderer.is_unmarked(declared, &value.value);
+        let outputs = self.output_renderer(id, Disclosure::Full).outputs(declared);
+        let permitted = declared.iter().zip(outputs).map(|(declared, mut output)| {
+            // An error may quote a secret.
+            if !output.error.is_empty() {
+                let renderer = self.output_renderer(id, Disclosure::Redacted);
+                let redacted = renderer.outputs([declared]).pop();
+                output.error = redacted.map_or(output.error, |redacted| redacted.error);
             }
-            (declared.name.clone(), output)
+            let name = output.name.clone();
+            match (output.sensitive, reads_secrets) {
+                (true, false) => (name, SourceOutput::Withheld),
+                (is_sensitive, _) => (name, source_output(output, is_sensitive)),
+            }
         });
         permitted.collect()
     }
@@ -319,7 +314,6 @@ fn source_output(output: v1::Output, is_sensitive: bool) -> SourceOutput {
             value,
             ty: serde_json::from_str(&output.type_json).unwrap_or_default(),
             is_sensitive,
-            is_unmarked: false,
         }),
         Err(error) => SourceOutput::Unavailable(error.to_string()),
     }

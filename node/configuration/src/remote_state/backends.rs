@@ -58,8 +58,13 @@ pub(super) fn read(
     let state = state.map_err(|error| format!("Reading the backend failed: {error}."))?;
     let state = state.ok_or("The backend has no state either: apply its configuration first.")?;
     reject_frozen(request, &state)?;
+    outputs(&state.bytes)
+}
+
+/// Returns the outputs in a state file.
+pub(super) fn outputs(state: &[u8]) -> Result<SourceStack, String> {
     // The parser's message could quote a secret.
-    let file = StateFile::read(&state.bytes).map_err(|_| "The state in the backend is invalid.")?;
+    let file = StateFile::read(state).map_err(|_| "The state in the backend is invalid.")?;
     let outputs = file.outputs.into_iter().map(|(name, output)| {
         let value = match json::decode(output.value.get()) {
             Ok(value) => stored_json(&value),
@@ -69,7 +74,6 @@ pub(super) fn read(
             value,
             ty: output.kind,
             is_sensitive: output.sensitive,
-            is_unmarked: false,
         };
         (name, SourceOutput::Known(output))
     });

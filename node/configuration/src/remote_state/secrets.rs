@@ -2,14 +2,15 @@
 //!
 //! OpenTofu drops the `sensitive` mark of such an output, so a configuration may use the output in
 //! `for_each` or in a plain root output. The mark therefore must not reach expressions. Instead,
-//! the output's strings are masked wherever they occur. The same holds for the other secrets that a
+//! the output's strings are masked where they are displayed. The same holds for the other secrets that a
 //! data source returns without a mark.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::ParameterValues;
 use anneal_definition::source_stack::{STATE_FILE_SECRETS, hidden};
-use anneal_hcl_plan::{Plan, SecretCopies, sensitive_strings};
+use anneal_hcl_plan::{Plan, sensitive_strings};
 use anneal_hcl_value::Value;
 use anneal_provider_core::Sandbox;
 
@@ -35,35 +36,14 @@ impl FileSecrets {
         }
     }
 
-    /// Adds the strings in the sensitive parts of `values`.
-    pub(crate) fn add(&mut self, values: &[Value]) {
-        self.read.extend(
-            sensitive_strings(values.iter())
-                .into_iter()
-                .map(str::to_owned),
-        );
-    }
-
     /// Adds the namespace's secrets that `external` programs have inherited and returned.
     pub(crate) fn add_program_results(&mut self, plan: &Plan, sandbox: &Sandbox) {
         let objects = plan.prior_state.resources.iter();
         let programs = objects.filter(|(address, _)| &*address.resource.type_name == "external");
         let results = programs.filter_map(|(_, object)| object.value.get("result"));
-        self.add_copies(
-            results.flat_map(Value::children).filter_map(Value::as_str),
-            sandbox,
-        );
-    }
-
-    fn add_copies<'a>(&mut self, texts: impl Iterator<Item = &'a str>, sandbox: &Sandbox) {
-        let secrets = sandbox.secret_set();
-        for text in texts.filter(|text| secrets.occurs_in(text)) {
-            // An expression may extract the secret from the text.
-            let quoted = sandbox
-                .secrets()
-                .values()
-                .filter(|secret| anneal_mask::can_mask(secret) && text.contains(secret.as_str()));
-            self.read.extend(quoted.cloned().chain([text.to_owned()]));
+        let secrets = LazyCell::new(|| sandbox.secret_set());
+        for text in results.flat_map(Value::children).filter_map(Value::as_str) {
+            self.read.extend(secrets.matches(text).map(str::to_owned));
         }
     }
 
@@ -90,28 +70,8 @@ impl FileSecrets {
         }
     }
 
-    /// Marks each string in `plan` that contains a secret. Call this only to display the plan.
-    pub(crate) fn mask(&self, plan: &mut Plan) {
-        SecretCopies(self.read.union(&self.stored).collect()).mask(plan);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use anneal_provider_core::SandboxSettings;
-
-    use super::*;
-
-    #[test]
-    fn result_with_a_namespace_secret_is_secret() {
-        let mut settings = SandboxSettings::default();
-        settings.namespace = "default".to_owned();
-        settings.secrets = [("API_KEY".to_owned(), "swordfish".to_owned())].into();
-        let mut secrets = FileSecrets::new(&BTreeMap::new(), &ParameterValues::new());
-        secrets.add_copies(
-            ["key=swordfish", "public"].into_iter(),
-            &Sandbox::new(settings),
-        );
-        assert_eq!(Vec::from_iter(secrets.read), ["key=swordfish", "swordfish"]);
+    /// Returns the secrets that the old or the new values of a plan may quote.
+    pub(crate) fn all(&self) -> impl Iterator<Item = &String> {
+        self.read.union(&self.stored)
     }
 }

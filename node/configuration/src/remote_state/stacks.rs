@@ -11,7 +11,7 @@ use anneal_definition::source_stack::{
     BACKEND, OutputValue, SourceOutput, SourceStack, hidden, is_record,
 };
 use anneal_hcl_config::Config;
-use anneal_hcl_config::backend::{Backend, LOCAL_PREFIX, url_location};
+use anneal_hcl_config::backend::{Backend, LOCAL_PREFIX, normalized, url_location};
 use anneal_hcl_plan::{ReadRequest, Response};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::{Marks, Value, convert, json};
@@ -20,7 +20,7 @@ use anneal_proto::v1;
 use anneal_submission::SourceSelector;
 
 use super::usage::Usage;
-use super::{backends, with_outputs};
+use super::{backends, neighbour, with_outputs};
 use crate::load;
 
 /// With `backend = "anneal"`, a `terraform_remote_state` block selects an Anneal stack by name.
@@ -105,10 +105,7 @@ impl<'a> SourceStacks<'a> {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => match self.find(&backend, entry.key())? {
                 Some(source) => entry.insert(source),
-                None if backend.kind == "local" => {
-                    self.warn_about_local_state(&backend, request);
-                    return Ok(None);
-                }
+                None if backend.kind == "local" => return self.read_neighbour(&backend, request),
                 None if anneal_backend::Backend::is_supported(backend.kind) => {
                     return self
                         .read_state(&backend, entry.key(), request, plan_root)
@@ -255,51 +252,39 @@ impl<'a> SourceStacks<'a> {
         self.warn(Diagnostic::warning(summary).with_detail(detail), request);
     }
 
-    /// Warns that a state file is read. The warning is more specific if the file lies in a
-    /// directory that has its own `.anneal` state, because Anneal then does not update the file.
-    fn warn_about_local_state(&self, backend: &Backend<'_>, request: &ReadRequest) {
+    /// Reads the local state of the directory whose default state file `backend` names. Without such
+    /// state, warns that the file is read, and returns `None`.
+    fn read_neighbour(
+        &self,
+        backend: &Backend<'_>,
+        request: &ReadRequest,
+    ) -> Result<Option<Value>, String> {
+        let path = backend.local_path().unwrap_or_default();
         let is_embedded = !self.configuration.local_directory.is_empty();
-        let has_local_state = |directory: &Path| {
-            directory != Path::new("")
-                && Path::new(self.root)
-                    .join(directory)
-                    .join(".anneal")
-                    .is_dir()
-        };
-        if is_embedded
-            && let Some(directory) = backend.local_directory().filter(|it| has_local_state(it))
-        {
-            let directory = directory.display();
-            let summary = format!("the state file in {directory} may be out of date");
-            let detail = "The configuration in that directory is managed by Anneal, which does \
-                 not update Terraform state files. Refresh the state file with `anneal \
-                 stack export STACK --tfstate FILE --show-secrets`, or apply both \
-                 configurations to the same cluster.";
-            self.warn(Diagnostic::warning(summary).with_detail(detail), request);
-        } else {
-            let path = backend.local_path().unwrap_or_default();
-            self.warn_about_untracked(&format!("the state file {path}"), request);
+        let file = Path::new(self.root).join(&path);
+        let owner = neighbour::owner(&file).filter(|(directory, _)| {
+            is_embedded && normalized(directory) != normalized(Path::new(self.root))
+        });
+        match owner.map(|(directory, workspace)| neighbour::read(directory, workspace)) {
+            Some(Ok(Some(source))) => return self.result(&source, request).map(Some),
+            // Terraform's state file outlives a destroy, and has no outputs then.
+            Some(Ok(None)) if !file.exists() => {
+                return Ok(Some(with_outputs(&request.config, std::iter::empty())));
+            }
+            Some(Err(reason)) => {
+                let summary = format!("the state file {path} may be out of date");
+                let detail = format!("Its directory has local state that cannot be read: {reason}");
+                self.warn(Diagnostic::warning(summary).with_detail(detail), request);
+            }
+            Some(Ok(None)) | None => {
+                self.warn_about_untracked(&format!("the state file {path}"), request);
+            }
         }
+        Ok(None)
     }
 
     fn warn(&self, warning: Diagnostic, request: &ReadRequest) {
         (self.warnings.borrow_mut()).push(warning.for_address(&request.address));
-    }
-
-    /// Returns the used outputs that must be masked although expressions see no mark on them.
-    pub(crate) fn unmarked_secrets(&self) -> Vec<Value> {
-        let mut secrets = Vec::new();
-        for source in self.read.borrow().values() {
-            for (name, output) in source.outputs() {
-                if let SourceOutput::Known(output) = output
-                    && output.is_unmarked
-                    && source.is_used(name)
-                {
-                    secrets.extend(typed(output).map(|value| value.with_marks(Marks::SENSITIVE)));
-                }
-            }
-        }
-        secrets
     }
 
     pub(crate) fn take_warnings(&self) -> Diagnostics {
@@ -388,7 +373,7 @@ fn typed(output: &OutputValue) -> Option<Value> {
     let value = json::decode(&output.value.to_string()).ok()?;
     let ty = json::decode_type(&output.ty).ok();
     let value = ty.and_then(|ty| convert(&value, &ty).ok()).unwrap_or(value);
-    Some(if output.is_sensitive && !output.is_unmarked {
+    Some(if output.is_sensitive {
         value.with_marks(Marks::SENSITIVE)
     } else {
         value

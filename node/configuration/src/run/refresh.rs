@@ -113,7 +113,7 @@ fn refreshed(
         instance: stored.id,
         last_change: stored.last_change,
         object: None,
-        secrets: Vec::new(),
+        secrets: stored.quoted_secrets.clone(),
     };
     if drift.after.is_null() {
         return Ok(refreshed);

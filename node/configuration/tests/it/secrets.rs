@@ -138,10 +138,7 @@ fn ephemeral_variable_must_be_set_again_but_may_differ() {
 }
 
 #[test]
-fn computed_copy_of_a_secret_is_accepted_but_not_shown() {
-    let mut project = Project::new(SENSITIVE);
-    project.set_variable("password", SECRET);
-    project.converge();
+fn plan_masks_only_the_part_of_a_public_value_that_quotes_a_long_secret() {
     let readers = r#"
         resource "terraform_data" "b" {
           for_each = { key = terraform_data.a.output }
@@ -149,16 +146,21 @@ fn computed_copy_of_a_secret_is_accepted_but_not_shown() {
         }
         output "encoded" { value = base64encode(terraform_data.a.output) }
         output "plain" { value = terraform_data.a.output }"#;
-    project.write("b.tf", readers);
-    let plan = project.preview().unwrap();
-    assert!(text(&plan).contains("alice"));
-    assert!(!text(&plan).contains("aHVudGVyM"));
-    assert_no_secret(&shown(&plan));
-    project.apply(&plan).unwrap();
-
-    let unrelated = r#"resource "terraform_data" "c" { input = "hunter2000" }"#;
-    project.write("b.tf", unrelated);
-    assert!(text(&project.preview().unwrap()).contains("hunter2000"));
+    for (secret, url) in [
+        ("postgres", "db://postgres@host"),
+        ("correct-horse", "db://******@host"),
+    ] {
+        let mut project = Project::new(SENSITIVE);
+        project.set_variable("password", secret);
+        project.converge();
+        project.write("b.tf", readers);
+        let plan = project.preview().unwrap();
+        assert!(text(&plan).contains(url), "{}", text(&plan));
+        for spelling in ["correct-horse", "Y29ycmVjdC1ob3Jz"] {
+            assert!(!shown(&plan).contains(spelling), "{}", text(&plan));
+        }
+        project.apply(&plan).unwrap();
+    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use anneal_definition::sameness::canonical_type;
 use anneal_statemachine::{StateMachine, command::ReplacementPolicy, id::InstanceId, row::Role};
 use anneal_store::replica::Replica;
 use anneal_submission::PAGE;
@@ -48,7 +49,7 @@ pub(super) fn collect(
             InstanceAction::Replace { .. } => block.replaced.extend(id),
             InstanceAction::Create | InstanceAction::Update => users.extend(id),
         }
-        block.type_name = planned.type_name.as_str().into();
+        block.type_name = canonical_type(&planned.type_name).into();
         block.creates += usize::from(planned.action != InstanceAction::Update);
         block.applied.push(planned.name.as_str().into());
     }
@@ -59,9 +60,9 @@ pub(super) fn collect(
                 let is_deleted = deleted.contains(&id);
                 let is_deposed = stored.is_deposed && !plan.postponed.contains(&stored.id);
                 collector.add_stored(state, stored, is_deleted, is_deposed);
-                // A dependent whose object stays as it is only had `depends_on`.
                 let is_user = |id: InstanceId| {
-                    users.contains(&id) || !(managed.contains(&id) || deleted.contains(&id))
+                    (users.contains(&id) && refers_to(state, id, &stored.name))
+                        || !(managed.contains(&id) || deleted.contains(&id))
                 };
                 collector.blocks[collector.by_instance[&stored.id]].is_in_use |=
                     is_deleted && state.dependent_instances(id).any(is_user);
@@ -74,20 +75,15 @@ pub(super) fn collect(
         let is_moved = moved.contains(&stored.id) && !deleted.contains(&InstanceId(stored.id));
         collector.blocks[collector.by_instance[&stored.id]].is_kept |= is_declared || is_moved;
     }
-    for (new, old) in &plan.blocks.type_changes {
-        merge_types(&mut collector.blocks, *new, *old);
-    }
     collector.blocks
 }
 
-/// Orders the objects of two blocks' types as if they had a single type.
-fn merge_types(blocks: &mut [Block], new: usize, old: usize) {
-    let [new, old] = [new, old].map(|block| blocks[block].type_name.clone());
-    if new != old && !old.is_empty() {
-        for block in blocks.iter_mut().filter(|block| block.type_name == new) {
-            block.type_name = old.clone();
-        }
-    }
+/// Returns whether the applied arguments of `dependent` refer to the resource `name`, as opposed to
+/// naming it in `depends_on`.
+fn refers_to(state: &StateMachine, dependent: InstanceId, name: &str) -> bool {
+    let applied = state.instance(dependent);
+    let applied = applied.and_then(|instance| state.definition(instance.row.definition));
+    applied.is_some_and(|(_, references)| references.iter().any(|it| *it.resource == *name))
 }
 
 struct Collector<'a> {
@@ -163,7 +159,7 @@ impl<'a> Collector<'a> {
         };
         list.push(instance.id);
         if !block.has_apply() {
-            block.type_name = stored.type_name.as_str().into();
+            block.type_name = canonical_type(&stored.type_name).into();
         }
     }
 }

@@ -3,6 +3,7 @@
 
 use anneal_definition::source_stack::BACKEND;
 use anneal_plan::Stale;
+use anneal_proto::link::{self, LinkTag};
 use anneal_proto::v1;
 use anneal_statemachine::id::Text;
 use anneal_store::replica::Replica;
@@ -10,26 +11,15 @@ use anneal_submission::{CurrentStack, SubmitError};
 
 use super::StoredStack;
 
-const IDENTITY_TAG: &str = "tf-identity=";
-const SOURCE_TAG: &str = "tf-source=";
-/// The starts of the tags that clients maintain together with an identity.
-const LINK_TAGS: [&str; 5] = [
-    IDENTITY_TAG,
-    SOURCE_TAG,
-    "tf-backend=",
-    "tf-history=",
-    "tf-imported=",
-];
-
 /// Returns whether a client that knows no identities, such as 0.2.0, changes a stack that has one.
 pub(super) fn is_ignored(header: &v1::SubmitHeader, current: &CurrentStack) -> bool {
     (header.configuration.as_ref()).is_some_and(|settings| settings.identity.is_empty())
-        && (current.options.tags.iter()).any(|tag| tag.starts_with(IDENTITY_TAG))
+        && LinkTag::Identity.find(&current.options.tags).is_some()
 }
 
 /// Returns the user's tags from `given`, followed by the link tags from `stored`.
 pub(super) fn keep_link(given: &[Text], stored: &[Text]) -> Box<[Text]> {
-    let is_link = |tag: &&Text| LINK_TAGS.iter().any(|start| tag.starts_with(start));
+    let is_link = |tag: &&Text| LinkTag::of(tag).is_some();
     let user_tags = given.iter().filter(|tag| !is_link(tag));
     user_tags
         .chain(stored.iter().filter(is_link))
@@ -43,11 +33,11 @@ pub(super) fn check(
     base: Option<(&CurrentStack, &StoredStack)>,
 ) -> Result<(), SubmitError> {
     // Unless the stack publishes, only the client can see that Terraform has changed the backend.
-    let came_from_backend = |tag: &Text| tag.starts_with("tf-imported=") && !tag.ends_with(":file");
+    let came_from_backend = |version: &str| !version.ends_with(link::FROM_FILE);
     if let Some((current, _)) = base
         && is_ignored(header, current)
         && !current.options.publishes_state
-        && current.options.tags.iter().any(came_from_backend)
+        && (LinkTag::Imported.find(&current.options.tags)).is_some_and(came_from_backend)
     {
         return Err(SubmitError::Argument(format!(
             "stack {} needs a check of Terraform's state before each plan: upgrade the client",
@@ -66,7 +56,7 @@ pub(super) fn check(
     let mut tags = current.options.tags.iter();
     let stored = stack.parameters.get(BACKEND);
     let stored = stored.and_then(|stored| stored.value.as_str());
-    match tags.find(|tag| tag.starts_with(IDENTITY_TAG)) {
+    match tags.find(|tag| LinkTag::of(tag) == Some(LinkTag::Identity)) {
         _ if settings.moves_identity => Ok(()),
         Some(tag) if **tag == *settings.identity => Ok(()),
         Some(_) => Err(outdated("the stack now belongs to another configuration")),
@@ -86,7 +76,7 @@ pub(super) fn check(
 /// Compares the backend of a stack that has no identity yet. The directory of a `local` backend may
 /// differ with local state, and for an explicitly named stack outside a Git repository.
 fn is_same_backend(stored: &str, settings: &v1::Configuration) -> bool {
-    let is_named = settings.identity.starts_with("tf-identity=named:");
+    let is_named = is_named(std::slice::from_ref(&settings.identity)) == Some(true);
     let may_move =
         !settings.local_directory.is_empty() || (is_named && settings.location.starts_with('/'));
     let directory = format!("local:{}", settings.location);
@@ -96,7 +86,32 @@ fn is_same_backend(stored: &str, settings: &v1::Configuration) -> bool {
     }
 }
 
-/// Fails if the submission gives its stack an identity that another stack already has.
+/// Returns whether the identity among `tags` includes the stack's name.
+fn is_named(tags: &[impl AsRef<str>]) -> Option<bool> {
+    Some(LinkTag::Identity.find(tags)?.starts_with(link::NAMED))
+}
+
+/// Fails if a new stack imports the version of a backend's state that another stack has imported.
+fn check_unclaimed(replica: &Replica, header: &v1::SubmitHeader) -> Result<(), SubmitError> {
+    let tags = header.tags.as_ref().map_or(&[][..], |tags| &tags.tags);
+    let Some(version) = link::imported_backend_state(tags) else {
+        return Ok(());
+    };
+    let owner = replica.read(|state| {
+        let id = state.stacks_after(&header.namespace, "").find(|id| {
+            let imported = LinkTag::Imported.find(state.tags(*id));
+            imported.is_some_and(|other| other.trim_end_matches(link::FROM_FILE) == version)
+        })?;
+        Some(state.stack(id)?.row.name.clone())
+    });
+    owner.map_or(Ok(()), |name| {
+        Err(outdated(&format!(
+            "stack {name} has imported the same state"
+        )))
+    })
+}
+
+/// Fails if the submission gives its stack an identity or a state that another stack already has.
 pub(super) fn check_unique(
     replica: &Replica,
     header: &v1::SubmitHeader,
@@ -111,6 +126,9 @@ pub(super) fn check_unique(
         return Err(SubmitError::Argument(format!(
             "this directory already has stack {name}: upgrade the client, or pass --stack {name}"
         )));
+    }
+    if base.is_none() {
+        check_unclaimed(replica, header)?;
     }
     let has_identity = |tags: &[Text]| tags.iter().any(|tag| **tag == *identity);
     if identity.is_empty() || base.is_some_and(|current| has_identity(&current.options.tags)) {
@@ -134,15 +152,11 @@ fn overlooked_stack(replica: &Replica, header: &v1::SubmitHeader) -> Option<Text
     if header.name != directory && header.name != format!("{directory}-{}", settings.workspace) {
         return None;
     }
-    let source = (header.tags.as_ref()?.tags.iter()).find(|tag| tag.starts_with(SOURCE_TAG))?;
-    let is_main = |tag: &Text| {
-        tag.strip_prefix(IDENTITY_TAG)
-            .is_some_and(|digest| !digest.starts_with("named:"))
-    };
+    let source = LinkTag::Source.find(&header.tags.as_ref()?.tags)?;
     replica.read(|state| {
         let id = state.stacks_after(&header.namespace, "").find(|id| {
             let tags = state.tags(*id);
-            tags.iter().any(is_main) && tags.iter().any(|tag| **tag == **source)
+            is_named(tags) == Some(false) && LinkTag::Source.find(tags) == Some(source)
         })?;
         Some(state.stack(id)?.row.name.clone())
     })

@@ -186,6 +186,8 @@ pub struct StoredInstance {
     pub attributes: Values,
     /// The names of the attributes that must be masked.
     pub secret_attributes: Vec<String>,
+    /// The secrets that occur in the other attributes.
+    pub quoted_secrets: Vec<String>,
     /// The provider's record of the object. Empty while the create is in progress.
     pub private: Bytes,
     /// Whether a newer instance has replaced this instance, which awaits deletion.
@@ -301,11 +303,8 @@ pub struct BlockGraph {
     pub by_name: BTreeMap<String, usize>,
     /// For each block, the indices of the blocks on which it depended before this plan.
     pub dependencies: Vec<BTreeSet<usize>>,
-    /// Pairs of a block with a new object, and a removed block of another type that may have managed
-    /// that object.
-    pub type_changes: BTreeSet<(usize, usize)>,
-    /// The blocks with a dependency that their instances do not record, or that may take over their
-    /// removed objects. Their deletions are never postponed.
+    /// The blocks with a dependency that their instances do not record. Their deletions are never
+    /// postponed.
     pub unlinked: BTreeSet<usize>,
 }
 
@@ -340,7 +339,7 @@ pub struct RefreshedInstance {
     pub last_change: u64,
     /// `None` if the object no longer exists.
     pub object: Option<ObjectState>,
-    /// The object's sensitive strings. An attribute that contains any of them is sensitive too.
+    /// The secrets that the object's public attributes may quote.
     pub secrets: Vec<String>,
 }
 

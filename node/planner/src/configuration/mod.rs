@@ -45,6 +45,5 @@ pub use interface::{
 };
 pub use omitted::{ModuleShape, OmittedModules, ResourceKind, StoredModule, StoredResource};
 pub(crate) use prepare::{ConfigurationChange, ConfigurationSources};
-pub(crate) use reuse::KeptPreviews;
 pub use stacks::StoredStacks;
 pub use stored::current_object;

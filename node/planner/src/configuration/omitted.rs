@@ -14,7 +14,7 @@ use std::{
 };
 
 use anneal_definition::KnownValue;
-use anneal_resource::values::canonical;
+use anneal_resource::{quoted, values::canonical};
 use anneal_statemachine::{
     digest::value_digest,
     id::{InstanceId, ResourceId, Text},
@@ -115,6 +115,15 @@ impl OmittedModules {
         };
         known.push((attribute, value.clone()));
         Some(value)
+    }
+
+    /// Returns whether a public attribute of the skipped resource `name` quotes a secret.
+    pub fn quotes_secrets(&self, name: &str) -> bool {
+        self.resource(name).is_some_and(|resource| {
+            (self.shared.replica).read(|state| {
+                (state.instance(resource.instance)).is_some_and(|it| quoted::exist(it.row))
+            })
+        })
     }
 
     /// Reads the provider's record of the object of the skipped resource `name`.

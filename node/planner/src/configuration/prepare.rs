@@ -25,15 +25,14 @@ use super::{
         check_unfinished_deletions_are_targeted, planned_actions,
     },
     declare::Declarer,
-    edits, identity, planning_host, refresh, retained, running,
-    stacks::isolation,
-    stored,
+    edits, identity, planning_host, refresh, retained, running, stored,
 };
 use super::{
     actions::has_permits,
     permits::to_plan,
     publication::{self, Destination, PublicationRecord},
 };
+use crate::isolation::isolation;
 use crate::preview::{DriftMonitor, check_removals};
 
 /// A plan may skip refreshing objects if the last complete drift check started within this many

@@ -2,11 +2,13 @@
 
 use anneal_provider_core::ObjectState;
 use anneal_resource::{
-    computed::AppliedLocation, secrets::contains_secret, values::reported_value,
+    computed::AppliedLocation, quoted, secrets::mark_copied_id, values::reported_value,
 };
 use anneal_statemachine::{
+    StateMachine,
     command::{PlanItem, Refresh, Value},
     id::InstanceId,
+    level::Feature,
     row::ActionSet,
 };
 use anneal_store::replica::Replica;
@@ -41,20 +43,19 @@ pub(super) fn item(
 
 /// Returns the object's reference id and attributes, as an engine reports them.
 fn values(replica: &Replica, refreshed: &RefreshedInstance, object: &ObjectState) -> Vec<Value> {
-    let secrets = refreshed.secrets.iter().collect();
-    let is_secret = |name: &String| object.secret_attributes.contains(name);
     let physical_id = || {
         let id = InstanceId(refreshed.instance);
         replica.read(|state| Some(state.instance(id)?.row.physical_id.as_ref()?.to_string()))
     };
     let reference = object.reference_id.clone().or_else(physical_id);
     let reference = serde_json::Value::from(reference.unwrap_or_default());
-    let hides_reference = contains_secret(&reference, &secrets)
-        || (object.attributes.iter()).any(|(name, value)| is_secret(name) && *value == reference);
     let attributes = object.attributes.iter().map(|(name, value)| {
-        let is_sensitive = is_secret(name) || contains_secret(value, &secrets);
-        reported_value(Some(name), value, is_sensitive)
+        reported_value(Some(name), value, object.secret_attributes.contains(name))
     });
-    let reference = reported_value(None, &reference, hides_reference);
-    std::iter::once(reference).chain(attributes).collect()
+    let reference = reported_value(None, &reference, false);
+    let mut values = Vec::from_iter(std::iter::once(reference).chain(attributes));
+    mark_copied_id(&mut values);
+    let can_list = replica.read(StateMachine::feature_level) >= Feature::QuotedSecrets.since();
+    quoted::record(&mut values, &refreshed.secrets.iter().collect(), can_list);
+    values
 }

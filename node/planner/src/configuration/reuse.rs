@@ -1,94 +1,27 @@
-//! Keeps the change that a preview prepared, so that its apply need not plan a second time.
+//! Lets the apply of a configuration commit the change that its preview prepared.
 //!
-//! An apply uses a kept change only if a second plan would have the same inputs: the request, the
-//! stack's rows, the namespace's policy and secrets, and the files. The [`ConfigurationPlanner`]
-//! compares the files, and offers no plan that depends on anything else. In every other case the
-//! apply plans again, and that plan reports why the reviewed plan is stale, if it is.
-//!
-//! [`ConfigurationPlanner`]: super::ConfigurationPlanner
+//! The [`ConfigurationPlanner`](super::ConfigurationPlanner) compares the files, and offers no plan
+//! that depends on anything else than those files and the inputs that [`crate::kept`] compares.
 
-use std::{
-    any::Any,
-    collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::{Duration, Instant},
-};
+use std::{any::Any, sync::Arc};
 
-use anneal_policy::Policy;
-use anneal_proto::v1;
-use anneal_provider_core::Sandbox;
-use anneal_resource::credentials;
-use anneal_statemachine::{
-    command::Difference,
-    row::{InstanceConsent, InstanceExtras, InstanceRow, Role},
-};
+use anneal_statemachine::command::Difference;
 use anneal_store::replica::Replica;
 use anneal_submission::{
-    CurrentStack, PAGE, ReceivedSubmission, StackReader as _, SubmitError, predecessor, stored_head,
+    CurrentStack, ReceivedSubmission, StackReader as _, SubmitError, predecessor, stored_head,
 };
-use prost::Message as _;
-use tokio::{runtime::Handle, task::AbortHandle};
 
 use super::{
     ConfigurationChange, ConfigurationPlan, ConfigurationRequest, ConfigurationSources,
-    DirectoryStore, Purpose, StoredStack, identity, planning_host, stacks::isolation,
+    DirectoryStore, Purpose, StoredStack, identity, planning_host,
 };
+use crate::isolation::isolation;
+use crate::kept::{ITEM_BYTES, KeptPreviews, Snapshot};
 
-/// Maximum estimated size of all kept changes in bytes, which is enough to create about 50,000
-/// resources. The oldest changes are dropped first.
-const MAX_BYTES: usize = 128 << 20;
-/// Estimated memory usage of a kept change in bytes, without its resources.
-const CHANGE_BYTES: usize = 64 << 10;
-/// Estimated memory usage of a resource or an action in bytes, without its definition and source.
-const ITEM_BYTES: usize = 512;
-/// How long a change is kept after its preview has ended: the time in which a user reads a plan.
-const MAX_IDLE: Duration = Duration::from_secs(120);
-/// Maximum time from the start of a preview to the use of its change. Limits the age of the reads.
-const MAX_AGE: Duration = Duration::from_secs(300);
-
-/// The changes of recent previews, newest first. Holds at most one change per stack.
-#[derive(Default)]
-pub(crate) struct KeptPreviews(Mutex<VecDeque<KeptPreview>>);
-
-struct KeptPreview {
-    /// The namespace and the name of the stack.
-    stack: (String, String),
-    plan_id: String,
-    request: blake3::Hash,
-    conditions: Conditions,
-    /// The [`instances_digest`] from before the preview read anything.
-    instances: blake3::Hash,
-    /// The [`applied_index`] from before `instances` was computed.
-    index: u64,
-    inputs: Box<dyn Any + Send + Sync>,
+struct KeptChange {
     change: ConfigurationChange,
-    bytes: usize,
-    expiry: Instant,
-    /// Set by [`KeptPreviews::insert`].
-    timer: Option<Timer>,
-}
-
-/// The task that frees a [`KeptPreview`] when it expires.
-struct Timer(AbortHandle);
-
-impl Drop for Timer {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
-
-/// What a plan reads from the cluster, besides the rows of the stack's resources.
-#[derive(PartialEq)]
-struct Conditions {
-    base: Option<CurrentStack>,
-    /// Whether the stack has no work, which could change its objects at any time.
-    is_idle: bool,
-    predecessor: Option<u64>,
-    feature_level: u32,
-    policy: Policy,
-    /// The digest of the namespace's secrets, and the version of its credentials.
-    credentials: (blake3::Hash, Option<u64>),
-    host: String,
+    /// What the planner needs to compare the files.
+    inputs: Box<dyn Any + Send + Sync>,
 }
 
 impl ConfigurationSources<'_> {
@@ -98,29 +31,16 @@ impl ConfigurationSources<'_> {
         received: &ReceivedSubmission,
         kept: &Arc<KeptPreviews>,
     ) -> Result<ConfigurationPlan, SubmitError> {
-        let (header, started) = (&received.header, Instant::now());
-        let (conditions, _) = self.conditions(header);
-        let index = applied_index(self.replica);
-        let instances = instances_digest(self.replica, conditions.base.as_ref());
+        let header = &received.header;
+        let snapshot = Snapshot::take(self.replica, received, self.monitor.host());
         let (mut plan, change) = self.prepare(received, Purpose::Preview)?.into_parts();
         self.compiler.admit(header, &change.difference)?;
         // Whether an object may be imported also depends on other stacks.
-        let is_reusable = conditions.is_idle && change.difference.imports.is_empty();
-        if let Some(inputs) = plan.reusable.take().filter(|_| is_reusable) {
-            let expiry = (started + MAX_AGE).min(Instant::now() + MAX_IDLE);
-            kept.insert(KeptPreview {
-                stack: (header.namespace.clone(), header.name.clone()),
-                plan_id: plan.summary.plan_id.clone(),
-                request: digest(received),
-                conditions,
-                instances,
-                index,
-                inputs,
-                bytes: size(&change.difference),
-                change,
-                expiry,
-                timer: None,
-            });
+        if let Some(inputs) =
+            (plan.reusable.take()).filter(|_| change.difference.imports.is_empty())
+        {
+            let (plan, bytes) = ((header, &*plan.summary.plan_id), size(&change.difference));
+            kept.keep(plan, snapshot, KeptChange { change, inputs }, bytes);
         }
         Ok(plan)
     }
@@ -133,9 +53,8 @@ impl ConfigurationSources<'_> {
     ) -> Result<ConfigurationChange, SubmitError> {
         let (header, record) = (&received.header, &received.document.data);
         let purpose = Purpose::Apply { record };
-        let preview = kept.take(header, &anneal_plan::id_of(record));
-        let confirmed = (preview.ok_or("no kept preview"))
-            .and_then(|preview| self.confirm(received, purpose, preview));
+        let confirmed = (kept.reuse(self.replica, received, self.monitor.host()))
+            .and_then(|kept| self.confirm(received, purpose, kept));
         let (stack, reason) = (&header.name, confirmed.as_ref().err().unwrap_or(&"none"));
         tracing::debug!(%stack, reason, reused = confirmed.is_ok(), "applying a configuration");
         let change = match confirmed {
@@ -146,152 +65,53 @@ impl ConfigurationSources<'_> {
         Ok(change)
     }
 
-    /// Returns the change of `preview`, or the reason why the apply must plan again.
+    /// Returns the `kept` change, or the reason why the apply must plan again.
     fn confirm(
         &self,
         received: &ReceivedSubmission,
         purpose: Purpose<'_>,
-        preview: KeptPreview,
+        kept: KeptChange,
     ) -> Result<ConfigurationChange, &'static str> {
-        let (replica, header) = (self.replica, &received.header);
-        if preview.request != digest(received) {
-            return Err("another request");
-        }
-        let (now, sandbox) = self.conditions(header);
-        let stack = now.base.as_ref().map(|base| outline(replica, base));
+        let (replica, header, host) = (self.replica, &received.header, self.monitor.host());
+        let base = replica.stack(&header.namespace, &header.name);
+        let (policy, sandbox) = replica.read(|state| isolation(state, &header.namespace));
+        let stack = base.as_ref().map(|base| outline(replica, base));
         let stack = stack.transpose().map_err(|_| "unreadable stack")?;
-        let store = DirectoryStore::of(replica, now.base.as_ref().map(|base| base.id));
+        let store = DirectoryStore::of(replica, base.as_ref().map(|base| base.id));
         let request = ConfigurationRequest {
             header,
             files: &received.files,
             terraform_state: received.exported.terraform_state.as_deref(),
             purpose,
             cluster_id: &replica.addressee().cluster_id,
-            host: &now.host,
+            host,
             store: store.as_ref(),
             stack: stack.as_ref(),
             publication: None,
-            deleted_stack: now.predecessor,
+            deleted_stack: base
+                .is_none()
+                .then(|| predecessor(replica, header))
+                .flatten(),
             output_reader: None,
             limits: &self.compiler.limits,
-            policy: &now.policy,
+            policy: &policy,
             sandbox: &sandbox,
             seals: &replica.host_seals(),
             incremental: None,
             repeats: None,
         };
-        if now != preview.conditions || planning_host(replica, None, &now.host).is_some() {
-            Err("changed stack or namespace")
-        } else if applied_index(replica) != preview.index
-            && instances_digest(replica, now.base.as_ref()) != preview.instances
-        {
-            Err("changed resources")
-        } else if identity::check_unique(replica, header, now.base.as_ref()).is_err() {
+        if anneal_plan::id_of(&received.document.data) != header.plan_id() {
+            Err("another record")
+        } else if planning_host(replica, None, host).is_some() {
+            Err("another host")
+        } else if identity::check_unique(replica, header, base.as_ref()).is_err() {
             Err("taken identity")
-        } else if Instant::now() >= preview.expiry {
-            Err("expired")
-        } else if !self.planner.confirm(&request, &*preview.inputs) {
+        } else if !self.planner.confirm(&request, &*kept.inputs) {
             Err("changed files")
         } else {
-            Ok(preview.change)
+            Ok(kept.change)
         }
     }
-
-    fn conditions(&self, header: &v1::SubmitHeader) -> (Conditions, Sandbox) {
-        let (replica, namespace) = (self.replica, &header.namespace);
-        let (policy, sandbox) = replica.read(|state| isolation(state, namespace));
-        let version =
-            replica.read(|state| Some(credentials::last_change(state, namespace)?.version));
-        let mut secrets = blake3::Hasher::new();
-        for (name, value) in sandbox.secrets() {
-            add(&mut secrets, name.as_bytes());
-            add(&mut secrets, value.as_bytes());
-        }
-        let base = replica.stack(namespace, &header.name);
-        let conditions = Conditions {
-            is_idle: (base.as_ref()).is_none_or(|base| replica.is_converged(base.id)),
-            predecessor: base
-                .is_none()
-                .then(|| predecessor(replica, header))
-                .flatten(),
-            base,
-            feature_level: replica.feature_level(),
-            policy,
-            credentials: (secrets.finalize(), version),
-            host: self.monitor.host().to_owned(),
-        };
-        (conditions, sandbox)
-    }
-}
-
-impl KeptPreviews {
-    fn insert(self: &Arc<Self>, mut preview: KeptPreview) {
-        let mut previews = self.previews();
-        previews.retain(|other| other.stack != preview.stack);
-        if preview.bytes > MAX_BYTES {
-            return;
-        }
-        preview.timer = Some(self.expire_at(preview.expiry));
-        previews.push_front(preview);
-        let mut total = 0;
-        previews.retain(|preview| {
-            total += preview.bytes;
-            total <= MAX_BYTES
-        });
-    }
-
-    /// Removes the stack's preview, which any apply outdates. Returns that preview if `header`
-    /// applies its plan. `record_id` is the id of the record that the client has returned.
-    fn take(&self, header: &v1::SubmitHeader, record_id: &str) -> Option<KeptPreview> {
-        let mut previews = self.previews();
-        let position = previews.iter().position(|preview| {
-            (&preview.stack.0, &preview.stack.1) == (&header.namespace, &header.name)
-        })?;
-        (previews.remove(position))
-            .filter(|preview| preview.plan_id == header.plan_id() && preview.plan_id == record_id)
-    }
-
-    fn expire_at(self: &Arc<Self>, time: Instant) -> Timer {
-        let kept = Arc::downgrade(self);
-        let task = Handle::current().spawn(async move {
-            tokio::time::sleep_until(time.into()).await;
-            if let Some(kept) = kept.upgrade() {
-                kept.previews().retain(|preview| preview.expiry > time);
-            }
-        });
-        Timer(task.abort_handle())
-    }
-
-    fn previews(&self) -> MutexGuard<'_, VecDeque<KeptPreview>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// Hashes what a preview and its apply must have in common, which includes the caller's name and
-/// roles.
-fn digest(received: &ReceivedSubmission) -> blake3::Hash {
-    let mut header = received.header.clone();
-    (header.request_id, header.plan_id) = (String::new(), None);
-    if let Some(settings) = &mut header.configuration {
-        (settings.color, settings.terraform_json) = (false, false);
-        settings.extra_documents.clear();
-    }
-    let mut hasher = blake3::Hasher::new();
-    add(&mut hasher, &header.encode_to_vec());
-    add(
-        &mut hasher,
-        &[u8::from(received.exported.terraform_state.is_some())],
-    );
-    for (path, content) in &received.files {
-        add(&mut hasher, path.as_bytes());
-        add(&mut hasher, content);
-    }
-    hasher.finalize()
-}
-
-fn add(hasher: &mut blake3::Hasher, bytes: &[u8]) {
-    hasher.update(&(bytes.len() as u64).to_le_bytes());
-    hasher.update(bytes);
 }
 
 fn size(difference: &Difference) -> usize {
@@ -307,7 +127,7 @@ fn size(difference: &Difference) -> usize {
     let bytes: usize = resources.chain(blobs.map(|blob| blob.bytes.len())).sum();
     let items =
         difference.set.len() + difference.remove.len() + difference.consent.plan_items().len();
-    CHANGE_BYTES + bytes + items * ITEM_BYTES
+    bytes + items * ITEM_BYTES
 }
 
 /// Returns the part of a stack that determines its working directory.
@@ -318,158 +138,4 @@ fn outline(replica: &Replica, base: &CurrentStack) -> Result<StoredStack, Submit
         head: head.transpose()?.unwrap_or_default().template,
         ..StoredStack::default()
     })
-}
-
-/// Returns the index of the last applied log entry. No row changes without a new entry.
-fn applied_index(replica: &Replica) -> u64 {
-    replica.read_then_at(|_, index| index, |index, _| index)
-}
-
-/// Returns a digest that changes with the rows of the stack's instances.
-fn instances_digest(replica: &Replica, stack: Option<&CurrentStack>) -> blake3::Hash {
-    let (mut hasher, mut after, mut bytes) = (blake3::Hasher::new(), None, Vec::new());
-    while let Some(stack) = stack {
-        after = replica.read(|state| {
-            let mut last = None;
-            let page = state.resources_after(stack.id, after.as_ref()).take(PAGE);
-            for (id, resource) in page.filter_map(|id| Some((id, state.resource_brief(id)?))) {
-                let current = resource.current().and_then(|id| state.instance(id));
-                for view in current.into_iter().chain(state.deposed(id)) {
-                    bytes.extend(view.id.0.to_le_bytes());
-                    add_instance(&mut bytes, view.row);
-                }
-                last = Some(resource.name);
-            }
-            last.cloned()
-        });
-        // Hashing a whole page at once is several times faster than hashing each field.
-        hasher.update(&bytes);
-        bytes.clear();
-        if after.is_none() {
-            break;
-        }
-    }
-    hasher.finalize()
-}
-
-/// The patterns name every field, so that a new field fails to compile until it is classified. Hash
-/// the field if plans read it, and the state machine can change it without advancing `last_change`.
-fn add_instance(bytes: &mut Vec<u8>, row: &InstanceRow) {
-    let InstanceRow {
-        last_change,
-        drift,
-        marked_healthy,
-        on_hold,
-        cascade_replace,
-        // `outputs_changed` only passes permits on to dependents.
-        consent:
-            InstanceConsent {
-                outputs_changed: _,
-                extras: notes,
-            },
-        extras,
-        // These fields change only together with `last_change`.
-        origin: _,
-        traits: _,
-        physical_id: _,
-        definition: _,
-        fingerprint: _,
-        outputs: _,
-        observed: _,
-        seen_present: _,
-        delete_begun: _,
-        tainted: _,
-        had_lost_call: _,
-        assignment: _,
-        created_s: _,
-        updated_s: _,
-        // These fields follow a new revision, or an action on this or another instance of the stack.
-        resource: _,
-        requires: _,
-        effect: _,
-    } = row;
-    let InstanceExtras {
-        role,
-        // These fields follow an action on the instance.
-        host: _,
-        id_scope: _,
-        signal_wait: _,
-    } = &**extras;
-    bytes.extend(last_change.to_le_bytes());
-    let has_notes =
-        drift.is_some() || *role != Role::Current || *notes != InstanceConsent::default().extras;
-    bytes.extend([*marked_healthy, *on_hold, *cascade_replace, has_notes].map(u8::from));
-    if has_notes {
-        let notes = format!("{:?}", (drift, role, notes));
-        bytes.extend(blake3::hash(notes.as_bytes()).as_bytes());
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn keep(kept: &Arc<KeptPreviews>, name: &str, plan_id: &str, bytes: usize, expiry: Instant) {
-        let nothing = blake3::hash(b"");
-        kept.insert(KeptPreview {
-            stack: (String::new(), name.to_owned()),
-            plan_id: plan_id.to_owned(),
-            request: nothing,
-            conditions: Conditions {
-                base: None,
-                is_idle: true,
-                predecessor: None,
-                feature_level: 0,
-                policy: Policy::default(),
-                credentials: (nothing, None),
-                host: String::new(),
-            },
-            instances: nothing,
-            index: 0,
-            inputs: Box::new(()),
-            change: ConfigurationChange {
-                base: None,
-                difference: Difference::default(),
-                deletes_stack: false,
-                is_destructive: false,
-                verified_ms: None,
-            },
-            bytes,
-            expiry,
-            timer: None,
-        });
-    }
-
-    #[tokio::test]
-    async fn previews_are_limited_in_number_size_and_time_and_used_once() {
-        let (kept, later) = (Arc::<KeptPreviews>::default(), Instant::now() + MAX_IDLE);
-        let ids = || String::from_iter(kept.previews().iter().map(|preview| &*preview.plan_id));
-        keep(&kept, "web", "a", 1, later);
-        keep(&kept, "db", "b", MAX_BYTES / 2, later);
-        keep(&kept, "web", "c", 1, later);
-        keep(&kept, "huge", "d", MAX_BYTES + 1, later);
-        assert_eq!(ids(), "cb");
-        keep(&kept, "dns", "e", MAX_BYTES / 2, Instant::now());
-        assert_eq!(ids(), "ec");
-        let expired = async {
-            while ids() != "c" {
-                tokio::time::sleep(Duration::from_millis(1)).await;
-            }
-        };
-        tokio::time::timeout(MAX_IDLE / 2, expired).await.unwrap();
-
-        let take = |name: &str, plan_id: &str, record_id| {
-            let header = v1::SubmitHeader {
-                name: name.to_owned(),
-                plan_id: Some(plan_id.to_owned()),
-                ..v1::SubmitHeader::default()
-            };
-            kept.take(&header, record_id).is_some()
-        };
-        assert!(!take("db", "c", "c") && take("web", "c", "c") && !take("web", "c", "c"));
-        for (plan_id, record_id) in [("a", "c"), ("c", "a")] {
-            keep(&kept, "web", "c", 1, later);
-            assert!(!take("web", plan_id, record_id) && ids().is_empty());
-        }
-    }
 }

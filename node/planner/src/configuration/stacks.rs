@@ -6,13 +6,14 @@ use anneal_definition::{Files, ParameterValues};
 use anneal_policy::Policy;
 use anneal_provider_core::Sandbox;
 use anneal_resource::sandbox;
-use anneal_statemachine::{StateMachine, id::StackId, record::RecordKind};
+use anneal_statemachine::{id::StackId, record::RecordKind};
 use anneal_store::replica::Replica;
 use anneal_submission::{
     CurrentStack, StackReader, SubmitError, current_stack, stored_head, stored_parameters,
 };
 
 use super::{DirectoryStore, StoredStack, stored};
+use crate::isolation::isolation;
 
 /// The stacks in a member's replica.
 pub struct StoredStacks(Replica);
@@ -101,15 +102,4 @@ impl StoredStacks {
         let id = StackId(id);
         (self.0).read(|state| Some(current_stack(id, state.stack(id)?.row)))
     }
-}
-
-pub(super) fn isolation(state: &StateMachine, namespace: &str) -> (Policy, Sandbox) {
-    let namespace = match namespace {
-        "" => "default",
-        named => named,
-    };
-    (
-        Policy::of(state, namespace),
-        sandbox::of_namespace(state, namespace),
-    )
 }

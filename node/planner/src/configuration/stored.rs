@@ -5,6 +5,7 @@ use std::{
     io,
 };
 
+use anneal_resource::quoted;
 use anneal_statemachine::{
     StateMachine,
     command::DeletionPolicy,
@@ -30,6 +31,7 @@ use super::{OmittedModules, RecordedDrift, StoredInstance, StoredStack};
 struct ListedInstance {
     instance: StoredInstance,
     definition: Digest,
+    quotes_secrets: bool,
     fragment: Option<Digest>,
     /// The effect number of a create whose result was lost.
     lost_create: Option<u64>,
@@ -208,6 +210,7 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
         Some(ListedInstance {
             instance,
             definition: row.definition,
+            quotes_secrets: quoted::exist(row),
             fragment: resource.desired.map(|desired| desired.fragment),
             lost_create: (row.effect.as_ref())
                 .filter(|effect| effect.action == Action::Create && running.is_none())
@@ -244,6 +247,9 @@ fn complete(
         .private(id)
         .map_err(SubmitError::storage)?
         .unwrap_or_default();
+    if listed.quotes_secrets {
+        instance.quoted_secrets = quoted::load(rows, id).map_err(SubmitError::storage)?;
+    }
     for (name, row) in rows.attributes(id).map_err(SubmitError::storage)? {
         if row.sensitive {
             instance.secret_attributes.push(name.to_string());

@@ -6,11 +6,8 @@ use std::{cell::Cell, collections::BTreeSet};
 use anneal_definition::PartlyEvaluated;
 use anneal_mask::{MASK, mask_pointers};
 use anneal_proto::v1;
-use anneal_provider_core::{TypeSchema, Values};
-use anneal_resource::{
-    mask::MaskedDifference,
-    secrets::{Secrets, contains_secret},
-};
+use anneal_provider_core::{TypeSchema, Values, scrub};
+use anneal_resource::{mask::MaskedDifference, secrets::SecretSet};
 use serde_json::Value as Json;
 
 /// Locations of the secrets in a resource's properties, as JSON pointers.
@@ -20,6 +17,8 @@ use serde_json::Value as Json;
 pub(super) struct SecretMask<'a> {
     pub(super) pointers: BTreeSet<String>,
     pub(super) schema: Option<&'a TypeSchema>,
+    /// The secrets to mask inside public values.
+    pub(super) quoted: &'a SecretSet,
 }
 
 impl SecretMask<'_> {
@@ -37,6 +36,7 @@ impl SecretMask<'_> {
             hidden = true;
             mask_pointers(&mut value, &[within]);
         }
+        scrub::json(self.quoted, &mut value);
         (value, hidden)
     }
 }
@@ -116,26 +116,6 @@ pub(super) fn drift_change(difference: &MaskedDifference) -> v1::PropertyChange 
     }
 }
 
-/// Returns the names of the planned attributes that contain a secret.
-pub(super) fn secret_attributes(
-    schema: Option<&TypeSchema>,
-    after: &PartlyEvaluated,
-    attributes: &Values,
-) -> BTreeSet<String> {
-    let secrets = Secrets::at(&after.properties, &after.sensitive);
-    let texts = secrets.set();
-    let is_secret = |name: &str, value: &Json| {
-        let declared = schema.and_then(|schema| schema.attribute(name));
-        let computed_from = declared.and_then(|it| it.computed_from.as_deref());
-        declared.is_some_and(|it| it.secret)
-            || computed_from.is_some_and(|property| secrets.covers_property(property))
-            || secrets.covers_property(name)
-            || contains_secret(value, &texts)
-    };
-    let secret = attributes.iter().filter(|(name, it)| is_secret(name, it));
-    secret.map(|(name, _)| name.clone()).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use anneal_provider_core::PropertySchema;
@@ -163,6 +143,7 @@ mod tests {
         let mask = SecretMask {
             pointers: after.sensitive.iter().cloned().collect(),
             schema: Some(&schema),
+            quoted: &SecretSet::from_iter(["swordfish"]),
         };
         let before = map(before);
         let changed = before.keys().chain(after.properties.keys());
@@ -217,14 +198,12 @@ mod tests {
     }
 
     #[test]
-    fn attribute_containing_a_secret_property_is_secret() {
-        let after = after(
-            json!({"path": "/srv", "content": "swordfish"}),
-            &[],
-            &["/content"],
+    fn only_the_quoted_part_of_a_public_value_is_masked() {
+        let after = after(json!({"url": "db://swordfish@new"}), &[], &[]);
+        let shown = diff(json!({"url": "db://swordfish@old"}), &after, 100).remove(0);
+        assert_eq!(
+            (&*shown.before, &*shown.after, shown.hidden),
+            (r#""db://******@old""#, r#""db://******@new""#, false)
         );
-        let attributes = map(json!({"path": "/srv", "text": "it is swordfish"}));
-        let secret = secret_attributes(None, &after, &attributes);
-        assert_eq!(secret.into_iter().collect::<Vec<_>>(), ["text"]);
     }
 }

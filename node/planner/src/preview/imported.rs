@@ -178,6 +178,7 @@ impl Planner<'_> {
                 let mask = SecretMask {
                     pointers: secret.chain(planned.sensitive.iter().cloned()).collect(),
                     schema: None,
+                    quoted: &self.quoted.borrow(),
                 };
                 let before = &state.attributes;
                 PlannedChange {

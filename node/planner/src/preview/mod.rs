@@ -38,6 +38,7 @@ mod stack_plan;
 mod uncertain;
 
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
 use anneal_definition::{Lookup, nested::RESOLVER_SUFFIX};
 use anneal_plan::{Record, Reviewed};
@@ -72,6 +73,7 @@ use self::{
     planner::Planner,
     stack_plan::{PlanOptions, Refresh, StackPlan},
 };
+use crate::kept::{ITEM_BYTES, KeptPreviews, Snapshot};
 
 /// The type of the internal resource that represents a nested stack or group, so that other
 /// resources can refer to it.
@@ -150,13 +152,30 @@ pub(crate) struct PlanSources<'a> {
     pub(crate) compiler: &'a Compiler,
     pub(crate) replica: &'a Replica,
     pub(crate) monitor: Option<&'a dyn DriftMonitor>,
+    pub(crate) kept: &'a Arc<KeptPreviews>,
+}
+
+/// What the apply of a template needs from its preview.
+struct KeptPlan {
+    /// The id of the compiled change, which also depends on the outputs of other stacks.
+    change_id: String,
+    effects: PlanEffects,
 }
 
 impl PlanSources<'_> {
     /// Compiles a submission and plans the change to each resource.
     pub(crate) fn draft(&self, received: &ReceivedSubmission) -> Result<Draft, SubmitError> {
         let (compiler, replica, header) = (self.compiler, self.replica, &received.header);
+        let snapshot = (header.is_auto_approved).then(|| Snapshot::take(replica, received, ""));
         let mut prepared = compiler.prepare(received, replica)?;
+        // Whether an object may be imported also depends on other stacks.
+        let reusable =
+            (snapshot.filter(|_| prepared.difference.imports.is_empty())).map(|snapshot| {
+                (
+                    snapshot,
+                    plan_id(&header.namespace, &header.name, &prepared),
+                )
+            });
         if let Some(current) = &prepared.base {
             check_removals(replica, current, &prepared.difference)?;
         }
@@ -186,6 +205,11 @@ impl PlanSources<'_> {
         let refresh = self.default_refresh(header, &prepared);
         let (record, plan) = self.plan(received, prepared, refresh)?;
         summary.plan_id = record.id();
+        if let Some((snapshot, change_id)) = reusable.filter(|_| plan.plan_error.is_none()) {
+            let (effects, bytes) = (plan.effects, plan.resources.len() * ITEM_BYTES);
+            let kept = KeptPlan { change_id, effects };
+            (self.kept).keep((header, &summary.plan_id), snapshot, kept, bytes);
+        }
         summary.refreshed = plan.is_refreshed;
         summary.unknown_groups = plan.unknown_groups;
         summary.warnings.extend(plan.warnings);
@@ -205,8 +229,8 @@ impl PlanSources<'_> {
         })
     }
 
-    /// Plans a submission as a preview would, checks the result against the header's plan id if
-    /// there is one, and returns the effects of the plan.
+    /// Returns the effects of a submission's plan. Unless the preview was kept, plans as a preview
+    /// would, and checks the result against the header's plan id if there is one.
     ///
     /// # Errors
     /// Returns an error if the plan is stale, storage cannot be read, memory is exhausted, or a
@@ -216,8 +240,13 @@ impl PlanSources<'_> {
         received: &ReceivedSubmission,
         prepared: &PreparedChange,
     ) -> Result<PlanEffects, SubmitError> {
-        reserve_memory(received, self.replica, prepared)?;
         let header = &received.header;
+        if let Ok(kept) = self.kept.reuse::<KeptPlan>(self.replica, received, "")
+            && kept.change_id == plan_id(&header.namespace, &header.name, prepared)
+        {
+            return Ok(kept.effects);
+        }
+        reserve_memory(received, self.replica, prepared)?;
         let check = |refresh| {
             let owned = with_difference(prepared, prepared.difference.clone());
             let (record, plan) = self.plan(received, owned, refresh)?;
@@ -271,7 +300,9 @@ impl PlanSources<'_> {
             replace: &header.replace,
             monitor: self.monitor,
         };
-        let plan = Planner::new(self.compiler, self.replica, prepared)?.plan_all(&options)?;
+        let mut planner = Planner::new(self.compiler, self.replica, prepared)?;
+        planner.is_for_viewers = header.is_for_viewers;
+        let plan = planner.plan_all(&options)?;
         let id = with_effects(id, &plan.varying, &plan.value_digests);
         let effects = &plan.effects;
         let id = with_consent(id, header.verb(), &effects.approval, &effects.replace);

@@ -6,7 +6,7 @@ mod lookup;
 mod order;
 
 use std::{
-    cell::Cell,
+    cell::{Cell, RefCell},
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
 };
@@ -14,7 +14,7 @@ use std::{
 use anneal_definition::{Evaluator, ParameterValues};
 use anneal_plan::MAX_VALUES_BYTES;
 use anneal_provider_core::{ObjectState, Provider, Registry, is_hosted};
-use anneal_resource::tokens::TokenCache;
+use anneal_resource::{secrets::SecretSet, tokens::TokenCache};
 use anneal_statemachine::{
     command::{Definition, StackAction, StackOptions},
     id::{StackId, Text},
@@ -67,6 +67,10 @@ pub(super) struct Planner<'a> {
     pub(super) refreshed: Option<RefreshCache>,
     /// Remaining byte budget for old and new property values.
     pub(super) value_budget: Cell<usize>,
+    /// The secrets to mask inside the public values that the plan displays.
+    pub(super) quoted: RefCell<SecretSet>,
+    /// Whether the plan's readers may not see secrets.
+    pub(super) is_for_viewers: bool,
     pub(super) tokens: TokenCache,
 }
 
@@ -163,6 +167,8 @@ impl<'a> Planner<'a> {
             rehearsed: None,
             refreshed: Some(RefreshCache::default()),
             value_budget: Cell::new(MAX_VALUES_BYTES),
+            quoted: RefCell::default(),
+            is_for_viewers: false,
             tokens: TokenCache::default(),
         }
     }

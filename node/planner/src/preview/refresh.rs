@@ -7,8 +7,7 @@
 use std::{cell::RefCell, collections::HashMap};
 
 use anneal_definition::Lookup as _;
-use anneal_provider_core::{ObjectState, Observed, Prior, ReadRequest, Values, is_hosted};
-use anneal_resource::secrets::contains_secret;
+use anneal_provider_core::{ObjectState, Observed, Prior, ReadRequest, Values, is_hosted, scrub};
 use anneal_statemachine::{
     command::Definition,
     id::{InstanceId, Text},
@@ -125,14 +124,15 @@ impl Planner<'_> {
         let drifted = found.iter().filter_map(|(name, found)| {
             let planned = planned.get(name).filter(|it| *it != found)?;
             let reported = values.attribute(resource, name)?;
-            let is_secret = reported.sensitive
-                || [found, planned]
-                    .iter()
-                    .any(|it| contains_secret(it, &secrets));
-            (reported.value != *found && !is_secret).then(|| DriftedAttribute {
+            let masked = |value: &Json| {
+                let mut value = value.clone();
+                scrub::json(&secrets, &mut value);
+                value
+            };
+            (reported.value != *found && !reported.sensitive).then(|| DriftedAttribute {
                 name: name.clone(),
-                actual: found.clone(),
-                planned: planned.clone(),
+                actual: masked(found),
+                planned: masked(planned),
             })
         });
         Ok(drifted.collect())

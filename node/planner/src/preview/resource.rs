@@ -12,6 +12,7 @@ use anneal_provider_core::{
 };
 use anneal_resource::{
     config::declared_config,
+    quoted,
     secrets::{Secrets, masked},
     values::canonical,
 };
@@ -133,8 +134,13 @@ impl Planner<'_> {
         if let Some(reason) = self.unknown_config(definition) {
             let mut change = config.plan_without_provider(&after, !changed.is_empty(), reason);
             let values = (before, after);
-            change.changes =
-                self.displayed_changes(type_name, &applied_body, &changed, values, Vec::new())?;
+            change.changes = self.displayed_changes(
+                definition,
+                (type_name, &applied_body),
+                &changed,
+                values,
+                Vec::new(),
+            )?;
             change.properties = changed.into_iter().collect();
             return Ok(change);
         }
@@ -207,8 +213,13 @@ impl Planner<'_> {
             }
         }
         self.mark_secret_attributes(definition, &after, &mut planned_change);
-        planned_change.changes =
-            self.displayed_changes(type_name, &applied_body, &changed, (before, after), drifted)?;
+        planned_change.changes = self.displayed_changes(
+            definition,
+            (type_name, &applied_body),
+            &changed,
+            (before, after),
+            drifted,
+        )?;
         attributes.retain(|name, _| changed.contains(name));
         planned_change.value_digest = Some(value_digest(&canonical(&attributes.into())));
         planned_change.properties = changed.into_iter().collect();
@@ -231,8 +242,13 @@ impl Planner<'_> {
             let before = evaluate(self.evaluator, &attempted, &self.values())?.properties;
             let after = evaluate(self.evaluator, &definition.body, lookup)?;
             let (changed, values) = (changed_properties(&before, &after), (before, after));
-            change.changes =
-                self.displayed_changes(type_name, &attempted, &changed, values, Vec::new())?;
+            change.changes = self.displayed_changes(
+                definition,
+                (type_name, &attempted),
+                &changed,
+                values,
+                Vec::new(),
+            )?;
         }
         Ok(())
     }
@@ -340,21 +356,49 @@ impl Planner<'_> {
     ) {
         if let Some(attributes) = &planned_change.attributes {
             let schema = self.schema(&definition.type_name);
-            let secret = change::secret_attributes(schema, after, attributes);
-            planned_change.secret_attributes.extend(secret);
+            let secrets = Secrets::at(&after.properties, &after.sensitive);
+            let texts = secrets.set();
+            for (name, value) in attributes {
+                if secrets.covers_attribute(&definition.type_name, schema, Some(name)) {
+                    planned_change.secret_attributes.insert(name.clone());
+                } else {
+                    self.mask_in_values(quoted::find(value, &texts));
+                }
+            }
         }
+    }
+
+    /// Makes the plan mask `secrets` inside the public values that it displays from now on.
+    fn mask_in_values(&self, secrets: Vec<String>) {
+        for secret in secrets {
+            if anneal_mask::is_masked_in_plan(&secret, self.is_for_viewers) {
+                self.quoted.borrow_mut().add(&secret);
+            }
+        }
+    }
+
+    /// Loads the secrets that the stored inputs of `definition` quote.
+    fn load_quoted_secrets(&self, definition: &Definition) -> Result<(), SubmitError> {
+        for input in definition.references.iter() {
+            let secrets = self
+                .values()
+                .quoted_secrets(self.stored_name(&input.resource));
+            self.mask_in_values(secrets.map_err(SubmitError::storage)?);
+        }
+        Ok(())
     }
 
     /// Returns the old and new property values for display. The previously applied definition
     /// determines which old values are secret.
     pub(super) fn displayed_changes(
         &self,
-        type_name: &str,
-        applied_body: &[u8],
+        definition: &Definition,
+        (type_name, applied_body): (&str, &[u8]),
         changed: &BTreeSet<String>,
         (mut before, mut after): (Values, PartlyEvaluated),
         drifted: Vec<DriftedAttribute>,
     ) -> Result<Vec<v1::PropertyChange>, SubmitError> {
+        self.load_quoted_secrets(definition)?;
         let applied = evaluate(self.evaluator, applied_body, &self.values())?;
         // Also mask `applied.unknown`. Those parts of the old definition can no longer be
         // evaluated, so whether they were secret is unknown.
@@ -362,6 +406,7 @@ impl Planner<'_> {
         let mask = SecretMask {
             pointers: secret.into_iter().flatten().cloned().collect(),
             schema: self.schema(type_name),
+            quoted: &self.quoted.borrow(),
         };
         // Show drifted values only if the resource has no secrets. Secrets are masked by path, and
         // the provider may report a secret at a different path or list position.
@@ -389,6 +434,9 @@ impl Planner<'_> {
             .then(|| evaluate(self.evaluator, &definition.body, lookup))
             .transpose()?;
         let shown = after.as_ref().filter(|_| shows_values);
+        if shows_values {
+            self.load_quoted_secrets(definition)?;
+        }
         Ok(PlannedChange {
             has_unknown_values: after.as_ref().is_some_and(|it| !it.unknown.is_empty()),
             changes: shown.map_or_else(Vec::new, |after| self.new_values(definition, after)),
@@ -416,6 +464,7 @@ impl Planner<'_> {
         let mask = SecretMask {
             pointers: after.sensitive.iter().cloned().collect(),
             schema: self.schema(&definition.type_name),
+            quoted: &self.quoted.borrow(),
         };
         let limit = self.value_budget.get().min(MAX_NEW_VALUES_BYTES);
         let (names, budget) = (after.properties.keys().cloned().collect(), Cell::new(limit));

@@ -62,7 +62,8 @@ impl Planner<'_> {
         let listed: BTreeSet<String> = change.properties.drain(..).collect();
         let (unlisted, values) = (&changed - &listed, (before, after));
         let (type_name, body) = (&running.type_name, &running.body);
-        let shown = self.displayed_changes(type_name, body, &unlisted, values, Vec::new())?;
+        let shown =
+            self.displayed_changes(definition, (type_name, body), &unlisted, values, Vec::new())?;
         change.changes.extend(shown);
         change.properties = (&changed | &listed).into_iter().collect();
         Ok(())

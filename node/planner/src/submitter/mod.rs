@@ -44,7 +44,8 @@ pub use self::{
     rollback::RollbackTarget,
 };
 use crate::{
-    configuration::{ConfigurationPlanner, IncrementalPlans, KeptPreviews},
+    configuration::{ConfigurationPlanner, IncrementalPlans},
+    kept::KeptPreviews,
     preview::DriftMonitor,
 };
 

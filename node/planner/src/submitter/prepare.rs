@@ -28,6 +28,7 @@ impl Submitter {
             self.wait_for_pending_change(&namespace, &name).await?;
         }
         let (submission, monitor) = (Arc::clone(&received), self.monitor.clone());
+        let kept = Arc::clone(&self.previews);
         let (prepared, effects, is_protected) = self
             .run_submission_job(&received, move |compiler, replica| {
                 let prepared = compiler.prepare(&submission, replica)?;
@@ -35,6 +36,7 @@ impl Submitter {
                     compiler,
                     replica,
                     monitor: monitor.as_deref(),
+                    kept: &kept,
                 };
                 let effects = is_planned.then(|| sources.verify(&submission, &prepared));
                 let is_protected = preview::affects_protected_stack(replica, &prepared);

@@ -27,6 +27,7 @@ pub async fn preview(
         .wait_for_pending_change(&header.namespace, &header.name)
         .await?;
     let (owned, monitor) = (Arc::clone(&received), submitter.monitor.clone());
+    let kept = Arc::clone(&submitter.previews);
     let Draft {
         mut summary,
         mut resources,
@@ -38,6 +39,7 @@ pub async fn preview(
                 compiler,
                 replica,
                 monitor: monitor.as_deref(),
+                kept: &kept,
             };
             sources.draft(&owned)
         })

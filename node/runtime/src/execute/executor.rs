@@ -215,7 +215,7 @@ impl Executor {
         let started_at = Instant::now();
         let instance = request.snapshot.assignment.instance;
         let delayed =
-            super::removed_command::check(&self.replica, instance, scopes.own(), operation);
+            super::removed_command::check(&self.replica, &ctx, instance, scopes.own(), operation);
         let response = match (delayed, request.continued_delete()) {
             (Some(response), _) => response,
             (None, Some(delete)) => servers::continue_delete(self, &ctx, &request, delete).await,

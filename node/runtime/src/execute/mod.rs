@@ -29,7 +29,6 @@ mod progress;
 mod removed_command;
 pub(crate) mod request;
 mod run;
-mod sameness;
 mod servers;
 mod signals;
 mod takeover;

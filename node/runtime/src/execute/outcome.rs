@@ -3,14 +3,12 @@
 //! Any ambiguous response is reported as an unknown outcome, which causes the instance to be
 //! probed. A probe costs one read, whereas a wrong assumption could orphan an object.
 
-use std::collections::BTreeSet;
-
 use anneal_provider_core::{
     Applied, Failure, FailureClass, FailureEffect, ObjectState, Observed, PropertyPath, TypeSchema,
     flow_wait,
 };
 use anneal_resource::{
-    secrets::{Secrets, contains_secret, masked},
+    secrets::{Secrets, masked},
     values::reported_value,
 };
 use anneal_statemachine::command::{
@@ -38,15 +36,11 @@ pub(crate) fn from_apply(
     response: Result<Applied, Failure>,
 ) -> ActionResult {
     match response.map_err(|failure| redact_failure(failure, &used.secrets)) {
-        Ok(Applied::Done(object)) => {
-            let secrets = used.secrets.clone();
-            ActionResult::Done(reported_object(schema, object, Some(used), &secrets))
-        }
+        Ok(Applied::Done(object)) => ActionResult::Done(reported_object(object, Some(used))),
         Ok(Applied::Waits {
             made: object,
             longest,
         }) => {
-            let secrets = used.secrets.clone();
             let millis =
                 |time: std::time::Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
             ActionResult::Done(ReportedObject {
@@ -54,7 +48,7 @@ pub(crate) fn from_apply(
                     timeout_ms: longest.map(millis),
                     reads_inbox: flow_wait::reads_inbox(&schema.name, &object.private),
                 }),
-                ..reported_object(schema, object, Some(used), &secrets)
+                ..reported_object(object, Some(used))
             })
         }
         Ok(Applied::Deleted) => ActionResult::Done(ReportedObject::default()),
@@ -76,7 +70,7 @@ pub(crate) fn from_apply(
             message: masked(message, &used.secrets.texts).into(),
             physical_id: (!physical_id.is_empty()).then(|| physical_id.into()),
         },
-        Err(failure) => from_failure(schema, &used.secrets, failure),
+        Err(failure) => from_failure(failure),
     }
 }
 
@@ -96,11 +90,7 @@ pub(crate) enum ProbeTarget {
 
 /// Converts the provider's response to a probe, which reads the object's actual state, into an
 /// `ActionResult`.
-pub(crate) fn from_probe(
-    schema: &TypeSchema,
-    target: ProbeTarget,
-    response: Result<Observed, Failure>,
-) -> ActionResult {
+pub(crate) fn from_probe(target: ProbeTarget, response: Result<Observed, Failure>) -> ActionResult {
     let (used, secrets, known) = match target {
         ProbeTarget::LastApplied(secrets) => (None, secrets, true),
         ProbeTarget::LostAction(used) => (Some(used.clone()), used.secrets, true),
@@ -110,20 +100,20 @@ pub(crate) fn from_probe(
     match response {
         Ok(Observed::Absent { .. }) => ActionResult::Probed(ProbeResult::Absent),
         Ok(Observed::Present(found)) if found.as_aimed && known => ActionResult::Probed(
-            ProbeResult::MatchesTarget(reported_object(schema, found.made, used, &secrets)),
+            ProbeResult::MatchesTarget(reported_object(found.made, used)),
         ),
         // The object exists, but may not match the intended inputs. Record no inputs (`None`), so
         // that the instance counts as out of date until its next update.
-        Ok(Observed::Present(found)) => ActionResult::Probed(ProbeResult::Differs(
-            reported_object(schema, found.made, None, &secrets),
-        )),
+        Ok(Observed::Present(found)) => {
+            ActionResult::Probed(ProbeResult::Differs(reported_object(found.made, None)))
+        }
         Err(failure) if failure.verdict == FailureEffect::CannotTell => {
             ActionResult::Probed(ProbeResult::Inconclusive {
                 message: failure.message.into(),
                 candidates: Vec::new(),
             })
         }
-        Err(failure) => from_failure(schema, &secrets, failure),
+        Err(failure) => from_failure(failure),
     }
 }
 
@@ -276,7 +266,7 @@ fn redact_failure(failure: Failure, secrets: &Secrets) -> Failure {
     }
 }
 
-fn from_failure(schema: &TypeSchema, secrets: &Secrets, failure: Failure) -> ActionResult {
+fn from_failure(failure: Failure) -> ActionResult {
     let is_final = failure.is_final();
     let retry_after_ms = (failure.retry_after.filter(|_| !is_final))
         .map(|wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
@@ -310,7 +300,7 @@ fn from_failure(schema: &TypeSchema, secrets: &Secrets, failure: Failure) -> Act
         retry_after_ms,
         partial_object: left.as_ref().map(|object| {
             Box::new(PartialObject {
-                values: reported_values(schema, object, secrets),
+                values: reported_values(object),
                 private: object.private.clone(),
             })
         }),
@@ -318,15 +308,10 @@ fn from_failure(schema: &TypeSchema, secrets: &Secrets, failure: Failure) -> Act
     })
 }
 
-fn reported_object(
-    schema: &TypeSchema,
-    object: ObjectState,
-    used: Option<ActionInputs>,
-    secrets: &Secrets,
-) -> ReportedObject {
+fn reported_object(object: ObjectState, used: Option<ActionInputs>) -> ReportedObject {
     let used = used.unwrap_or_default();
     ReportedObject {
-        values: reported_values(schema, &object, secrets),
+        values: reported_values(&object),
         physical_id: Some(object.physical_id.into()),
         private: Some(object.private),
         properties: used.properties,
@@ -338,47 +323,38 @@ fn reported_object(
     }
 }
 
-fn reported_values(schema: &TypeSchema, object: &ObjectState, secrets: &Secrets) -> Vec<Value> {
-    let secret: BTreeSet<&str> = schema
-        .attributes
-        .iter()
-        .filter(|attribute| {
-            let computed_from = attribute.computed_from.as_deref();
-            attribute.secret
-                || computed_from.is_some_and(|property| secrets.covers_property(property))
-        })
-        .map(|attribute| attribute.name.as_str())
-        .chain(object.secret_attributes.iter().map(String::as_str))
-        .collect();
+/// Marks only the attributes that the provider declares secret. `ProviderRequest::into_result` adds
+/// the other marks.
+fn reported_values(object: &ObjectState) -> Vec<Value> {
     let reference = object.reference_id.as_ref().unwrap_or(&object.physical_id);
-    // The id that `get_resource` returns is secret if it equals a secret attribute. For example,
-    // the id of a random string resource is the string itself.
-    let reference_secret = object.attributes.iter().any(|(name, found)| {
-        secret.contains(name.as_str()) && found.as_str() == Some(reference.as_str())
+    let reference = reported_value(None, &reference.as_str().into(), false);
+    let attributes = object.attributes.iter().map(|(name, value)| {
+        reported_value(Some(name), value, object.secret_attributes.contains(name))
     });
-    let reference = serde_json::Value::from(reference.as_str());
-    let texts = secrets.set();
-    let reference_secret = reference_secret || contains_secret(&reference, &texts);
-    let mut values = vec![reported_value(None, &reference, reference_secret)];
-    for (name, found) in &object.attributes {
-        let sensitive = secret.contains(name.as_str()) || contains_secret(found, &texts);
-        values.push(reported_value(Some(name), found, sensitive));
-    }
-    values
+    std::iter::once(reference).chain(attributes).collect()
+}
+
+/// Returns the attributes in `result`, if the result describes an object.
+pub(super) fn values_of(result: &mut ActionResult) -> Option<&mut Vec<Value>> {
+    let values = match result {
+        ActionResult::Done(object)
+        | ActionResult::Probed(ProbeResult::MatchesTarget(object) | ProbeResult::Differs(object)) => {
+            &mut object.values
+        }
+        ActionResult::Failed(failure) => &mut failure.partial_object.as_mut()?.values,
+        _ => return None,
+    };
+    (!values.is_empty()).then_some(values)
 }
 
 #[cfg(test)]
 mod tests {
-    use anneal_provider_core::AttributeSchema;
-    use anneal_provider_core::Kind;
     use serde_json::json;
 
     use super::*;
 
     fn schema() -> TypeSchema {
-        let mut schema = TypeSchema::new("T", "A type.");
-        schema.attributes = vec![AttributeSchema::new("token", Kind::String, "A secret.").secret()];
-        schema
+        TypeSchema::new("T", "A type.")
     }
 
     #[test]
@@ -386,6 +362,7 @@ mod tests {
         let object = ObjectState {
             physical_id: "i-1".to_owned(),
             attributes: [("token".to_owned(), json!("t"))].into_iter().collect(),
+            secret_attributes: vec!["token".to_owned()],
             private: Bytes::from_static(b"how to delete it"),
             ..ObjectState::default()
         };
@@ -430,7 +407,7 @@ mod tests {
     fn cannot_tell_is_inconclusive_for_probe_and_unknown_for_apply() {
         let blind = || Failure::cannot_tell("there is no way to look");
         let unknown_target = ProbeTarget::Unknown(Secrets::default());
-        let found = from_probe(&schema(), unknown_target, Err(blind()));
+        let found = from_probe(unknown_target, Err(blind()));
         assert!(
             matches!(found, ActionResult::Probed(ProbeResult::Inconclusive { message, .. }) if &*message == "there is no way to look")
         );
@@ -445,7 +422,7 @@ mod tests {
             at: Vec::new(),
         };
         let failure = Failure::unknown_outcome(FailureClass::Transient, "no swordfish here");
-        let failed = from_probe(&schema(), ProbeTarget::Unknown(secrets()), Err(failure));
+        let failed = from_probe(ProbeTarget::Unknown(secrets()), Err(failure));
         let ActionResult::Indeterminate { message, .. } = failed else {
             panic!("expected an unknown outcome");
         };
@@ -458,17 +435,16 @@ mod tests {
             ..ObjectState::default()
         };
         let present = || Ok(Observed::present(object.clone(), Vec::new()));
-        let found = from_probe(&schema(), ProbeTarget::Unknown(secrets()), present());
-        let ActionResult::Probed(ProbeResult::Differs(done)) = found else {
-            panic!("expected a present object that differs");
-        };
-        assert!(done.values.iter().any(|value| value.sensitive));
+        let found = from_probe(ProbeTarget::Unknown(secrets()), present());
+        assert!(matches!(
+            found,
+            ActionResult::Probed(ProbeResult::Differs(_))
+        ));
         // With a known target, here the last applied state, the same object counts as a match.
-        let found = from_probe(&schema(), ProbeTarget::LastApplied(secrets()), present());
+        let found = from_probe(ProbeTarget::LastApplied(secrets()), present());
         let ActionResult::Probed(ProbeResult::MatchesTarget(done)) = found else {
             panic!("expected a matching object");
         };
-        assert!(done.values.iter().any(|value| value.sensitive));
         assert_eq!((done.properties, done.inputs.len()), (None, 0));
     }
 }

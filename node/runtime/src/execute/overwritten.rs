@@ -6,10 +6,11 @@
 //! are read and compared. Where that proves nothing, a `.tf` stack deletes the object as OpenTofu
 //! does, and a template leaves the object to its successor.
 
-use anneal_definition::provider::{ProviderConfig, possible_location_pointers};
+use anneal_definition::provider::{PLUGIN_KEY, ProviderConfig, possible_location_pointers};
+use anneal_definition::sameness::{ObjectDescription, Sameness, compare};
 use anneal_provider_core::{
     Applied, CallContext, Failure, FailureEffect, Observed, Prior, PropertyPath, ReadRequest,
-    is_hosted, own_id,
+    Values, is_hosted, own_id,
 };
 use anneal_statemachine::id::{InstanceId, ResourceId, Text};
 use anneal_statemachine::{StateMachine, digest::Digest, row::Action, view::InstanceView};
@@ -19,15 +20,14 @@ use serde_json::Value as Json;
 use super::call::{ProviderResponse, query};
 use super::prior_state::PriorState;
 use super::request::ProviderRequest;
-use super::sameness::{Description, Sameness, compare};
 
 /// The most objects of other resources that a deletion reads. More equal ids than that are
 /// probably a constant.
 const MAX_NAMESAKES: usize = 4;
 
 const KEPT_AS_SAME: &str = "the object is kept, because the old and the new object are the same";
-const KEPT_AS_UNKNOWN: &str = "warning: the old object is kept, because another object has the \
-    same id. If they are different objects, delete the old one yourself";
+pub(super) const KEPT_AS_UNKNOWN: &str = "warning: the old object is kept, because another \
+    object has the same id. If they are different objects, delete the old one yourself";
 
 /// An instance whose object may also be that of another instance.
 struct Candidate {
@@ -42,7 +42,8 @@ struct Candidate {
 /// The stored and the current state of an instance's object.
 struct Reading {
     stored: PriorState,
-    found: Description,
+    attributes: Values,
+    identity: Option<Json>,
 }
 
 /// Returns the response that ends a deletion, or `None` if the provider call should proceed.
@@ -133,7 +134,10 @@ async fn reason_to_keep(
             let may_have_replaced = own.resource == other.resource
                 || old.is_overwritten_by(&new)
                 || new.is_overwritten_by(&old);
-            match compare(&ctx.config, &old.found, &new.found) {
+            let source = ctx.config[PLUGIN_KEY]["source"]
+                .as_str()
+                .unwrap_or_default();
+            match compare(source, &old, &new) {
                 Sameness::Same => return Ok(Some(KEPT_AS_SAME)),
                 Sameness::Unknown if may_have_replaced && !own.is_configuration => {
                     reason = Some(KEPT_AS_UNKNOWN);
@@ -192,11 +196,23 @@ async fn read(
     let state = provider.handed_on(&found.made.private);
     Ok(state.filter(|_| !is_elsewhere).map(|state| Reading {
         stored,
-        found: Description {
-            attributes: found.made.attributes,
-            identity: state.get("identity").cloned(),
-        },
+        attributes: found.made.attributes,
+        identity: state.get("identity").cloned(),
     }))
+}
+
+impl ObjectDescription for Reading {
+    fn has_equal_state(&self, other: &Self) -> bool {
+        self.attributes == other.attributes
+    }
+
+    fn text(&self, name: &str) -> Option<&str> {
+        self.attributes.get(name)?.as_str()
+    }
+
+    fn identity(&self) -> Option<&Json> {
+        self.identity.as_ref()
+    }
 }
 
 impl Reading {
@@ -204,7 +220,7 @@ impl Reading {
     fn is_overwritten_by(&self, other: &Self) -> bool {
         let mut arguments = self.stored.properties.iter().flatten();
         arguments.any(|(name, declared)| {
-            let found = self.found.attributes.get(name);
+            let found = self.attributes.get(name);
             !declared.is_null()
                 && found != self.stored.attributes.get(name)
                 && found == other.stored.attributes.get(name)

@@ -8,13 +8,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anneal_provider_core::IgnoredPaths;
-use anneal_resource::{ignore::ignored_paths, values::ChunkValues};
+use anneal_resource::{ignore::ignored_paths, quoted, values::ChunkValues};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{
     DriftPolicy, ExistingObject, Reference, StackAction, TypeTraits,
 };
 use anneal_statemachine::digest::{Digest, Input, fingerprint};
 use anneal_statemachine::id::{InstanceId, Text};
+use anneal_statemachine::level::Feature;
 use anneal_statemachine::row::{Action, InstanceRow, ObservedState};
 use anneal_statemachine::view::{AssignmentView, Dependencies};
 use bytes::Bytes;
@@ -132,6 +133,10 @@ pub(crate) struct ActionSnapshot {
     /// The instance that provides each referenced value, or `None` if the referenced resource has
     /// no instance. In the order of the definition's references.
     pub(crate) sources: Vec<(Reference, Option<InstanceId>)>,
+    /// Those among the instance and its `sources` whose public attributes quote a secret.
+    pub(crate) quoting: BTreeSet<InstanceId>,
+    /// Whether the cluster has [`Feature::QuotedSecrets`].
+    pub(crate) lists_quoted_secrets: bool,
     /// Whether this action checks the outcome of an interrupted call that ran on this host. Such a
     /// call can keep running after its engine dies, so only an engine on the same host can learn
     /// the outcome.
@@ -249,6 +254,14 @@ pub(crate) fn check_and_snapshot(
         let current = named.and_then(|named| machine.resource_brief(named)?.current());
         (reference.clone(), current)
     };
+    let sources = Vec::from_iter(references.iter().map(source));
+    let quoting = (sources.iter().filter_map(|(_, id)| *id).chain([instance]))
+        .filter(|id| {
+            machine
+                .instance(*id)
+                .is_some_and(|it| quoted::exist(it.row))
+        })
+        .collect();
     Ok(ActionSnapshot {
         namespace: stack.row.namespace.clone(),
         max_storage_bytes: policy.max_storage_bytes,
@@ -290,7 +303,9 @@ pub(crate) fn check_and_snapshot(
         is_untainted: row.marked_healthy,
         is_missing: row.consent.is_missing,
         lost_predecessors: predecessors_of_lost_create(machine, row),
-        sources: references.iter().map(source).collect(),
+        sources,
+        quoting,
+        lists_quoted_secrets: machine.feature_level() >= Feature::QuotedSecrets.since(),
         // A recorded `effect.host` is always this engine's host, because the probe is assigned only
         // to engines on the recorded host.
         probes_local_call: assignment.action == Action::Probe

@@ -28,6 +28,7 @@ use anneal_resource::storage::StorageGate;
 use anneal_resource::{
     config::{self, ResolvedConfig},
     external_read::read_request,
+    quoted,
     secrets::{Secrets, masked},
     tokens::TokenCache,
     values::{ChunkValues, ResolvedValues},
@@ -92,6 +93,8 @@ pub(crate) struct ProviderRequest {
     /// Fallback list of secrets to redact from a probe's response. The list normally comes from
     /// `used`, which is unset if the interrupted action's inputs cannot be reconstructed.
     secrets: Secrets,
+    /// The secrets that the public attributes of the object and of its inputs quote.
+    quoted_secrets: Vec<String>,
     /// The properties of an interrupted action, if only some are still known. A probe compares
     /// these properties with the object.
     ///
@@ -147,7 +150,15 @@ impl ProviderRequest {
         }
         let signals = signals::read(rows, &snapshot)?;
         let nested_id = nested::id(&env.cluster_id, rows, &definition, &snapshot)?;
+        let references = definition.references.iter();
+        let mut quoted_secrets = Vec::from_iter(
+            references.flat_map(|input| quoted::among(progress.produced.of(&input.resource))),
+        );
+        for instance in &snapshot.quoting {
+            quoted_secrets.extend(quoted::load(rows, *instance)?);
+        }
         let mut request = Self {
+            quoted_secrets,
             provider: snapshot.sandbox.wrap(provider),
             registry: Arc::clone(&env.registry),
             evaluator: Arc::clone(&env.evaluator),
@@ -502,7 +513,9 @@ impl ProviderRequest {
     /// Redacts this request's secrets from a provider message.
     pub(crate) fn redact(&self, text: String) -> String {
         let used = self.used.iter().flat_map(|used| &used.secrets.texts);
-        let all = used.chain(&self.secrets.texts).chain(&self.config.secrets);
+        let all = used
+            .chain(&self.secrets.texts)
+            .chain(self.inherited_secrets());
         masked(text, &all.cloned().collect::<Vec<_>>())
     }
 }

@@ -128,6 +128,7 @@ fn cluster(row: &ClusterRow) -> proto::ClusterRow {
         forgetting: row.forgetting.iter().map(parts::text).collect(),
         access_changed: row.access_changed,
         paused: row.paused,
+        restored: row.restored,
         drained: row.drained.clone(),
     }
 }
@@ -142,6 +143,7 @@ fn read_cluster(row: proto::ClusterRow) -> Result<ClusterRow, DecodeError> {
         forgetting: row.forgetting.into_iter().map(Into::into).collect(),
         access_changed: row.access_changed,
         paused: row.paused,
+        restored: row.restored,
         drained: row.drained,
     })
 }

@@ -180,7 +180,11 @@ impl Rows<'_> {
     /// located. Engines write this attribute, and `attributes` omits it.
     pub const LOCATION_ATTRIBUTE: &'static str = "$anneal.location";
 
-    /// Reads all named attributes of an instance except [`Self::LOCATION_ATTRIBUTE`], sorted by name.
+    /// Name of an internal attribute that lists the secrets which occur in the public attributes of
+    /// an instance. Engines write this attribute, and `attributes` omits it.
+    pub const QUOTED_ATTRIBUTE: &'static str = "$anneal.quoted";
+
+    /// Reads all named attributes of an instance except the internal ones, sorted by name.
     pub fn attributes(&self, instance: InstanceId) -> io::Result<Vec<(Text, AttributeRow)>> {
         let mut attributes = Vec::new();
         self.scan(
@@ -189,7 +193,7 @@ impl Rows<'_> {
             None,
             |row, value| {
                 if let (RowKey::Attribute(_, Some(name)), RowValue::Attribute(value)) = (row, value)
-                    && &*name != Self::LOCATION_ATTRIBUTE
+                    && ![Self::LOCATION_ATTRIBUTE, Self::QUOTED_ATTRIBUTE].contains(&&*name)
                 {
                     attributes.push((name, value));
                 }

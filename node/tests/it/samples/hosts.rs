@@ -8,8 +8,8 @@ use anneal_statemachine::{
     },
     id::{InstanceId, ResourceId, Revision, StackId, Token},
     row::{
-        Action, CallOrigin, EffectRow, EngineRow, Home, HostDirectory, LostCall, RowKey, RowValue,
-        Takeover, TakeoverPhase,
+        Action, CallOrigin, ClusterRow, EffectRow, EngineRow, Home, HostDirectory, LostCall,
+        RowKey, RowValue, Takeover, TakeoverPhase,
     },
 };
 
@@ -137,6 +137,11 @@ pub(super) fn rows() -> Vec<Sample<(RowKey, RowValue)>> {
         };
         sample(name, (RowKey::Engine(3), RowValue::Engine(row.into())))
     };
+    let restored = ClusterRow {
+        paused: true,
+        restored: true,
+        ..ClusterRow::default()
+    };
     vec![
         sample(
             "stack_with_home",
@@ -145,5 +150,9 @@ pub(super) fn rows() -> Vec<Sample<(RowKey, RowValue)>> {
         engine("engine_awaited", TakeoverPhase::Pending(65_000)),
         engine("engine_taken_over", TakeoverPhase::Done),
         engine("engine_released", TakeoverPhase::Released),
+        sample(
+            "cluster_restored",
+            (RowKey::Cluster, RowValue::Cluster(restored.into())),
+        ),
     ]
 }

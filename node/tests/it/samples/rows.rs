@@ -120,6 +120,7 @@ fn kinds() -> Vec<(&'static str, RowKey, RowValue)> {
         forgetting: Vec::new(),
         access_changed: 0,
         paused: false,
+        restored: false,
         drained: Vec::new(),
     };
     let in_full = ClusterRow {

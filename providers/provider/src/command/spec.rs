@@ -1,12 +1,9 @@
 //! The parsed properties of an `Anneal::Command`.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anneal_mask::SecretSet;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::RECORDS;
 use super::edited_delete::DeleteEdit;
@@ -56,11 +53,6 @@ pub(super) struct CommandSpec {
     /// same files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) home: Option<PathBuf>,
-    /// Names of the attributes that have ever contained a secret of the namespace. Searching for
-    /// the current secrets is not enough, because an attribute may hold the old value of a rotated
-    /// secret.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub(super) secret_attributes: BTreeSet<String>,
     /// The resource name under which the commands find the object, if they use `ANNEAL_RESOURCE`.
     /// Renaming the resource does not rename the object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -96,7 +88,6 @@ impl CommandSpec {
             identity: sandbox.identity(),
             secrets_version: sandbox.secrets_version(),
             home: sandbox.user().ok().flatten().map(|user| user.home.clone()),
-            secret_attributes: BTreeSet::new(),
             resource: None,
             may_be_outdated: false,
             shares_delete_with: None,
@@ -111,7 +102,6 @@ impl CommandSpec {
             self.identity = previous.identity;
             self.secrets_version = previous.secrets_version;
             self.home = previous.home;
-            self.secret_attributes = previous.secret_attributes;
             self.resource = previous.resource;
         }
         self
@@ -191,27 +181,11 @@ impl CommandSpec {
     }
 
     pub(super) fn to_object(&self, physical_id: String, attributes: Values) -> ObjectState {
-        let (secrets, mut spec) = (Sandbox::current().secret_set(), self.clone());
-        if !secrets.is_empty() {
-            let secret = attributes.iter().filter(|it| has_secret(&secrets, it.1));
-            spec.secret_attributes
-                .extend(secret.map(|(name, _)| name.clone()));
-        }
         ObjectState {
             physical_id,
             attributes,
-            private: to_private(&spec),
-            secret_attributes: spec.secret_attributes.into_iter().collect(),
+            private: to_private(self),
             ..ObjectState::default()
         }
-    }
-}
-
-fn has_secret(secrets: &SecretSet, value: &Value) -> bool {
-    match value {
-        Value::String(text) => secrets.occurs_in(text),
-        Value::Array(items) => items.iter().any(|item| has_secret(secrets, item)),
-        Value::Object(entries) => entries.values().any(|item| has_secret(secrets, item)),
-        Value::Null | Value::Bool(_) | Value::Number(_) => false,
     }
 }

@@ -105,11 +105,9 @@ fn schema() -> TypeSchema {
         )
         .default(""),
     ];
-    schema.attributes = vec![AttributeSchema::new(
-        "output",
-        Kind::String,
-        "The stored string.",
-    )];
+    schema.attributes = vec![
+        AttributeSchema::new("output", Kind::String, "The stored string.").computed_from("value"),
+    ];
     schema.known_elsewhere = true;
     schema.stands_for_any = true;
     mark_internal(&mut schema);

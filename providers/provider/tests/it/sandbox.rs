@@ -285,7 +285,6 @@ async fn secrets_are_masked_and_never_written_to_the_host() {
     }
     let printing = json!({ "create": r#"echo "{\"url\": \"db:$TOKEN\", \"port\": \"1\"}""# });
     let object = expect_done(create_in(&team, &call, COMMAND, printing).await);
-    assert_eq!(object.secret_attributes, ["url"]);
     assert!(!String::from_utf8_lossy(&object.private).contains("swordfish"));
     let mut search = std::process::Command::new("grep");
     let found = search

@@ -22,6 +22,8 @@ pub struct ClusterRow {
     pub access_changed: u64,
     /// Whether creates, updates and deletes are paused in all stacks.
     pub paused: bool,
+    /// Whether the cluster has been paused since it was restored or recovered.
+    pub restored: bool,
     /// Ids of the drained members, sorted.
     pub drained: Vec<u64>,
 }
@@ -38,6 +40,7 @@ impl Default for ClusterRow {
             forgetting: Vec::new(),
             access_changed: 0,
             paused: false,
+            restored: false,
             drained: Vec::new(),
         }
     }

@@ -149,7 +149,7 @@ fn workspaces_have_separate_stacks() {
 }
 
 #[test]
-fn directories_with_the_same_name_do_not_share_a_stack_unnoticed() {
+fn directories_with_the_same_name_have_separate_stacks() {
     let project = Project::new("").served();
     for clone in ["one", "two"] {
         let remote = "[remote \"origin\"]\n\turl = git@example.test:team/infra.git\n";
@@ -159,14 +159,12 @@ fn directories_with_the_same_name_do_not_share_a_stack_unnoticed() {
     project.write("one/test/web/main.tf", MAIN);
     ok(&project, "apply one/prod/web --yes");
     ok(&project, "plan two/prod/web -detailed-exitcode");
-    for command in ["apply", "destroy"] {
-        let line = format!("{command} one/test/web --yes");
-        assert_fails(&project, &line, "--stack web --move-identity");
-    }
     let line = "plan one/test/web --stack web";
     assert_fails(&project, line, "belongs to `infra/prod/web`");
-    let text = ok(&project, "apply one/test/web --stack web-test --yes");
-    assert_contains(&text, "2 to add");
+    assert_contains(&ok(&project, "apply one/test/web --yes"), "2 to add");
+    ok(&project, "stack show test-web");
+    ok(&project, "destroy one/test/web --yes");
+    ok(&project, "plan two/prod/web -detailed-exitcode");
 }
 
 #[test]

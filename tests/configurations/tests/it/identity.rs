@@ -43,8 +43,8 @@ fn check_two_environments(project: &Project) {
 
     ok(project, "init -reconfigure -backend-config=key=staging");
     for (command, hint) in [
-        ("apply", "app-prod holds another environment"),
-        ("destroy", "app-prod holds another environment"),
+        ("apply", "--start-empty"),
+        ("destroy", "app-staging does not exist"),
         ("apply --stack app-prod", "--stack app-prod --move-identity"),
     ] {
         assert_fails(project, &format!("{command} --yes -var env=staging"), hint);
@@ -115,13 +115,11 @@ fn clones_share_a_stack_and_other_repositories_do_not() {
     });
     assert_eq!(ok(&project, "stack list").matches("infra").count(), 1);
 
-    // A review plans the saved inputs again, by which time the name belongs to another repository.
+    // By now, the name in the saved plan belongs to another repository.
     assert_fails(&project, "review request saved", "another configuration");
-    assert_fails(&project, "apply ./other --yes", "--move-identity");
-    ok(
-        &project,
-        "apply ./other --yes --start-empty -var env=search",
-    );
+    ok(&project, "apply --yes saved");
+    assert_eq!(ok(&project, "-chdir=other output -raw env"), "none");
+    ok(&project, "apply ./other --yes -var env=search");
     assert_eq!(ok(&project, "-chdir=two output -raw env"), "payments");
     assert_eq!(ok(&project, "-chdir=other output -raw env"), "search");
 
@@ -139,36 +137,46 @@ fn clones_share_a_stack_and_other_repositories_do_not() {
 }
 
 #[test]
-fn renamed_directory_does_not_duplicate_its_stack_in_a_fresh_clone() {
+fn directory_keeps_its_stack_when_its_repository_gets_a_remote() {
     let project = Project::new("").served();
-    for (clone, directory) in [("before", "network"), ("after", "core/vpc")] {
+    project.write("one/main.tf", MAIN);
+    ok(&project, "apply ./one --yes");
+    for clone in ["one", "two"] {
+        add_clone(&project, clone, "git@example.test:team/infra.git");
+        ok(&project, &format!("plan ./{clone} -detailed-exitcode"));
+        ok(&project, &format!("apply ./{clone} --yes"));
+    }
+}
+
+#[test]
+fn only_the_checkout_that_applied_a_moved_directory_is_refused() {
+    let project = Project::new("").served();
+    for (clone, directory) in [("own", "network"), ("fresh", "core/lan")] {
         add_clone(&project, clone, "git@example.test:team/infra.git");
         project.write(&format!("{clone}/{directory}/main.tf"), MAIN);
     }
-    ok(&project, "apply ./before/network --yes");
+    ok(&project, "apply ./own/network --yes");
+    ok(&project, "apply ./fresh/core/lan --yes");
 
+    std::fs::rename(project.path("own/network"), project.path("own/vpc")).unwrap();
     let way_out = "--stack network --move-identity";
-    let planned = ok(&project, "plan ./after/core/vpc");
-    let refused = project.fails(&["apply", "./after/core/vpc", "--yes"]);
+    let planned = ok(&project, "plan ./own/vpc");
+    let refused = project.fails(&["apply", "./own/vpc", "--yes"]);
     for text in [planned, refused] {
-        assert!(
-            text.contains(way_out) && text.contains("anneal destroy network"),
-            "{text}"
-        );
+        assert!(text.contains(way_out), "{text}");
         assert!(!text.contains("--import-state"), "{text}");
     }
-    for (line, expected) in [
-        ("apply ./after/core/vpc --yes --stack vpc", "--start-empty"),
-        ("tofu -chdir=after/core/vpc apply -auto-approve", way_out),
-    ] {
-        assert_fails(&project, line, expected);
-    }
-    ok(&project, &format!("apply ./after/core/vpc --yes {way_out}"));
-    assert!(ok(&project, "plan ./after/core/vpc").contains("No changes"));
+    assert_fails(&project, "tofu -chdir=own/vpc apply -auto-approve", way_out);
+    ok(&project, &format!("apply ./own/vpc --yes {way_out}"));
+    assert!(ok(&project, "plan ./own/vpc").contains("No changes"));
 
-    // A new directory beside the stack's directory needs no flag.
-    project.write("after/web/main.tf", MAIN);
-    ok(&project, "apply ./after/web --yes");
+    // A copy has the record of its original, but is a new directory.
+    let copy = std::process::Command::new("cp")
+        .arg("-R")
+        .args([project.path("own/vpc"), project.path("own/web")])
+        .status();
+    assert!(copy.unwrap().success());
+    assert!(ok(&project, "apply ./own/web --yes").contains("1 to add"));
 }
 
 #[test]

@@ -94,7 +94,7 @@ fn update_of_a_dependency_does_not_delete_an_object_that_is_in_use() {
 }
 
 #[test]
-fn removed_child_is_deleted_before_its_parent_declares_it_inline() {
+fn removed_child_without_users_is_deleted_before_its_parent_is_updated() {
     let project = applied(&[
         thing("x", ""),
         thing("a", ""),

@@ -5,7 +5,7 @@ mod backends;
 mod configurations;
 mod templates;
 
-use anneal_test_configurations::{Project, ROOT};
+use anneal_test_configurations::Project;
 use serde_json::{Value, json};
 
 const READER: &str = r#"
@@ -37,18 +37,29 @@ fn local_state_overrides_the_defaults_and_is_read_by_every_plan() {
 }
 
 #[test]
-fn state_file_of_a_directory_with_local_state_is_flagged_as_stale() {
+fn local_state_of_another_directory_replaces_its_state_file() {
     let project = Project::new(READER);
-    write_state(&project, "a");
-    let warning = "the state file in network may be out of date";
-    let plan = || {
-        let output = project.ok(&["plan"]);
-        output.out + &output.err
-    };
-    assert!(!plan().contains(warning));
+    write_state(&project, "stale");
     project.write("network/main.tf", r#"output "zone" { value = "b" }"#);
     project.ok(&["apply", "--yes", "./network"]);
-    assert_contains(&plan(), warning);
+    project.apply();
+    assert_eq!(project.output("server")["zone"], "b");
+
+    std::fs::remove_file(project.path("network/terraform.tfstate")).unwrap();
+    project.assert_no_changes();
+    project.write("network/main.tf", r#"output "zone" { value = "c" }"#);
+    project.ok(&["apply", "--yes", "./network"]);
+    assert_eq!(project.actions(&[]), ["terraform_data.server: update"]);
+
+    project.ok(&["destroy", "--yes", "./network"]);
+    project.apply();
+    assert_eq!(project.output("server")["zone"], "default");
+
+    project.ok(&["tofu", "-chdir=network", "workspace", "new", "dev"]);
+    project.ok(&["apply", "--yes", "./network"]);
+    project.edit("network/", "network/terraform.tfstate.d/dev/");
+    project.apply();
+    assert_eq!(project.output("server")["zone"], "c");
 }
 
 /// Applies `source` from the directory `name`, which is next to the project's root module.
@@ -90,13 +101,11 @@ fn sensitive_output_of_a_state_file_is_masked_but_stays_usable() {
     "#;
     project.write("uses.tf", uses);
     project.edit("output \"server\"", "# output \"server\"");
-    for key in ["swordfish", "stickleback"] {
+    for key in ["swordfish-at-length", "stickleback-at-length"] {
         let outputs = json!({ "key": { "value": key, "type": "string", "sensitive": true } });
         let state = json!({ "version": 4, "serial": 1, "outputs": outputs, "resources": [] });
         project.write("network/terraform.tfstate", &state.to_string());
-        let show = ["resource", "show", ROOT, "terraform_data.server"];
-        let shown =
-            project.apply().out + &project.ok(&show).out + &project.ok(&["tofu", "show"]).out;
+        let shown = project.apply().out;
         assert!(
             !shown.contains("swordfish") && !shown.contains(key),
             "{shown}"
@@ -128,7 +137,7 @@ fn output_beside_a_secret_is_valid_in_for_each() {
     let project = Project::new(reader).served();
     apply_sibling(&project, "db", source, &["-var=key=swordfish"]);
     project.apply();
-    assert_contains(&project.ok(&["output"]).out, "copy = <sensitive>");
+    assert_contains(&project.ok(&["output"]).out, r#"copy = "db.local""#);
     project.edit("outputs.host]", "outputs.key]");
     assert_contains(&project.fails(&["plan"]), "must not be sensitive");
 }

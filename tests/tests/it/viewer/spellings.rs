@@ -8,7 +8,7 @@ use super::fixture::Fixture;
 /// Occurs every few bytes in each secret, and nowhere else.
 const TRACE: &str = "QZQ";
 /// Up to four lines, with characters that need escaping.
-const SECRET: &str = "( ?QZQ([0-9\"\\\\'\t\u{1b}$<ä ]{1,3}QZQ){2,5}(\n|\r\n)){1,4}";
+const SECRET: &str = "( ?QZQ([0-9\"\\\\'\t\u{1b}$<ä ]{1,3}QZQ){3,5}(\n|\r\n)){1,4}";
 /// The number of trailing bytes of a command's error output that its failure quotes.
 const QUOTED_BYTES: usize = 2048;
 
@@ -105,9 +105,13 @@ async fn no_output_shows_a_spelling_of_a_secret() {
         ("admin", &admin),
         ("viewer", &fixture.cli_with(&fixture.viewer)),
     ] {
-        // As in Terraform, the JSON form of `output` is a request for the secrets.
-        check(&format!("{role}: output"), &cli.ok(&["output", "app"]).out);
-        for command in &commands {
+        // An operator's outputs are never searched for secrets.
+        let has_results = |command: &&String| {
+            ["stack show", "stack outputs"]
+                .iter()
+                .any(|start| command.starts_with(start))
+        };
+        for command in (commands.iter()).filter(|it| role == "viewer" || !has_results(it)) {
             let arguments: Vec<_> = command.split(' ').chain(["-o", "json"]).collect();
             check(&format!("{role}: {command}"), &cli.ok(&arguments).out);
         }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use anneal_client::{Client, Error, Read, RequestId, StackName, v1};
+use anneal_client::{Client, Read, RequestId, StackName, v1};
 use clap::Args;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use serde::Serialize;
@@ -20,10 +20,6 @@ use crate::output::{Out, note, text};
 
 /// Maximum number of stacks that are refreshed concurrently.
 const CONCURRENT_REFRESHES: usize = 8;
-
-/// Maximum number of pages of the audit log, with 1,000 requests each, to search for a restore. A
-/// restored cluster starts paused, so few requests follow the restore.
-const MAX_AUDIT_PAGES: usize = 10;
 
 /// Arguments of `anneal cluster pause`.
 #[derive(Debug, Args)]
@@ -151,39 +147,12 @@ impl Resume {
     }
 }
 
-/// Searches the audit log to find out whether the cluster is still paused from `anneal cluster
-/// restore` or `recover`.
+/// Returns whether the cluster is still paused from `anneal cluster restore` or `recover`.
 async fn is_paused_since_restore(client: &Client) -> Outcome<bool> {
-    if !client.cluster_status(false).await.map_err(failure)?.paused {
-        return Ok(false);
-    }
-    let mut pages = client.audit(None, "");
-    find_restore(async || pages.next().await)
-        .await
-        .map_err(failure)
-}
-
-/// Reads the audit log of a paused cluster, newest first. At the page limit, a restore is assumed
-/// unless a request to pause explains the pause.
-async fn find_restore(
-    mut next_page: impl AsyncFnMut() -> Result<Option<Vec<v1::AuditEntry>>, Error>,
-) -> Result<bool, Error> {
-    let mut is_explained = false;
-    for _ in 0..MAX_AUDIT_PAGES {
-        let Some(entries) = next_page().await? else {
-            return Ok(false);
-        };
-        for entry in entries {
-            match entry.action.as_str() {
-                "restore" | "recover" => return Ok(true),
-                "resume_cluster" => return Ok(false),
-                // Keep searching, because a restored cluster accepts a redundant pause.
-                "pause_cluster" => is_explained = true,
-                _ => {}
-            }
-        }
-    }
-    Ok(!is_explained)
+    let status = client.cluster_status(false).await.map_err(failure)?;
+    // Below feature level 4, only the id shows that the cluster was ever restored.
+    let may_be_restored = || status.paused && status.cluster_id.contains('.');
+    Ok(status.restored.unwrap_or_else(may_be_restored))
 }
 
 fn warnings(due: &[PendingAction], restored: bool) -> Vec<String> {
@@ -366,31 +335,4 @@ fn print_pause_state(ctx: &CliContext, paused: bool, changed: bool) -> Outcome {
         (OutputFormat::Table, false, false) => out.line("the cluster is not paused")?,
     }
     out.finish()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn search_for_a_restore_is_bounded_and_assumes_one_in_doubt() {
-        for (newest, is_restored, pages) in [
-            (&["pause_cluster", "restore"][..], true, 2),
-            (&["pause_cluster", "resume_cluster", "restore"], false, 2),
-            (&["pause_cluster"], false, MAX_AUDIT_PAGES),
-            (&[], true, MAX_AUDIT_PAGES),
-        ] {
-            let mut read = 0;
-            let found = find_restore(async || {
-                let action = newest.get(read).unwrap_or(&"update").to_string();
-                read += 1;
-                Ok(Some(vec![v1::AuditEntry {
-                    action,
-                    ..Default::default()
-                }]))
-            });
-            assert_eq!(found.await.unwrap(), is_restored, "{newest:?}");
-            assert_eq!(read, pages, "{newest:?}");
-        }
-    }
 }

@@ -16,7 +16,7 @@ use crate::output::Out;
 pub(crate) struct Settings {
     /// Drift policy of the stacks that the Heat API creates from now on
     #[arg(long, value_name = "POLICY")]
-    heat_drift: Option<Drift>,
+    pub(super) heat_drift: Option<Drift>,
 
     #[command(flatten)]
     pub(super) limit: RequestTimeout,

@@ -14,6 +14,7 @@ use crate::command::target::{self, Intent, Target};
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
+use crate::locate::Inputs;
 use crate::output::{self, Out};
 
 /// Arguments of `anneal output`.
@@ -56,7 +57,8 @@ pub(crate) struct Output {
 
 impl Output {
     pub(crate) async fn run(mut self, ctx: &CliContext) -> Outcome {
-        let target = self.select(ctx).await?;
+        let mut target = self.select(ctx).await?;
+        target.locate(ctx, || Inputs::Any).await?;
         if self.raw && self.name.is_none() {
             return Err(Failure::Usage("--raw needs the name of an output".into()));
         }

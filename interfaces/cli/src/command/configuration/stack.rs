@@ -3,17 +3,16 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use anneal_client::{Client, Error, Read, StackName, v1};
+use anneal_client::{Client, Error, StackName, v1};
 use anneal_tfconfig::identity::{
     Choice, Refusal, Related, Selection, StackIdentity, Storage, conflicting_workspace,
-    state_directory, state_directory_problem,
+    is_link_tag, state_directory, state_directory_problem,
 };
 
 use super::environment::variable_with_targets;
 use crate::client_error::failure;
 use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
-use crate::output;
 
 /// Without cluster endpoints, changes into `directory`, because the local state is stored there.
 pub(crate) fn enter(ctx: &CliContext, directory: &Path) -> Outcome {
@@ -89,28 +88,15 @@ pub(crate) async fn select_stack(
         let found = client.find_stacks(query).all().await.map_err(failure)?;
         stacks.extend(found.into_iter().map(|stack| (stack.name.clone(), stack)));
     }
-    let selection = identity.select(&Vec::from_iter(stacks.into_values()), choice);
-    let mut selection = selection.map_err(refused)?;
-    if identity.may_have_moved(&selection, choice) {
-        let stacks = client.list_stacks(Some(namespace), false).all().await;
-        let stacks = stacks.map_err(failure)?;
-        for stack in identity.uncompared(&stacks, &selection) {
-            let name = StackName::within(namespace, &stack.name);
-            let mut pages = client.list_resources(&name, Read::default(), true);
-            // The first page is a sufficient sample.
-            match pages.next().await {
-                Ok(Some(page)) => {
-                    if let Some(warning) = identity.similarity_warning(stack, &page) {
-                        output::warn(&warning);
-                    }
-                }
-                Ok(None) | Err(Error::NotFound(_)) => {}
-                Err(error) => return Err(failure(error)),
-            }
+    for (name, stack) in &mut stacks {
+        if !stack.tags.iter().any(|tag| is_link_tag(tag))
+            && let Some(shown) = find_stack(client, &StackName::within(namespace, name)).await?
+        {
+            stack.language = shown.language;
         }
-        identity.relate_moved(&stacks, &mut selection);
     }
-    Ok(selection)
+    let selection = identity.select(&Vec::from_iter(stacks.into_values()), choice);
+    selection.map_err(refused)
 }
 
 pub(crate) fn refused(refusal: Refusal) -> Failure {
@@ -123,21 +109,11 @@ pub(crate) fn related_hint(stack: &Related) -> String {
     if stack.is_selectable {
         return format!("to use stack {name}, pass --stack {name}");
     }
-    if stack.is_other_environment {
-        return format!("stack {name} holds another environment: {}", stack.origin);
-    }
-    let (origin, link) = (
-        &stack.origin,
-        format!("pass --stack {name} --move-identity to `anneal apply`"),
-    );
-    if stack.is_missing {
-        return format!(
-            "the directory of stack {name} is missing: {origin}\n  if that directory has moved \
-             here, {link}\n  if stack {name} and its objects are obsolete, run: anneal destroy {name}"
-        );
-    }
     format!(
-        "stack {name} belongs to {origin}\n  only if that directory or backend has moved here, {link}"
+        "stack {name} belongs to {}
+  only if that directory or backend has moved here, pass \
+         --stack {name} --move-identity to `anneal apply`",
+        stack.origin
     )
 }
 

@@ -7,27 +7,21 @@ use anneal_client::{Error, Read, StackName};
 use clap::Args;
 
 use super::args::{ChangeArgs, Selection, nothing_to_move, open_deletion};
-use super::request::{ComputedPlan, PlanRequest, Submitted, stale_plan};
+use super::driver::{Driver, Submitted, stale_plan};
+use super::request::{ComputedPlan, PlanRequest};
 use super::{cluster_id, directory, file};
 use crate::cli::{OutputFormat, RequestTimeout, WaitLimitArgs};
 use crate::client_error::{failure, with_sources};
 use crate::command::change::StackOptions;
 use crate::command::configuration::PlanFlags;
-use crate::command::guess::warn_about_template;
 use crate::command::target::{self, Target};
+use crate::command::unnamed::warn_about_template;
 use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
-use crate::output::events::EventColumns;
-use crate::output::{self, Out};
-
-/// Maximum number of attempts to plan and apply with `--yes`. The command plans again if a
-/// concurrent change to the stack makes the plan stale.
-pub(super) const MAX_ATTEMPTS: usize = 5;
-
-pub(super) const REPLANNING_NOTE: &str =
-    "note: the stack has changed since this plan; planning again\n";
+use crate::locate;
+use crate::output::Out;
 
 const MISSING_PLAN_HINT: &str = "to save a plan, run: anneal plan --out FILE\n  to create a stack, pass its template or directory and --stack NAME";
 
@@ -175,18 +169,16 @@ impl Apply {
         };
         change.state.reject_for_template()?;
         check_stack(ctx, change, request.stack(), path)?;
+        if let Some(directory) = &saved.directory {
+            locate::select_directory(ctx, directory.into());
+        }
+        request.options.is_auto_approved = self.execution.confirmation.yes;
         let session = ctx.open(Purpose::ChangeThenExecute).await?;
         let outcome = async {
             check_cluster(&session, &saved.cluster_id, path).await?;
             let plan = recompute(&session, &request, &saved).await?;
-            match self
-                .execution
-                .review(ctx, &session, &mut request, plan, None)
-                .await?
-            {
-                Submitted::Applied => Ok(()),
-                Submitted::Stale(failure) => Err(failure),
-            }
+            let driver = self.execution.driver(ctx, &session);
+            review(driver, &request, plan, None).await?.required()
         }
         .await;
         session.close().await;
@@ -328,13 +320,12 @@ impl Destroy {
 }
 
 impl Execution {
-    /// Returns how often the command may plan. A new plan needs a new confirmation, so only `--yes`
-    /// allows another attempt.
-    pub(super) fn max_attempts(&self) -> usize {
-        if self.confirmation.yes {
-            MAX_ATTEMPTS
-        } else {
-            1
+    pub(super) fn driver<'a>(&self, ctx: &'a CliContext, session: &'a Session) -> Driver<'a> {
+        Driver {
+            ctx,
+            session,
+            confirmation: self.confirmation,
+            wait_mode: self.wait.mode(),
         }
     }
 
@@ -344,70 +335,46 @@ impl Execution {
         session: Session,
         mut request: PlanRequest,
     ) -> Outcome {
-        let outcome = async {
-            let mut attempt = 1;
-            loop {
-                let plan = request.compute(&session).await?;
-                let question = request.duplicates_question(&plan, self.confirmation)?;
-                let reviewed = self.review(ctx, &session, &mut request, plan, question);
-                match reviewed.await? {
-                    Submitted::Applied => return Ok(()),
-                    Submitted::Stale(failure) if attempt == self.max_attempts() => {
-                        return Err(failure);
-                    }
-                    Submitted::Stale(_) => attempt += 1,
-                }
-                output::note(REPLANNING_NOTE);
-            }
-        }
-        .await;
+        request.options.is_auto_approved = self.confirmation.yes;
+        let driver = self.driver(ctx, &session);
+        let attempt = async || {
+            let plan = request.compute(&session).await?;
+            let question = request.duplicates_question(&plan, self.confirmation)?;
+            review(driver, &request, plan, question).await
+        };
+        let outcome = driver.until_current(attempt).await;
         session.close().await;
         outcome
     }
+}
 
-    /// Shows `plan`, and applies the plan if the operator confirms. `question` replaces the usual
-    /// prompt.
-    ///
-    /// With local state, no resource action starts before the confirmation.
-    async fn review(
-        &self,
-        ctx: &CliContext,
-        session: &Session,
-        request: &mut PlanRequest,
-        plan: ComputedPlan,
-        question: Option<String>,
-    ) -> Outcome<Submitted> {
-        request.warn(&plan.summary.warnings);
-        let stack = request.stack();
-        if !plan.has_changes() {
-            request.record_cluster(ctx);
-            request.link_unchanged(session, &plan).await?;
-            let mut out = Out::new();
-            match ctx.format() {
-                OutputFormat::Table => out.text(&plan.render())?,
-                OutputFormat::Json => {
-                    let current = session.client.show_stack(stack, Read::default()).await;
-                    out.stack(current.map_err(failure)?, false)?;
-                }
+/// Shows a template's `plan`, and applies the plan if the operator confirms. `question` replaces the
+/// usual prompt.
+async fn review(
+    driver: Driver<'_>,
+    request: &PlanRequest,
+    plan: ComputedPlan,
+    question: Option<String>,
+) -> Outcome<Submitted> {
+    let (ctx, session, stack) = (driver.ctx, driver.session, request.stack());
+    request.warn(&plan.summary.warnings);
+    if !plan.has_changes() {
+        request.record_place(ctx);
+        request.link_unchanged(session, &plan).await?;
+        let mut out = Out::new();
+        match ctx.format() {
+            OutputFormat::Table => out.text(&plan.render())?,
+            OutputFormat::Json => {
+                let current = session.client.show_stack(stack, Read::default()).await;
+                out.stack(current.map_err(failure)?, false)?;
             }
-            return out.finish().map(|()| Submitted::Applied);
         }
-        let question = if let Some(question) = question {
-            question
-        } else if request.destroys_stack() {
-            format!("Destroy stack {stack} and all its resources?")
-        } else {
-            format!("Apply this plan to stack {stack}?")
-        };
-        self.confirmation.show(ctx, &plan.render())?;
-        warn_about_template(ctx, session, request, plan.summary.delete).await;
-        self.confirmation.require(session, &question).await?;
-        request.columns = EventColumns::for_plan(&plan.stack.name, &plan.resources);
-        let plan_id = plan.summary.plan_id;
-        request
-            .submit(ctx, session, plan_id, self.wait.mode())
-            .await
+        return out.finish().map(Submitted::Applied);
     }
+    driver.confirmation.show(ctx, &plan.render())?;
+    warn_about_template(ctx, session, request, plan.summary.delete).await;
+    (driver.confirm(stack, request.destroys_stack(), question)).await?;
+    (request.submit(driver, plan.summary.plan_id, &plan.resources)).await
 }
 
 /// Fails if the saved plan that was applied has left blocks `deferred`.

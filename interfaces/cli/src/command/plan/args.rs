@@ -16,6 +16,7 @@ use crate::command::target::{self, Intent, Target};
 use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
+use crate::locate::Inputs;
 use crate::output;
 
 /// Flags that select the stack and its template.
@@ -106,9 +107,10 @@ impl Selection {
 /// Opens a session and builds the request to delete the stack of a template, or a named stack.
 pub(super) async fn open_deletion(
     ctx: &CliContext,
-    (target, inputs): (Target, &TemplateInputs),
+    (mut target, inputs): (Target, &TemplateInputs),
     purpose: Purpose,
 ) -> Outcome<(Session, PlanRequest)> {
+    target.locate(ctx, || Inputs::read(inputs)).await?;
     let (session, stack) = target.open(ctx, &Variables::default(), purpose).await?;
     let prepared = async {
         configuration::check_deletion_by_name(&session.client, &stack).await?;
@@ -121,7 +123,9 @@ pub(super) async fn open_deletion(
                 "a variable needs the directory of stack {stack}, not its name; nothing was deleted"
             )));
         }
-        if !(inputs.parameters.0.is_empty() && inputs.environments.is_empty()) {
+        // Elsewhere than in the state's directory, the inputs have selected that state.
+        let has_inputs = !(inputs.parameters.0.is_empty() && inputs.environments.is_empty());
+        if has_inputs && crate::place::other_directory().is_none() {
             output::warn(&format!(
                 "-p and -e are ignored, because a deletion uses the values with which stack {stack} \
                  was applied\n  to delete with another value, such as a new token, apply that value \
@@ -138,6 +142,7 @@ pub(super) async fn open_deletion(
             let found = ProtectedResources::find(ctx, &session.client, &stack, None);
             (found.await?, None)
         };
+        super::check_backend_before_deletion(ctx, &session.client, &stack).await?;
         let template = protected.template_with_commands();
         let edited = edited_deletes::request(ctx, &session.client, &stack, template).await?;
         let mut request = edited.unwrap_or_else(|| {

@@ -20,12 +20,13 @@ use prost::Message;
 
 use super::request::{ComputedPlan, PlanRequest};
 use crate::exit::{Failure, Outcome};
+use crate::place;
 
 const FORMAT: &str = "1";
 
 /// A plan and its inputs. Only the cluster that computed the plan can apply it.
 ///
-/// Field numbers are part of the file format. Fields 3, 4 and 30 are used only for a template, and
+/// Field numbers are part of the file format. Fields 3, 4, 30 and 31 are used only for a template, and
 /// the other fields from 6 only for a Terraform configuration.
 #[derive(Message)]
 pub(super) struct SavedPlan {
@@ -71,9 +72,15 @@ pub(super) struct SavedPlan {
     pub(super) providers: Vec<String>,
     #[prost(bool, tag = "21")]
     pub(super) has_local_effects: bool,
+    /// The names of a new stack, in case another stack takes the planned name.
+    #[prost(string, repeated, tag = "22")]
+    pub(super) other_names: Vec<String>,
     /// The resources that take over an existing object. The plan's id does not cover the search.
     #[prost(string, repeated, tag = "30")]
     adopted: Vec<String>,
+    /// The directory of the local state, if the template's record led there.
+    #[prost(string, optional, tag = "31")]
+    pub(super) directory: Option<String>,
 }
 
 #[derive(Message)]
@@ -224,6 +231,7 @@ impl SavedPlan {
             } else {
                 Vec::new()
             },
+            directory: place::other_directory().map(|path| path.display().to_string()),
             template: Some((&submission.document).into()),
             environments: submission.environments.iter().map(Into::into).collect(),
             files: submission.files.iter().map(Into::into).collect(),

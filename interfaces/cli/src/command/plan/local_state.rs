@@ -12,6 +12,7 @@ use crate::command::configuration::{find_stack, refused};
 use crate::command::target::default_stack_name;
 use crate::context::{CliContext, Session};
 use crate::exit::Outcome;
+use crate::locate::{self, Inputs};
 use crate::output;
 
 impl PlanRequest {
@@ -29,8 +30,18 @@ impl PlanRequest {
         Some(Path::new(&self.submission.document.name)).filter(|file| file.is_file())
     }
 
-    /// Remembers the cluster that has accepted the request.
-    pub(crate) fn record_cluster(&self, ctx: &CliContext) {
+    /// Returns which of the template's local states the request may use.
+    pub(super) fn inputs(&self) -> Inputs {
+        let submission = &self.submission;
+        if self.options.submit.keep_absent {
+            Inputs::Any
+        } else {
+            Inputs::of(&submission.parameters, &submission.environments)
+        }
+    }
+
+    /// Remembers the cluster or the local state that has accepted the request.
+    pub(crate) fn record_place(&self, ctx: &CliContext) {
         if matches!(self.submission.verb, v1::Verb::Up | v1::Verb::Create) {
             // A template that does not name its stack may be in a library that many projects share.
             let template = self.template().filter(|file| {
@@ -38,6 +49,9 @@ impl PlanRequest {
             });
             self.cluster_record()
                 .write(ctx.endpoints(), &self.cluster_id, template);
+            if let Some(template) = template {
+                locate::record_template(ctx, template, self.stack(), self.inputs());
+            }
         }
     }
 

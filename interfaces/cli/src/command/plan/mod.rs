@@ -3,6 +3,7 @@
 pub(crate) mod apply;
 mod args;
 mod directory;
+mod driver;
 mod duplicates;
 pub(super) mod edited_deletes;
 mod file;
@@ -18,15 +19,16 @@ use anneal_client::StackName;
 use clap::Args;
 
 use self::args::ChangeArgs;
-pub(crate) use self::directory::Edited;
+pub(crate) use self::directory::{Edited, check_backend_before_deletion};
+pub(crate) use self::driver::Driver;
 use self::file::SavedPlan;
 pub(crate) use self::file::is_configuration_plan;
 use self::request::PlanRequest;
 use crate::cli::{OutputChoice, OutputFormat};
 use crate::client_error::{failure, with_sources};
 use crate::command::configuration::PlanFlags;
-use crate::command::guess::warn_about_template;
 use crate::command::target::Target;
+use crate::command::unnamed::warn_about_template;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome, PLAN_HAS_CHANGES, unsupported_terraform_json};
@@ -100,6 +102,7 @@ impl Plan {
         }
         let out = self.out.as_deref();
         out.map_or(Ok(()), file::check_destination)?;
+        let destination = out.map(crate::place::absolute).transpose()?;
         let opened = self
             .change
             .open(ctx, target, &self.configuration, Purpose::ReadObjects);
@@ -107,7 +110,7 @@ impl Plan {
         let has_changes = if self.request_review {
             request_review(ctx, &session, &request, self.expiry).await
         } else {
-            save_and_print(ctx, &session, &request, out).await
+            save_and_print(ctx, &session, &request, out.zip(destination.as_deref())).await
         };
         session.close().await;
         has_changes
@@ -131,21 +134,22 @@ async fn request_review(
     review::request(ctx, session, message, expiry, explain).await
 }
 
-/// Computes the plan, saves it to `out` and prints it. Returns whether the plan has changes.
+/// Computes the plan, saves it and prints it. Returns whether the plan has changes. `out` is the
+/// file as the user named it, and its absolute path.
 async fn save_and_print(
     ctx: &CliContext,
     session: &Session,
     request: &PlanRequest,
-    out: Option<&Path>,
+    out: Option<(&Path, &Path)>,
 ) -> Outcome<bool> {
     let plan = request.compute(session).await?;
     let (has_changes, deleted) = (plan.has_changes(), plan.summary.delete);
-    if let Some(path) = out {
+    if let Some((_, path)) = out {
         let cluster_id = cluster_id(session).await?;
         file::write(path, &SavedPlan::of_template(cluster_id, &plan, request))?;
     }
     let printed = request.print(ctx, plan).and_then(|()| match out {
-        Some(path) if ctx.format() == OutputFormat::Table => {
+        Some((path, _)) if ctx.format() == OutputFormat::Table => {
             print_saved(ctx, request.stack(), path)
         }
         _ => Ok(()),

@@ -2,20 +2,20 @@
 
 use std::path::PathBuf;
 
-use anneal_client::{Client, Error, Goal, PlanOptions, StackName, Submission, SubmitOptions, v1};
+use anneal_client::{Client, Error, PlanOptions, StackName, Submission, SubmitOptions, v1};
 use anneal_tfconfig::identity::Choice;
 
+use super::driver::{Commit, Driver, Submitted, is_outdated, stale_plan};
 use super::protection::ProtectedResources;
-use crate::cli::{OutputFormat, TemplateInputs, WaitMode};
+use crate::cli::{OutputFormat, TemplateInputs};
 use crate::client_error::{failure, with_sources};
 use crate::command::change::{StackOptions, check_cleared_parameters};
 use crate::command::target::{self, Target};
 use crate::command::template_link;
-use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
-use crate::exit::{Failure, Outcome};
-use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
+use crate::exit::Outcome;
+use crate::locate;
 use crate::output::events::EventColumns;
 use crate::output::problems::{self, Sources};
 use crate::output::{self, Out, plan, plan_json};
@@ -33,8 +33,6 @@ pub(crate) struct PlanRequest {
     /// The resources that the local template file marks with `protect: true`. Set only if the
     /// request destroys the stack.
     pub(super) protected: Option<ProtectedResources>,
-    /// The layout of the progress lines.
-    pub(super) columns: EventColumns,
     /// Empty with local state, and until the session is open.
     pub(super) cluster_id: String,
 }
@@ -50,13 +48,6 @@ pub(crate) struct ComputedPlan {
     pub(crate) resources: Vec<v1::PreviewResource>,
 }
 
-/// The result of submitting a plan.
-pub(super) enum Submitted {
-    Applied,
-    /// The stack or the inputs changed after the plan was computed, so the plan was rejected.
-    Stale(Failure),
-}
-
 impl PlanRequest {
     pub(crate) fn new(submission: Submission, options: impl Into<PlanOptions>) -> Self {
         Self {
@@ -65,7 +56,6 @@ impl PlanRequest {
             named_after: None,
             link: None,
             protected: None,
-            columns: EventColumns::default(),
             cluster_id: String::new(),
         }
     }
@@ -125,6 +115,10 @@ impl PlanRequest {
 
     /// Opens a session. Creates local state only for a request that can create a stack.
     pub(crate) async fn open(&mut self, ctx: &CliContext, purpose: Purpose) -> Outcome<Session> {
+        let inputs = self.inputs();
+        if let Some((file, _)) = &mut self.link {
+            locate::follow_template(ctx, file, &self.submission.stack, inputs, true)?;
+        }
         let session = match self.submission.verb {
             v1::Verb::Up | v1::Verb::Create => {
                 self.check_cluster_record(ctx).await?;
@@ -257,84 +251,57 @@ impl PlanRequest {
     /// Shows the plan, and applies exactly that plan. Asks `question` first, if the plan has changes.
     pub(crate) async fn confirm_and_apply(
         mut self,
-        ctx: &CliContext,
-        session: &Session,
-        confirmation: Confirmation,
-        question: &str,
-        wait_mode: WaitMode,
+        driver: Driver<'_>,
+        question: String,
     ) -> Outcome {
-        let plan = self.compute(session).await?;
+        self.options.is_auto_approved = driver.confirmation.yes;
+        let plan = self.compute(driver.session).await?;
         self.warn(&plan.summary.warnings);
         if plan.has_changes() {
-            confirmation.show(ctx, &plan.render())?;
-            confirmation.require(session, question).await?;
+            driver.confirmation.show(driver.ctx, &plan.render())?;
+            driver.confirm(self.stack(), false, Some(question)).await?;
         }
-        self.columns = EventColumns::for_plan(&plan.stack.name, &plan.resources);
-        let plan_id = plan.summary.plan_id;
-        self.apply(ctx, session, plan_id, wait_mode).await
+        let submitted = self.submit(driver, plan.summary.plan_id, &plan.resources);
+        submitted.await?.required()
     }
 
-    /// Applies the plan `plan_id`, then waits as `wait_mode` specifies.
-    ///
-    /// The template and its inputs are sent again, together with the id. The cluster recomputes the
-    /// plan, and rejects the request if the result differs.
-    pub(crate) async fn apply(
-        mut self,
-        ctx: &CliContext,
-        session: &Session,
-        plan_id: String,
-        wait_mode: WaitMode,
-    ) -> Outcome {
-        match self.submit(ctx, session, plan_id, wait_mode).await? {
-            Submitted::Applied => Ok(()),
-            Submitted::Stale(failure) => Err(failure),
-        }
+    /// Applies the plan `plan_id`, which the user has seen earlier.
+    pub(crate) async fn apply(self, driver: Driver<'_>, plan_id: String) -> Outcome {
+        self.submit(driver, plan_id, &[]).await?.required()
     }
 
-    /// Like [`Self::apply`], but returns staleness as a value, so that the caller can plan again.
+    /// Sends the template and its inputs again, together with the plan's id. The cluster rejects the
+    /// request if the plan no longer holds.
     pub(super) async fn submit(
-        &mut self,
-        ctx: &CliContext,
-        session: &Session,
+        &self,
+        driver: Driver<'_>,
         plan_id: String,
-        wait_mode: WaitMode,
+        resources: &[v1::PreviewResource],
     ) -> Outcome<Submitted> {
-        self.submission.plan_id = Some(plan_id);
-        let (client, stack) = (&session.client, self.stack());
-        let watch = if self.destroys_stack() {
-            watch_before_delete(client, stack, wait_mode).await?
-        } else {
-            None
+        let (stack, mut submission) = (self.stack(), self.submission.clone());
+        submission.plan_id = Some(plan_id);
+        let commit = Commit {
+            stack,
+            destroys_stack: self.destroys_stack(),
+            columns: match resources {
+                [] => EventColumns::default(),
+                _ => EventColumns::for_plan(&stack.name, resources),
+            },
+            is_last: true,
         };
-        let submitted = client.apply(&self.submission, &self.options);
-        let reply = match session.unless_interrupted(submitted).await? {
-            Ok(reply) => reply,
-            Err(error)
-                if error
-                    .refusal()
-                    .is_some_and(|refusal| refusal.reason == "plan_stale") =>
-            {
-                self.submission.plan_id = None;
-                return Ok(Submitted::Stale(stale_plan(self.stack())));
-            }
-            Err(error) => return Err(failure(error)),
+        let send = async {
+            let reply = (driver.session.client.apply(&submission, &self.options)).await?;
+            self.record_place(driver.ctx);
+            Ok(reply)
         };
-        self.record_cluster(ctx);
-        let goal = if self.destroys_stack() {
-            Goal::Deleted
-        } else {
-            Goal::Converged {
-                revision: reply.revision,
+        let explain = |error| {
+            if is_outdated(&error) {
+                Ok(Submitted::Stale(stale_plan(stack)))
+            } else {
+                Err(failure(error))
             }
         };
-        let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
-        // After waiting for a change, the CLI normally re-reads the stack's external objects, which
-        // the stack uses but does not manage. Skip that step here, because finding drift could
-        // start repairs that were not in the plan.
-        change.refresh_external = false;
-        change.columns = self.columns;
-        finish_with_goal(ctx, session, change, goal, wait_mode).await?;
-        Ok(Submitted::Applied)
+        driver.commit(commit, send, explain).await
     }
 }
 
@@ -347,16 +314,4 @@ impl ComputedPlan {
         let origin = self.name_origin.as_deref();
         plan::render(&self.stack, origin, &self.summary, &self.resources)
     }
-}
-
-/// Builds the error for a stale plan: the stack or its objects have changed since the plan was
-/// computed.
-pub(super) fn stale_plan(stack: &StackName) -> Failure {
-    Failure::with_hint(
-        format!(
-            "the plan is stale: stack {stack} or its objects have changed since the plan was \
-                 created"
-        ),
-        "nothing was changed; create and review a new plan",
-    )
 }

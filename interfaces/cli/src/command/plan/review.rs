@@ -139,7 +139,8 @@ impl Review {
         if let Self::Rollback { target, .. } = &mut self {
             target.resolve(ctx).await?;
         }
-        let session = ctx.open(Purpose::RequestOnly).await?;
+        let is_read = matches!(self, Self::List { .. } | Self::Show { .. });
+        let session = ctx.open(Purpose::unless_read(is_read)).await?;
         let outcome = self.run_in(ctx, &session).await;
         session.close().await;
         outcome

@@ -98,7 +98,8 @@ impl Namespace {
     }
 
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        ctx.with_session(Purpose::RequestOnly, async |client| match &self {
+        let purpose = Purpose::unless_read(matches!(self, Self::Show(_) | Self::List(_)));
+        ctx.with_session(purpose, async |client| match &self {
             Self::Set(args) => set(ctx, client, args).await,
             Self::Show(args) => {
                 let name = args

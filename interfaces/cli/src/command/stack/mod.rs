@@ -25,6 +25,7 @@ use crate::cli::RequestTimeout;
 use crate::context::CliContext;
 use crate::exit::Outcome;
 use crate::limits::TemplateLimits;
+use crate::locate;
 
 /// Subcommands of `anneal stack`.
 #[derive(Debug, Subcommand)]
@@ -54,9 +55,10 @@ pub(crate) enum Stack {
     #[command(
         after_help = "The stack's objects are left in place and are no longer managed. To manage them \
          again later, in this or another cluster, run `anneal stack export` before \
-         abandoning the stack, and pass the result to `anneal stack adopt`."
+         abandoning the stack, and pass the result to `anneal stack adopt`. On a terminal, the \
+         command asks for confirmation."
     )]
-    Abandon(verb::Delete),
+    Abandon(verb::Abandon),
     /// Check for drift now, and repair it if the stack's drift policy allows
     Check(verb::Check),
     /// Show the actions that are held for approval, and approve them
@@ -145,7 +147,7 @@ impl Stack {
         match self {
             Self::Create(_) | Self::Update(_) | Self::Adopt(_) => None,
             Self::Export(export) => export.read.limit.timeout,
-            Self::Abandon(abandon) => abandon.limit.timeout,
+            Self::Abandon(abandon) => abandon.target.limit.timeout,
             Self::Suspend(suspend) => suspend.limit.timeout,
             Self::Snapshot(snapshot) => snapshot.call_timeout(),
             Self::Patch(patch) => patch.limit.timeout,
@@ -188,14 +190,15 @@ impl Stack {
     /// Replaces a path in the command's first argument with the name of its stack.
     async fn resolve(&mut self, ctx: &CliContext) -> Outcome {
         let target = match self {
-            // These commands take no stack, or the name of a stack that may not exist yet.
-            Self::List(_)
-            | Self::Create(_)
-            | Self::Adopt(_)
-            | Self::Preview(_)
-            | Self::Import(_) => return Ok(()),
-            Self::Delete(command) | Self::Abandon(command) => {
-                return target::require_name(&command.stack);
+            Self::List(_) => return locate::find_flow(ctx, None).await,
+            // These commands take the name of a stack that may not exist yet.
+            Self::Create(_) | Self::Adopt(_) | Self::Preview(_) | Self::Import(_) => return Ok(()),
+            Self::Delete(command)
+            | Self::Abandon(verb::Abandon {
+                target: command, ..
+            }) => {
+                target::require_name(&command.stack)?;
+                return locate::find_flow(ctx, Some(&command.stack)).await;
             }
             Self::Export(command) => return command.resolve(ctx).await,
             Self::Snapshot(command) => command.target(),
@@ -233,7 +236,7 @@ impl Stack {
             Self::Adopt(adopt) => adopt.run(ctx).await,
             Self::Export(export) => export.run(ctx).await,
             Self::Delete(delete) => delete.run(ctx).await,
-            Self::Abandon(abandon) => abandon.abandon(ctx).await,
+            Self::Abandon(abandon) => abandon.run(ctx).await,
             Self::Suspend(suspend) => suspend.suspend(ctx).await,
             Self::Snapshot(snapshot) => snapshot.run(ctx).await,
             Self::Check(check) => check.run(ctx).await,

@@ -8,7 +8,7 @@ use super::preview::preview;
 use super::verb::{StackOperation, converged};
 use crate::cli::{RequestTimeout, WaitArgs};
 use crate::command::change::{BaseRevision, Plan};
-use crate::command::plan::request::PlanRequest;
+use crate::command::plan::{Driver, request::PlanRequest};
 use crate::confirm::{self, Confirmation};
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
@@ -94,15 +94,18 @@ impl Rollback {
         let mut request = PlanRequest::new(submission, SubmitOptions::default());
         request.options.to_revision = self.to;
         request.choose_refresh(session, None).await;
+        let driver = Driver {
+            ctx,
+            session,
+            confirmation: self.confirmation,
+            wait_mode: self.wait.mode(),
+        };
         if let Some(plan_id) = self.plan.plan.clone() {
-            return request.apply(ctx, session, plan_id, self.wait.mode()).await;
+            return request.apply(driver, plan_id).await;
         }
         if let Some(to) = self.to.filter(|_| !self.preview) {
             let question = format!("Roll stack {} back to revision {to}?", request.stack());
-            let (confirmation, wait_mode) = (self.confirmation, self.wait.mode());
-            return request
-                .confirm_and_apply(ctx, session, confirmation, &question, wait_mode)
-                .await;
+            return request.confirm_and_apply(driver, question).await;
         }
         let summary = preview(ctx, session, &request).await?;
         if !summary.has_changes && self.to.is_none() {

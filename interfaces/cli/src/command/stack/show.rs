@@ -91,9 +91,9 @@ pub(crate) struct Export {
 
 impl Export {
     pub(super) async fn resolve(&mut self, ctx: &CliContext) -> Outcome {
-        // Resolving a directory may change the working directory.
+        // Resolving a path may change the working directory.
         if let Some(file) = self.tfstate.as_mut().filter(|file| file.as_os_str() != "-")
-            && Path::new(&self.target.stack).is_dir()
+            && Path::new(&self.target.stack).exists()
         {
             *file = path::absolute(&*file).map_err(|error| Failure::new(error.to_string()))?;
         }

@@ -10,7 +10,7 @@ use super::verb::{StackOperation, converged};
 use super::{ReadArgs, StackArgs};
 use crate::cli::{OutputFormat, RequestTimeout, WaitArgs};
 use crate::client_error::failure;
-use crate::command::plan::request::PlanRequest;
+use crate::command::plan::{Driver, request::PlanRequest};
 use crate::confirm::{self, Confirmation};
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
@@ -135,7 +135,7 @@ struct TakenSnapshot {
 
 impl Take {
     async fn run(self, ctx: &CliContext) -> Outcome {
-        ctx.with_session(Purpose::RequestOnly, async |client| {
+        ctx.with_session(Purpose::CommitOnly, async |client| {
             let stack = ctx.stack(&self.target.stack);
             // The request id becomes the snapshot's id.
             let id = RequestId::fresh();
@@ -250,9 +250,13 @@ impl Restore {
         request.options.to_revision = Some(revision);
         request.options.restores = true;
         request.choose_refresh(session, None).await;
-        request
-            .confirm_and_apply(ctx, session, self.confirmation, &question, self.wait.mode())
-            .await
+        let driver = Driver {
+            ctx,
+            session,
+            confirmation: self.confirmation,
+            wait_mode: self.wait.mode(),
+        };
+        request.confirm_and_apply(driver, question).await
     }
 
     async fn run_without_plan(&self, ctx: &CliContext) -> Outcome {

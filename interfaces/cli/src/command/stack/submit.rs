@@ -293,7 +293,7 @@ impl SubmitCommand {
                 .apply(&request.submission, &request.options)
                 .await
                 .map_err(|error| with_sources(error, &sources))?;
-            request.record_cluster(ctx);
+            request.record_place(ctx);
             warn(&reply.warnings, &sources);
             let change = CommittedChange::submitted(&stack, &reply);
             finish_change(ctx, &session, change, self.wait.mode()).await

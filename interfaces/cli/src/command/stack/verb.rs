@@ -9,7 +9,8 @@ use super::snapshot::warn_of_kept_data;
 use crate::cli::{OutputFormat, RequestTimeout, WaitArgs, WaitMode};
 use crate::client_error::failure;
 use crate::command::change::BaseRevision;
-use crate::command::down;
+use crate::command::{configuration::find_stack, down};
+use crate::confirm::{self, Confirmation};
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{DRIFT_DETECTED, FAILURE, Failure, Outcome};
@@ -19,7 +20,7 @@ use crate::follow::{
 };
 use crate::output::{self, Out, held, json, table, text};
 
-/// Arguments of `anneal stack delete` and `abandon`.
+/// Arguments of `anneal stack delete`.
 #[derive(Debug, Args)]
 pub(crate) struct Delete {
     /// Name of the stack
@@ -43,22 +44,47 @@ impl Delete {
         session.close().await;
         outcome
     }
+}
 
-    pub(crate) async fn abandon(self, ctx: &CliContext) -> Outcome {
-        let base = self.base.base_revision;
-        StackOperation {
-            stack: &self.stack,
-            wait: &self.wait,
+/// Arguments of `anneal stack abandon`.
+#[derive(Debug, Args)]
+pub(crate) struct Abandon {
+    #[command(flatten)]
+    pub(super) target: Delete,
+
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
+impl Abandon {
+    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
+        let Delete {
+            stack, wait, base, ..
+        } = &self.target;
+        let operation = StackOperation {
+            stack,
+            wait,
             verb: "being abandoned",
             goal: |_| Goal::Deleted,
             deletes: true,
+        };
+        let session = ctx.open_to_change(wait).await?;
+        let outcome = async {
+            let (client, stack) = (&session.client, ctx.stack(stack));
+            warn_if_unpublished(client, &stack).await;
+            if confirm::is_attended() && find_stack(client, &stack).await?.is_some() {
+                let question = format!("Stop managing stack {stack}, and keep its objects?");
+                self.confirmation.require(&session, &question).await?;
+            }
+            let send = async |client: &Client, request: &RequestId, stack: &StackName| {
+                let deletion = client.abandon_stack(request, stack, base.base_revision);
+                warn_of_kept_data(client, stack, None, deletion).await
+            };
+            operation.run_in(ctx, &session, send).await
         }
-        .run(ctx, async |client, request, stack| {
-            warn_if_unpublished(client, stack).await;
-            let deletion = client.abandon_stack(request, stack, base);
-            warn_of_kept_data(client, stack, None, deletion).await
-        })
-        .await
+        .await;
+        session.close().await;
+        outcome
     }
 }
 
@@ -222,24 +248,29 @@ impl StackOperation<'_> {
         ctx: &CliContext,
         send: impl AsyncFnOnce(&Client, &RequestId, &StackName) -> Result<v1::ChangeReply, Error>,
     ) -> Outcome {
-        let stack = ctx.stack(self.stack);
         let session = ctx.open_to_change(self.wait).await?;
-        let outcome = async {
-            let watch = if self.deletes {
-                watch_before_delete(&session.client, &stack, self.wait.mode()).await?
-            } else {
-                None
-            };
-            let reply = send(&session.client, &RequestId::fresh(), &stack)
-                .await
-                .map_err(failure)?;
-            let goal = (self.goal)(&reply);
-            let change = CommittedChange::from_reply(&stack, reply, self.verb).with_watch(watch);
-            finish_with_goal(ctx, &session, change, goal, self.wait.mode()).await
-        }
-        .await;
+        let outcome = self.run_in(ctx, &session, send).await;
         session.close().await;
         outcome
+    }
+
+    async fn run_in(
+        self,
+        ctx: &CliContext,
+        session: &Session,
+        send: impl AsyncFnOnce(&Client, &RequestId, &StackName) -> Result<v1::ChangeReply, Error>,
+    ) -> Outcome {
+        let stack = ctx.stack(self.stack);
+        let watch = if self.deletes {
+            watch_before_delete(&session.client, &stack, self.wait.mode()).await?
+        } else {
+            None
+        };
+        let reply = send(&session.client, &RequestId::fresh(), &stack).await;
+        let reply = reply.map_err(failure)?;
+        let goal = (self.goal)(&reply);
+        let change = CommittedChange::from_reply(&stack, reply, self.verb).with_watch(watch);
+        finish_with_goal(ctx, session, change, goal, self.wait.mode()).await
     }
 }
 

@@ -181,7 +181,7 @@ impl Tofu<'_> {
             if found.exists {
                 return operation(&session, &ctx.stack(&found.name)).await.map(Some);
             }
-            if let Some(stack) = found.related.iter().find(|stack| !stack.is_distinct) {
+            if let Some(stack) = found.related.iter().find(|stack| stack.is_recorded) {
                 let hint = configuration::related_hint(stack);
                 return Err(Failure::with_hint("this configuration has no stack", hint));
             }

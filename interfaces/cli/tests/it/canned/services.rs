@@ -618,6 +618,7 @@ impl Cluster for Canned {
             healthy: true,
             releases: releases(),
             paused: false,
+            restored: None,
             alarms: vec![v1::Alarm {
                 member: 2,
                 name: "clock_jumped".into(),

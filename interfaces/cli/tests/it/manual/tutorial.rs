@@ -91,8 +91,10 @@ impl Shell {
             .filter(|line| !line.starts_with(crate::program::LOCAL_MEMBER_NOTE));
         let mut text: String = lines.flat_map(|line| [line.trim_end(), "\n"]).collect();
         for (shown, address) in SHOWN_ADDRESSES.iter().zip(&self.addresses) {
-            let width = address.len();
-            text = text.replace(address, &format!("{shown:width$}"));
+            // Padding keeps the columns of a table.
+            let width = address.len() + 1;
+            text = text.replace(&format!("{address} "), &format!("{shown:width$}"));
+            text = text.replace(address, shown);
         }
         text.replace(self.directory.to_str().unwrap(), SHOWN_DIRECTORY)
     }

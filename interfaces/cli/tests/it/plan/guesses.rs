@@ -42,24 +42,6 @@ fn bare_down_in_a_cluster_asks_on_a_terminal_and_warns_in_a_script() {
 }
 
 #[test]
-fn template_of_another_project_asks_on_a_terminal_and_warns_in_a_script() {
-    let (_directory, member) = member();
-    let (first, second) = (Project::on(&member, SHOP), Project::on(&member, BLOG));
-    first.run("up shop.yaml", 0);
-    let (code, screen) = second.terminal("up shop.yaml").answer("no\n");
-    assert_eq!(code, 1, "{screen}");
-    assert_contains(&screen, &["may belong to another project", "2 to destroy"]);
-    assert!(first.has("data") && !second.has("posts"));
-    assert_eq!(second.terminal("up shop.yaml").answer("yes\n").0, 0);
-    assert!(second.has("posts"));
-
-    let result = first.run("up shop.yaml", 0);
-    assert_contains(&result.stderr, &["may belong to another project"]);
-    // No prompt appears if the operator names the stack explicitly.
-    assert_eq!(second.terminal("up shop -f shop.yaml").finish().0, 0);
-}
-
-#[test]
 fn template_without_resources_asks_on_a_terminal_and_warns_in_a_script() {
     let project = Project::deployed(SHOP);
     project.write_template("emptied.yaml", "\n");
@@ -99,25 +81,15 @@ fn ordinary_changes_ask_nothing() {
 }
 
 #[test]
-fn plan_and_apply_warn_about_a_template_of_another_project() {
-    // A stack that is not named after its template has no link, which would add a warning.
-    let project = Project::new(SHOP);
-    project.write_template("first.yaml", SHOP);
-    project.run("up shop -f first.yaml", 0);
-    std::fs::create_dir(project.path("other")).unwrap();
-    project.write_template("other/shop.yaml", BLOG);
-    for (arguments, code) in [("plan other/shop.yaml", 0), ("apply other/shop.yaml", 1)] {
-        let result = project.run(arguments, code);
-        assert_contains(
-            &result.stdout,
-            &["Changes to shop (at revision 1, named after other/shop.yaml):"],
-        );
-        let advice = "anneal apply other/shop.yaml --stack NAME";
-        assert_contains(&result.stderr, &["may belong to another project", advice]);
-    }
-    let result = project.run("plan --stack shop -f other/shop.yaml", 0);
-    assert_contains(&result.stdout, &["Changes to shop (at revision 1):"]);
-    assert_eq!(result.stderr, "");
+fn abandon_names_its_cluster_and_asks_only_on_a_terminal() {
+    let (_directory, member) = member();
+    let project = Project::on(&member, SHOP);
+    project.run("up shop.yaml", 0);
+    let (code, screen) = project.terminal("stack abandon shop").answer("no\n");
+    assert_eq!(code, 1, "{screen}");
+    assert_contains(&screen, &["Stop managing stack shop", &member.address]);
+    project.run("stack abandon shop --wait", 0);
+    assert!(project.has("data"));
 }
 
 #[test]

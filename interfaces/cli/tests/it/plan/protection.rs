@@ -110,6 +110,38 @@ resources:
 }
 
 #[test]
+fn removed_command_leaves_its_object_only_to_a_successor() {
+    let command = |name: &str, host: &str| {
+        format!(
+            r#"
+  {name}:
+    type: Anneal::Command
+    properties:
+      create: echo '{{"id":"db"}}'
+      delete: echo deleted "$ANNEAL_PHYSICAL_ID" >> journal
+      environment: {{ HOST: {host} }}"#
+        )
+    };
+    let template = |commands: &[(&str, &str)]| {
+        let (used, _) = commands[0];
+        let commands = String::from_iter(commands.iter().map(|(name, host)| command(name, host)));
+        format!(
+            "\nresources:{commands}
+  user: {{ type: OS::Heat::Value, properties: {{ value: {{ get_resource: {used} }} }} }}"
+        )
+    };
+    let project = Project::deployed(&template(&[("old", "a")]));
+    project.write_template("shop.yaml", &template(&[("new", "b"), ("other", "c")]));
+    let result = project.run("apply shop.yaml --yes", 0);
+    assert_contains(&result.stdout, &["the old object is kept"]);
+    assert!(!project.has("journal"));
+
+    project.write_template("shop.yaml", &template(&[("other", "c")]));
+    project.run("apply shop.yaml --yes", 0);
+    assert_eq!(project.read("journal"), "deleted db\n");
+}
+
+#[test]
 fn renamed_and_edited_command_is_created_after_the_old_object_is_deleted() {
     const TEMPLATE: &str = "
 resources:

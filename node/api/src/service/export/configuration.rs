@@ -4,7 +4,6 @@
 //! The source fragments of resources and the compiled expressions of outputs are exported as
 //! stored, because this crate cannot interpret the Terraform language.
 
-use anneal_definition::source_stack::STATE_FILE_SECRETS;
 use anneal_planner::configuration::current_object;
 use anneal_proto::stored::v1 as stored;
 use anneal_statemachine::{
@@ -15,9 +14,7 @@ use anneal_statemachine::{
     row::{ObservedState, ReportedDrift},
     view::InstanceView,
 };
-use anneal_submission::{
-    Language, Operation, StackReader as _, SubmitError, read_fragment, read_parameters,
-};
+use anneal_submission::{Language, Operation, StackReader as _, SubmitError, read_fragment};
 use serde_json::{Value, json};
 
 use super::{CHUNK_BYTES, ExportWriter};
@@ -54,7 +51,6 @@ impl ExportWriter {
         name: &str,
         language: &str,
         head: &stored::Head,
-        parameters: Option<Digest>,
     ) -> Result<(), SubmitError> {
         if !self.show_secrets || self.requested_revision.is_some() {
             Language::of(head).require(Operation::ExportTemplate, name)?;
@@ -64,12 +60,9 @@ impl ExportWriter {
         let resources: Vec<ResourceId> = self
             .replica
             .read(|state| state.resources_after(self.stack, None).collect());
-        let parameters = parameters.map(|digest| read_parameters(&self.replica.blob(digest)?));
-        let parameters = parameters.transpose()?.unwrap_or_default();
-        let has_unmarked_secrets = parameters.contains_key(STATE_FILE_SECRETS);
         let mut comma = "";
         for resource in resources {
-            for object in self.objects(resource, has_unmarked_secrets)? {
+            for object in self.objects(resource)? {
                 self.push(&mut comma, &object)?;
             }
         }
@@ -94,18 +87,14 @@ impl ExportWriter {
     }
 
     /// Describes the current and the deposed objects of a resource.
-    fn objects(
-        &self,
-        resource: ResourceId,
-        has_unmarked_secrets: bool,
-    ) -> Result<Vec<Value>, SubmitError> {
+    fn objects(&self, resource: ResourceId) -> Result<Vec<Value>, SubmitError> {
         let stored = self.replica.read_then(
             |state| instances(state, resource),
             |instances, rows| {
                 let with_rows = instances.into_iter().map(|instance| {
                     let id = instance.id;
                     let mut secret = Vec::new();
-                    if has_unmarked_secrets || instance.awaits_deletion() {
+                    if instance.awaits_deletion() {
                         let attributes = rows.attributes(id)?.into_iter();
                         let marked = attributes.filter(|(_, row)| row.sensitive);
                         secret.extend(marked.map(|(name, _)| name.to_string()));
@@ -124,11 +113,6 @@ impl ExportWriter {
                 .zip(private)
                 .and_then(|(it, row)| it.handed_on(&row));
             let properties = serde_json::from_slice::<Value>(&properties.unwrap_or_default());
-            let (secret, masked) = if instance.awaits_deletion() {
-                (secret, Vec::new())
-            } else {
-                (Vec::new(), secret)
-            };
             objects.push(json!({
                 "name": &*instance.name,
                 "instance": instance.id.0,
@@ -141,7 +125,6 @@ impl ExportWriter {
                 "requires": Vec::from_iter(instance.requires.iter().map(|name| &**name)),
                 "state": state,
                 "secret_attributes": secret,
-                "masked_attributes": masked,
             }));
         }
         Ok(objects)

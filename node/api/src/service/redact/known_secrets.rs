@@ -49,6 +49,9 @@ mod tests {
         set.add_value(&json!(["swordfish", 123_456]));
         let mut value = json!({ "a": [123_456, 7], "b": { "swordfish": 1 }, "c": "a swordfish" });
         assert!(set.scrub_value(&mut value));
-        assert_eq!(value, json!({ "a": [MASK, 7], "b": MASK, "c": "a ******" }));
+        assert_eq!(
+            value,
+            json!({ "a": [MASK, 7], "b": { MASK: 1 }, "c": "a ******" })
+        );
     }
 }

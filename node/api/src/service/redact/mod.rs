@@ -6,7 +6,8 @@
 //! * Values that are marked as sensitive are replaced.
 //! * Unmarked text (messages, ids, logs, files) is searched for any secret that it could contain:
 //!   the namespace's secrets, the hidden parameters of the stack and of the enclosing nested
-//!   templates, and the sensitive attributes of the resource and its dependencies.
+//!   templates, and the sensitive attributes and quoted secrets of the resource and its
+//!   dependencies. Only the matching part is replaced.
 //!
 //! The work per response is bounded by the limits below, not by the size of the stack.
 
@@ -28,7 +29,7 @@ use std::{
 
 use anneal_definition::{nested::is_internal_parameter, provider::RESERVED_KEYS};
 use anneal_provider_core::Registry;
-use anneal_resource::credentials;
+use anneal_resource::{credentials, quoted};
 use anneal_statemachine::{
     StateMachine,
     digest::Digest,
@@ -42,7 +43,7 @@ use anneal_submission::{
 use bytes::Bytes;
 use serde_json::Value;
 
-pub(super) use self::responses::{MarkingLookup, redact_watch};
+pub(super) use self::responses::{LoadingLookup, redact_watch};
 use self::{known_secrets::KnownSecrets, source::SourceScanner};
 use super::Api;
 use crate::access::disclosure::Disclosure;
@@ -230,13 +231,15 @@ impl Redactor {
         }
     }
 
-    /// Loads the sensitive string attributes of an instance. Lists and maps are skipped: they are
-    /// marked sensitive as a whole, but most of their strings are ordinary words and ids.
+    /// Loads the quoted secrets and the sensitive string attributes of an instance. Lists and maps
+    /// are skipped: they are marked as a whole, but most of their strings are ordinary words and ids.
     fn load_attributes(&self, instance: InstanceId, type_name: &str) {
         let reader = self.replica.rows();
         let attributes = self.checked(reader.newest().attributes(instance));
         let attributes = attributes.into_iter().flatten();
+        let quoted = self.checked(quoted::load(&reader.newest(), instance));
         let mut loaded = self.loaded.borrow_mut();
+        (quoted.iter().flatten()).for_each(|secret| loaded.secrets.add(secret));
         for (name, row) in attributes.filter(|(_, row)| row.sensitive) {
             if let Ok(Value::String(secret)) = serde_json::from_slice(&row.bytes) {
                 loaded.secrets.add(&secret);

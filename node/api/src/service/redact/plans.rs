@@ -94,7 +94,7 @@ impl Redactor {
         summary.warnings.iter_mut().for_each(|it| self.problem(it));
         self.text(&mut summary.description);
         for parameter in &mut summary.parameters {
-            parameter.hidden |= self.json(&mut parameter.json);
+            self.json(&mut parameter.json);
         }
     }
 
@@ -103,8 +103,8 @@ impl Redactor {
         self.text(&mut resource.because);
         self.json(&mut resource.values_json);
         for change in &mut resource.changes {
-            change.hidden |= self.json(&mut change.before);
-            change.hidden |= self.json(&mut change.after);
+            self.json(&mut change.before);
+            self.json(&mut change.after);
         }
     }
 

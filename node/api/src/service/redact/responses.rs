@@ -122,8 +122,8 @@ impl Redactor {
         self.text(reason);
     }
 
-    /// Masks the physical id of `instance` if it contains a secret. The id of a deleted instance is
-    /// masked too, because it can no longer be checked.
+    /// Masks the secrets in the physical id of `instance`. The id of a deleted instance is masked as
+    /// a whole, because it can no longer be checked.
     pub(in crate::service) fn physical_id(&self, instance: InstanceId, id: &mut String) {
         if id.is_empty() {
             return;
@@ -132,9 +132,10 @@ impl Redactor {
             |state| state.instance(instance).is_some(),
             |exists, rows| !exists || is_secret_id(rows, instance, id).unwrap_or(true),
         );
-        if is_marked || self.are_secrets_unknown() || self.loaded.borrow().secrets.occurs_in(id) {
+        if is_marked {
             MASK.clone_into(id);
         }
+        self.text(id);
     }
 
     pub(in crate::service) fn resource(&self, resource: &mut v1::Resource) {
@@ -167,15 +168,22 @@ impl Redactor {
     }
 
     fn attribute(&self, type_name: &str, attribute: &mut v1::Attribute) {
+        // The keys of a step's result become attribute names.
+        let schema = self.registry.schema(type_name);
+        if !is_hosted(type_name) && schema.is_none_or(|it| it.attribute(&attribute.name).is_none())
+        {
+            self.loaded.borrow().secrets.scrub(&mut attribute.name);
+        }
         let lists_servers = attribute.name == DEPLOYMENTS
             && is_secret_by_type(&self.registry, type_name, Some(DEPLOYMENTS));
         if lists_servers && let Ok(Value::Object(servers)) = serde_json::from_str(&attribute.json) {
             let emptied = servers.into_iter().map(|(id, _)| (id, Map::new().into()));
             attribute.json = Value::Object(emptied.collect()).to_string();
             self.json(&mut attribute.json);
-        } else if attribute.sensitive || self.json(&mut attribute.json) {
+        } else if attribute.sensitive {
             attribute.json = Value::from(MASK).to_string();
         } else {
+            self.json(&mut attribute.json);
             return;
         }
         (attribute.sensitive, attribute.hidden) = (true, true);
@@ -241,34 +249,33 @@ impl Redactor {
     }
 }
 
-/// A lookup that marks an attribute as sensitive if it contains a secret, even if the provider did
-/// not. Outputs computed from the attribute are then masked too.
-pub(in crate::service) struct MarkingLookup<'a> {
+/// A lookup that loads the secrets of each resource that an output reads.
+pub(in crate::service) struct LoadingLookup<'a> {
     pub(in crate::service) redactor: Option<&'a Redactor>,
     pub(in crate::service) values: &'a dyn Lookup,
 }
 
-impl MarkingLookup<'_> {
-    fn marked(&self, resource: &str, mut known: KnownValue) -> KnownValue {
-        if let Some(redactor) = self.redactor.filter(|_| !known.sensitive) {
+impl LoadingLookup<'_> {
+    fn load(&self, resource: &str) {
+        if let Some(redactor) = self.redactor {
             redactor.load_resource(resource);
-            known.sensitive = redactor.value(&mut known.value.clone());
         }
-        known
     }
 }
 
-impl Lookup for MarkingLookup<'_> {
+impl Lookup for LoadingLookup<'_> {
     fn stack_id(&self) -> Option<String> {
         self.values.stack_id()
     }
 
     fn reference_id(&self, resource: &str) -> Option<KnownValue> {
-        Some(self.marked(resource, self.values.reference_id(resource)?))
+        self.load(resource);
+        self.values.reference_id(resource)
     }
 
     fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
-        Some(self.marked(resource, self.values.attribute(resource, attribute)?))
+        self.load(resource);
+        self.values.attribute(resource, attribute)
     }
 }
 

@@ -1,7 +1,8 @@
-//! Masks the physical ids that contain a secret.
+//! Masks secret physical ids, and the secrets that ids and attributes quote.
 
-use anneal_mask::MASK;
-use anneal_provider_core::{Registry, shown_id};
+use anneal_mask::{MASK, SecretSet, is_masked_in_plan};
+use anneal_provider_core::{Registry, scrub, shown_id};
+use anneal_resource::quoted;
 use anneal_statemachine::{id::InstanceId, row::AttributeRow};
 use anneal_store::replica::{Replica, Rows};
 use anneal_submission::values::{has_hidden_parameters, is_secret_by_type};
@@ -16,7 +17,38 @@ impl ResourceSnapshot {
             .get_or_insert_with(|| has_hidden_parameters(replica, stack))
     }
 
-    /// Masks a physical id that contains a secret, by the same rule as for attributes.
+    /// Masks the secrets that the public id and attributes quote, as an operator's plan does.
+    pub(super) fn mask_quoted(
+        &mut self,
+        replica: &Replica,
+        rows: &Rows<'_>,
+        current: InstanceId,
+    ) -> std::io::Result<()> {
+        if !replica.read(|state| {
+            state
+                .instance(current)
+                .is_some_and(|it| quoted::exist(it.row))
+        }) {
+            return Ok(());
+        }
+        let secrets = quoted::load(rows, current)?.into_iter();
+        let secrets = SecretSet::from_iter(secrets.filter(|it| is_masked_in_plan(it, false)));
+        scrub::text(&secrets, &mut self.resource.physical_id);
+        for attribute in self
+            .resource
+            .attributes
+            .iter_mut()
+            .filter(|it| !it.sensitive)
+        {
+            let mut value = serde_json::from_str(&attribute.json)?;
+            if scrub::json(&secrets, &mut value) {
+                (attribute.json, attribute.hidden) = (value.to_string(), true);
+            }
+        }
+        Ok(())
+    }
+
+    /// Masks a secret physical id, by the same rule as for attributes.
     pub(super) fn mask_id(
         &mut self,
         replica: &Replica,

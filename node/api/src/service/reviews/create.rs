@@ -134,6 +134,7 @@ impl Api {
 
     async fn plan_for_review(&self, mut received: ReceivedSubmission) -> Result<Planned, Status> {
         self.check_planner(&received)?;
+        received.header.is_for_viewers = true;
         if let Some(configuration) = &mut received.header.configuration {
             configuration.push_extra_documents(plan_document::Kind::ShowJson);
         }

@@ -23,6 +23,7 @@ impl Api {
             return self.preview_as_leader(received).await;
         }
         self.check_planner(&received)?;
+        received.header.is_for_viewers = true;
         // The redactor would drop this document, which needs a full plan.
         if let Some(configuration) = &mut received.header.configuration {
             let show_json = i32::from(v1::plan_document::Kind::ShowJson);

@@ -139,6 +139,7 @@ impl OmittedState for SkippedObjects {
 
     fn is_secret(&self, name: &str, attribute: &str) -> bool {
         (self.modules.attribute(name, attribute)).is_none_or(|known| known.sensitive)
+            || self.modules.quotes_secrets(name)
     }
 
     fn object(&self, name: &str, ty: &Type, schema_version: i64) -> Option<Value> {

@@ -220,7 +220,7 @@ impl ProviderRequest {
         let (stack, is_computed) = (assignment.stack, self.has_computed_config());
         let location = self.computed.as_ref().and_then(|it| it.location.clone());
         move |result| {
-            if let Some(values) = reported_values(result) {
+            if let Some(values) = outcome::values_of(result) {
                 values.extend(location);
             }
             let has_failed = matches!(
@@ -232,17 +232,4 @@ impl ProviderRequest {
             }
         }
     }
-}
-
-/// Returns the attributes in `result`, if the result describes an object.
-fn reported_values(result: &mut ActionResult) -> Option<&mut Vec<Value>> {
-    let values = match result {
-        ActionResult::Done(object)
-        | ActionResult::Probed(ProbeResult::MatchesTarget(object) | ProbeResult::Differs(object)) => {
-            &mut object.values
-        }
-        ActionResult::Failed(failure) => &mut failure.partial_object.as_mut()?.values,
-        _ => return None,
-    };
-    (!values.is_empty()).then_some(values)
 }

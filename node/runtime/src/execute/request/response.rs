@@ -1,6 +1,7 @@
 //! Converts the response to a provider request into the result of its action.
 
 use anneal_provider_core::Applied;
+use anneal_resource::quoted;
 use anneal_statemachine::command::{ActionResult, ProbeResult};
 use anneal_statemachine::row::Action;
 
@@ -12,28 +13,35 @@ use crate::execute::{external, import};
 
 impl ProviderRequest {
     /// Converts the provider's response into the action result.
-    pub(crate) fn into_result(self, response: ProviderResponse) -> ActionResult {
-        let secrets = self
-            .used
-            .as_ref()
-            .map_or(&self.secrets, |used| &used.secrets);
-        let has_secrets = !secrets.at.is_empty();
-        let earlier = self
-            .prior_state
-            .secrets(&self.definition.type_name, has_secrets);
-        let mut result = self.convert(response);
-        earlier.keep_masked(&mut result);
-        result
-    }
-
-    fn convert(mut self, response: ProviderResponse) -> ActionResult {
-        let secrets = self.config.secrets.iter();
-        self.secrets.texts.extend(secrets.clone().cloned());
+    pub(crate) fn into_result(mut self, response: ProviderResponse) -> ActionResult {
+        let inherited = Vec::from_iter(self.inherited_secrets().cloned());
         let is_apply = !matches!(response, ProviderResponse::Observed(_));
         if is_apply || self.used.is_some() {
             let used = self.used.get_or_insert_default();
-            used.secrets.texts.extend(secrets.cloned());
+            used.secrets.texts.extend_from_slice(&inherited);
         }
+        self.secrets.texts.extend(inherited);
+        let used = self.used.as_ref().map(|used| &used.secrets);
+        let secrets = used.unwrap_or(&self.secrets).clone();
+        let (type_name, registry) = (self.definition.type_name.clone(), self.registry.clone());
+        let earlier = self.prior_state.secrets(&type_name, !secrets.at.is_empty());
+        let can_list = self.snapshot.lists_quoted_secrets;
+        let mut result = self.convert(response);
+        earlier.keep_masked(&mut result);
+        if let Some(values) = outcome::values_of(&mut result) {
+            secrets.mark(&type_name, registry.schema(&type_name), values);
+            quoted::record(values, &secrets.set(), can_list);
+        }
+        result
+    }
+
+    /// Returns the secrets that can reach the provider without being among the secret properties.
+    pub(super) fn inherited_secrets(&self) -> impl Iterator<Item = &String> {
+        let namespace = self.snapshot.sandbox.secrets().values();
+        (self.config.secrets.iter().chain(&self.quoted_secrets)).chain(namespace)
+    }
+
+    fn convert(self, response: ProviderResponse) -> ActionResult {
         let schema = self.registry.schema(&self.definition.type_name);
         let schema = schema.expect("a type with a provider has a schema");
         match response {
@@ -76,7 +84,7 @@ impl ProviderRequest {
                         .used
                         .map_or(ProbeTarget::Unknown(self.secrets), ProbeTarget::LostAction),
                 };
-                match outcome::from_probe(schema, target, outcome) {
+                match outcome::from_probe(target, outcome) {
                     ActionResult::Probed(ProbeResult::Inconclusive { .. })
                         if self.snapshot.lost_predecessors
                             == Some(LostPredecessors::NeverCreated) =>

@@ -281,11 +281,15 @@ fn published_state_is_imported_only_after_its_stack_was_abandoned() {
     backend.stored().state["serial"] = 2.into();
     project.ok(&["tofu", "init"]);
     assert!(project.fails(&["tofu", "plan"]).contains("serial 1, now 2"));
-    assert!(
-        project
-            .fails(&["destroy", "--yes"])
-            .contains("serial 1, now 2")
-    );
+    for deletion in [
+        &["destroy", "--yes"][..],
+        &["destroy", ROOT, "--yes"],
+        &["stack", "delete", ROOT],
+        &["down", ROOT],
+    ] {
+        let error = project.fails(deletion);
+        assert!(error.contains("serial 1, now 2"), "{deletion:?}: {error}");
+    }
     backend.stored().state["serial"] = 1.into();
     project.ok(&["apply", "--yes", "--publish-state"]);
     // Terraform drops the publisher's name when it writes.

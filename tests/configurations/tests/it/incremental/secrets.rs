@@ -51,7 +51,7 @@ fn failed_attempt_is_logged_without_its_message() {
 #[test]
 fn copy_of_a_secret_from_a_skipped_module_is_masked() {
     let part = r#"
-resource "terraform_data" "store" { input = sensitive("hunter2") }
+resource "terraform_data" "store" { input = sensitive("hunter2-at-length") }
 resource "terraform_data" "second" { input = terraform_data.store.output }
 output "copy" { value = terraform_data.second.output }"#;
     let project = verified_with(r#"module "only" { source = "./part" }"#, part);

@@ -135,3 +135,29 @@ fn sensitive_output_stays_masked_in_the_reader() {
     let revealed = project.ok(&["stack", "outputs", "web", "got", "--show-secrets"]);
     assert_eq!(revealed.out.trim(), PASSWORD);
 }
+
+#[test]
+fn public_value_that_quotes_a_secret_is_masked_in_part_and_only_for_viewers() {
+    let source = r#"
+        resource "terraform_data" "db" {
+          input            = "orders.db.internal"
+          triggers_replace = [sensitive("orders")]
+        }
+        output "host" { value = terraform_data.db.output }"#;
+    let reader = r#"
+        data "terraform_remote_state" "db" {
+          backend = "anneal"
+          config  = { stack = "db" }
+        }
+        output "host" { value = data.terraform_remote_state.db.outputs.host }"#;
+    let project = Project::new(reader).served();
+    apply_sibling(&project, "db", source, &[]);
+    project.apply();
+    assert_eq!(project.output("host"), "orders.db.internal");
+
+    let viewer = with_token(&project, "--role viewer");
+    let output = viewer.ok(&["output", "db", "host", "--raw"]).out;
+    assert_eq!(output, "******.db.internal");
+    let shown = viewer.ok(&["resource", "show", "db", "terraform_data.db", "-o", "json"]);
+    assert!(!shown.out.contains("orders"), "{shown:?}");
+}

@@ -200,8 +200,8 @@ fn new_stack_starts_from_the_backend() {
     project.ok(&words("tofu -chdir=../other/app init"));
     project.ok(&words("tofu -chdir=../other/app apply -auto-approve"));
     project.edit("/net", "/net3");
-    let error = project.fails(&words("tofu apply -auto-approve"));
-    assert_contains(&error, "recorded in stack app");
+    let warning = project.ok(&words("tofu plan")).err;
+    assert_contains(&warning, "--stack app --move-identity");
     project.edit("/net3", "/net");
     project.destroy();
 

@@ -6,7 +6,7 @@
 use std::cell::Cell;
 use std::path::Path;
 
-use anneal_client::{ConfigurationPlan, ConfigurationRequest, Error, Goal, RequestId, StackName};
+use anneal_client::{ConfigurationPlan, ConfigurationRequest, Error, RequestId, StackName};
 use anneal_tfconfig::origin::{
     BackendPrecondition, LOCAL_STATE, LOCAL_STATE_HINT, Origin, Stage, StartMode,
 };
@@ -18,16 +18,15 @@ use super::guard::{self, Source};
 use super::{compatible, print, running};
 use crate::cli::{OutputFormat, WaitMode};
 use crate::command::configuration::{self, PlanFlags, Variables, refused};
-use crate::command::plan::apply::{
-    Execution, MAX_ATTEMPTS, REPLANNING_NOTE, check_cluster, check_stack,
-};
+use crate::command::plan::apply::{Execution, check_cluster, check_stack};
 use crate::command::plan::args::ChangeArgs;
+use crate::command::plan::driver::{
+    Commit, Driver, MAX_ATTEMPTS, Submitted, is_outdated, stale_plan,
+};
 use crate::command::plan::file::SavedPlan;
-use crate::command::plan::request::{Submitted, stale_plan};
 use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
-use crate::follow::{CommittedChange, finish_with_goal, wait_quietly, watch_before_delete};
 use crate::output::events::EventColumns;
 use crate::output::{self, Out};
 
@@ -40,7 +39,7 @@ const MAX_DEFERRED_ROUNDS: usize = 20;
 struct Applier<'a> {
     ctx: &'a CliContext,
     session: &'a Session,
-    execution: &'a Execution,
+    driver: Driver<'a>,
     has_color: bool,
     /// The changes of the plans that have been applied so far.
     total: Cell<Applied>,
@@ -73,9 +72,9 @@ pub(in crate::command::plan) async fn apply(
     let session = ctx.open_or_create(Purpose::ChangeThenExecute).await?;
     let applier = Applier::new(ctx, &session, flags, execution);
     let outcome = async {
-        let plan = match applier.plan_and_apply(&mut change).await? {
-            Some(plan) => plan,
-            None => return compatible::report_nothing_to_destroy(),
+        let attempt = async || applier.plan_and_apply(&mut change).await;
+        let Some(plan) = applier.driver.until_current(attempt).await? else {
+            return compatible::report_nothing_to_destroy();
         };
         let source = Some((&change.origin, &change.precondition));
         applier
@@ -161,10 +160,9 @@ pub(in crate::command::plan) async fn apply_saved(
             return compatible::report_nothing_to_destroy();
         }
         applier.review(&request, &plan).await?;
-        match applier.submit(&request, &plan, source).await? {
-            Submitted::Applied => applier.apply_deferred(&mut request, plan, source).await?,
-            Submitted::Stale(failure) => return Err(failure),
-        }
+        let submitted = applier.submit_first(&mut request, &plan, source, &saved.other_names);
+        submitted.await?.required()?;
+        applier.apply_deferred(&mut request, plan, source).await?;
         applier.conclude(&request).await
     }
     .await;
@@ -238,7 +236,10 @@ pub(in crate::command::plan) fn refuse_duplicates(unused_state: Option<&str>) ->
 
 fn no_stack(change: &Change) -> Failure {
     let mut hint = "check --stack, --endpoints and the selected workspace".to_owned();
-    if let Some(state) = change.unused_state().filter(|_| change.related.is_none()) {
+    if let Some(state) = change
+        .unused_state()
+        .filter(|_| change.recorded_stack().is_none())
+    {
         hint.push_str(&format!(
             "; Anneal does not manage the objects recorded in {state}"
         ));
@@ -250,12 +251,6 @@ fn no_stack(change: &Change) -> Failure {
 
 fn destroys_stack(request: &ConfigurationRequest) -> bool {
     has_setting(request, anneal_client::v1::Configuration::destroys_stack)
-}
-
-fn is_outdated(error: &Error) -> bool {
-    error
-        .refusal()
-        .is_some_and(|refusal| refusal.reason == "plan_stale")
 }
 
 /// Checks whether the cluster rejected a plan as out of date, for example because the stack changed
@@ -281,60 +276,90 @@ impl<'a> Applier<'a> {
         ctx: &'a CliContext,
         session: &'a Session,
         flags: &PlanFlags,
-        execution: &'a Execution,
+        execution: &Execution,
     ) -> Self {
         Self {
             ctx,
             session,
-            execution,
+            driver: execution.driver(ctx, session),
             has_color: flags.color(),
             total: Cell::default(),
         }
     }
 
     async fn conclude(&self, request: &ConfigurationRequest) -> Outcome {
-        if self.execution.wait.mode() == WaitMode::UntilCommitted {
+        if self.driver.wait_mode == WaitMode::UntilCommitted {
             return Ok(());
         }
         compatible::conclude(self.ctx, self.session, request, self.total.get()).await
     }
 
-    /// Plans `change`, asks for confirmation, and applies the plan. With `--yes`, plans again if
-    /// the plan has become stale. Returns the plan that was applied, or `None` if a compatible
-    /// command has nothing to destroy.
-    async fn plan_and_apply(&self, change: &mut Change) -> Outcome<Option<ConfigurationPlan>> {
-        let attempts = self.execution.max_attempts();
+    /// Plans `change`, asks for confirmation, and applies the plan. Returns the plan that was
+    /// applied, or `None` if a compatible command has nothing to destroy.
+    async fn plan_and_apply(
+        &self,
+        change: &mut Change,
+    ) -> Outcome<Submitted<Option<ConfigurationPlan>>> {
         let mut attempt = 1;
-        loop {
+        let plan = loop {
             change.select_stack(self.session, true).await?;
             if compatible::has_nothing_to_destroy(self.ctx, change)? {
-                return Ok(None);
+                return Ok(Submitted::Applied(None));
             }
             change.refuse_other_place()?;
             if !change.stack_exists && has_setting(&change.request, |it| it.destroy) {
                 return Err(no_stack(change));
             }
             change.refuse_duplicates()?;
-            let plan = match running::try_plan(self.session, &change.request).await? {
+            match running::try_plan(self.session, &change.request).await? {
                 // A concurrent apply took the selected name or identity. Nothing has been shown
                 // yet, so another attempt needs no `--yes`.
-                Err(error) if is_outdated(&error) && attempt < MAX_ATTEMPTS => {
-                    attempt += 1;
-                    continue;
-                }
-                result => result.map_err(print::rejection)?,
-            };
-            change
-                .check_empty_import(&self.session.client, &plan)
-                .await?;
-            self.review(&change.request, &plan).await?;
-            let source = Some(change.source());
-            match self.submit(&change.request, &plan, source).await? {
-                Submitted::Applied => return Ok(Some(plan)),
-                Submitted::Stale(failure) if attempt >= attempts => return Err(failure),
-                Submitted::Stale(_) => attempt += 1,
+                Err(error) if is_outdated(&error) && attempt < MAX_ATTEMPTS => attempt += 1,
+                result => break result.map_err(print::rejection)?,
             }
-            output::note(REPLANNING_NOTE);
+        };
+        change
+            .check_empty_import(&self.session.client, &plan)
+            .await?;
+        self.review(&change.request, &plan).await?;
+        let (source, names) = (
+            Some((&change.origin, &change.precondition)),
+            &change.other_names,
+        );
+        let submitted = self.submit_first(&mut change.request, &plan, source, names);
+        Ok(submitted.await?.map(|()| Some(plan)))
+    }
+
+    /// Submits the command's first plan. A new stack gets one of `other_names` if a stack of another
+    /// configuration has taken the planned name in the meantime.
+    async fn submit_first(
+        &self,
+        request: &mut ConfigurationRequest,
+        plan: &ConfigurationPlan,
+        source: Option<Source<'_>>,
+        other_names: &[String],
+    ) -> Outcome<Submitted> {
+        let (planned, mut names) = (request.header.name.clone(), other_names.iter());
+        loop {
+            let submitted = self.submit(request, plan, source).await?;
+            let stack = request.stack();
+            let settings = request.header.configuration.get_or_insert_default();
+            if matches!(submitted, Submitted::Stale(_))
+                && let Some(name) = names.next()
+                && let Some(holder) =
+                    configuration::find_stack(&self.session.client, &stack).await?
+                && !holder.tags.contains(&settings.identity)
+            {
+                output::note(&format!(
+                    "note: another stack is now named {}, so the new stack is named {name}",
+                    stack.name
+                ));
+                settings.planned_name.clone_from(&planned);
+                request.header.name.clone_from(name);
+            } else {
+                settings.planned_name.clear();
+                return Ok(submitted);
+            }
         }
     }
 
@@ -411,7 +436,7 @@ impl<'a> Applier<'a> {
             && has_setting(request, |settings| settings.is_auto_approved);
         let is_covered =
             summary.delete == 0 && (may_change || summary.update + summary.replace == 0);
-        if self.execution.confirmation.yes && !is_covered {
+        if self.driver.confirmation.yes && !is_covered {
             self.show(plan)?;
             return Err(incomplete(
                 "--yes does not approve the remaining changes, because they were not in the \
@@ -428,26 +453,14 @@ impl<'a> Applier<'a> {
         let stack = request.stack();
         self.show(plan)?;
         print::creation(self.ctx, request, plan.summary.base_revision);
-        let question = if destroys_stack(request) {
-            format!("Destroy stack {stack} and all its resources?")
-        } else if plan.summary.has_changes {
-            format!("Apply this plan to stack {stack}?")
-        } else {
+        if !(destroys_stack(request) || plan.summary.has_changes) {
             return Ok(());
-        };
-        let confirmation = self.execution.confirmation;
-        let Some(mode) = self.ctx.compatible.filter(|_| !confirmation.yes) else {
-            return confirmation.require(self.session, &question).await;
-        };
-        let ask = move || anneal_tofu::prompt::approve(mode, &question);
-        let answer = self
-            .session
-            .unless_interrupted(tokio::task::spawn_blocking(ask));
-        (answer.await?).unwrap_or_else(|_| Err(Failure::new("cancelled; nothing was changed")))
+        }
+        (self.driver.confirm(&stack, destroys_stack(request), None)).await
     }
 
     fn show(&self, plan: &ConfigurationPlan) -> Outcome {
-        let confirmation = self.execution.confirmation;
+        let confirmation = self.driver.confirmation;
         if self.ctx.format() == OutputFormat::Json {
             confirmation.show(self.ctx, &String::from_utf8_lossy(&plan.document))?;
         } else {
@@ -495,47 +508,26 @@ impl<'a> Applier<'a> {
         plan: &ConfigurationPlan,
         source: Option<Source<'_>>,
     ) -> Outcome<Submitted> {
-        let (ctx, session, stack) = (self.ctx, self.session, &request.stack());
+        let (client, stack) = (&self.session.client, &request.stack());
         self.check_backend(request, plan, source).await?;
-        let wait_mode = self.execution.wait.mode();
-        let watch = if destroys_stack(request) {
-            watch_before_delete(&session.client, stack, wait_mode).await?
-        } else {
-            None
+        let commit = Commit {
+            stack,
+            destroys_stack: destroys_stack(request),
+            columns: EventColumns::for_plan(&stack.name, &plan.resources),
+            is_last: destroys_stack(request) || plan.summary.deferred.is_empty(),
         };
-        let request_id = RequestId::fresh();
-        let reply = session
-            .client
-            .apply_configuration(&request_id, request, plan);
-        let reply = match session.unless_interrupted(reply).await? {
-            Ok(reply) => reply,
-            Err(error) => {
-                let stale = staleness(&error, stack).map(Submitted::Stale);
-                return stale.ok_or_else(|| print::rejection(error));
-            }
+        let send = async {
+            let id = RequestId::fresh();
+            let reply = client.apply_configuration(&id, request, plan).await?;
+            note(source.and_then(|(origin, _)| origin.record(&request.header, Some(&reply))));
+            Ok(reply)
         };
-        note(source.and_then(|(origin, _)| origin.record(&request.header, Some(&reply))));
-        let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
-        // After waiting for a change, the CLI normally re-reads the stack's external objects, which
-        // the stack uses but does not manage. Skip that step here, because finding drift could
-        // start repairs that were not in the plan.
-        change.refresh_external = false;
-        change.columns = EventColumns::for_plan(&stack.name, &plan.resources);
-        let goal = if destroys_stack(request) {
-            Goal::Deleted
-        } else {
-            Goal::Converged {
-                revision: reply.revision,
-            }
+        let explain = |error| {
+            let stale = staleness(&error, stack).map(Submitted::Stale);
+            stale.ok_or_else(|| print::rejection(error))
         };
-        let is_last = goal == Goal::Deleted || plan.summary.deferred.is_empty();
-        if is_last || ctx.format() == OutputFormat::Table {
-            finish_with_goal(ctx, session, change, goal, wait_mode).await?;
-        } else {
-            // Another plan will follow this plan, and the output format is JSON. Scripts expect a
-            // single JSON object, so wait silently and print only the last plan's result.
-            session.start_executing();
-            wait_quietly(ctx, session, change, goal, wait_mode).await?;
+        if let stale @ Submitted::Stale(_) = self.driver.commit(commit, send, explain).await? {
+            return Ok(stale);
         }
         match source {
             Some((origin, _)) if destroys_stack(request) => {
@@ -546,7 +538,7 @@ impl<'a> Applier<'a> {
         }
         self.total
             .set(compatible::count(self.total.get(), &plan.summary));
-        Ok(Submitted::Applied)
+        Ok(Submitted::Applied(()))
     }
 }
 

@@ -53,8 +53,10 @@ pub(super) struct Change {
     pub(super) usage: anneal_tfconfig::usage::Usage,
     /// The setting that rules out a plan file, which Anneal cannot encrypt.
     pub(super) encryption: Option<&'static str>,
-    /// If the stack does not exist, another stack that may already manage the same objects.
-    pub(super) related: Option<Related>,
+    /// If the stack does not exist, another stack that was applied from this directory.
+    related: Option<Related>,
+    /// If the stack does not exist, its names in case another stack takes the selected one.
+    pub(super) other_names: Vec<String>,
 }
 
 impl Change {
@@ -179,6 +181,7 @@ impl Change {
             usage: prepared.usage,
             encryption: prepared.encryption,
             related: None,
+            other_names: Vec::new(),
         })
     }
 
@@ -205,7 +208,8 @@ impl Change {
         }
         let settings = header.configuration.get_or_insert_default();
         settings.identity = found.identity;
-        settings.moves_identity = matches!(self.choice, Choice::Move(_));
+        let is_move = matches!(self.choice, Choice::Move(_));
+        settings.moves_identity = is_move || found.gains_repository;
         // A stack that already publishes its state follows changes of the backend's settings.
         let (location, stack) = (
             &self.origin.location,
@@ -223,8 +227,7 @@ impl Change {
         if is_adopted && settings.publishing.is_none() && settings.state_edits.is_empty() {
             publishing::check_unread(&settings.backend).map_err(Failure::new)?;
         }
-        let links =
-            found.gains_identity && (!found.exists || settings.moves_identity || is_adopted);
+        let links = found.gains_identity && (!found.exists || is_move || is_adopted);
         if links && found.exists {
             output::note(&format!(
                 "note: applying links stack {} to this configuration and its backend\n",
@@ -245,24 +248,33 @@ impl Change {
         });
         header.name = found.name;
         self.stack_exists = found.exists;
-        self.related = found
-            .related
-            .into_iter()
-            .min_by_key(|stack| (!stack.is_selectable, stack.is_distinct));
+        self.related = found.related.into_iter().next();
+        self.other_names = found.other_names;
         self.origin.cluster_id = crate::command::plan::cluster_id(session).await?;
         self.consult_record(client).await?;
-        self.consult_backend(Some(client)).await
+        self.consult_backend(Some(client)).await?;
+        if let Some(stack) = self.related.as_ref().filter(|stack| !stack.is_recorded)
+            && !self.is_start_decided
+        {
+            let hint = configuration::related_hint(stack);
+            output::warn(&format!("this configuration has no stack yet\n  {hint}"));
+        }
+        Ok(())
     }
 
-    /// Returns a description of a Terraform state, local Anneal state or related stack that the
+    /// Returns the other stack that this directory last applied with this backend and workspace.
+    pub(super) fn recorded_stack(&self) -> Option<&Related> {
+        self.related.as_ref().filter(|stack| stack.is_recorded)
+    }
+
+    /// Returns a description of a Terraform state, local Anneal state or recorded stack that the
     /// plan does not use. A new stack would create that state's objects a second time.
     ///
     /// Returns `None` if the stack already exists, in which case the other state is considered
     /// obsolete.
     pub(super) fn unused_state(&self) -> Option<String> {
         let related = self
-            .related
-            .as_ref()
+            .recorded_stack()
             .map(|stack| format!("stack {}", stack.name));
         let state = match (self.other_state.clone(), related) {
             (Some(state), Some(stack)) => Some(format!("{state} or in {stack}")),
@@ -283,12 +295,11 @@ impl Change {
         })
     }
 
-    /// Returns how to continue if a related stack, and no state that could be imported, may have
+    /// Returns how to continue if the recorded stack, and no state that could be imported, may have
     /// the objects.
     pub(super) fn related_advice(&self) -> Option<String> {
         let stack = self
-            .related
-            .as_ref()
+            .recorded_stack()
             .filter(|_| self.other_state.is_none())?;
         let hint = configuration::related_hint(stack);
         Some(format!(
@@ -313,6 +324,7 @@ impl Change {
     pub(super) fn saved(&self, cluster_id: String, plan: &ConfigurationPlan) -> SavedPlan {
         let mut saved = SavedPlan::of_configuration(cluster_id, &self.request, plan);
         saved.unused_state = self.unused_state();
+        saved.other_names.clone_from(&self.other_names);
         saved.backend_precondition = self.precondition.to_json();
         saved.providers.clone_from(&self.usage.providers);
         saved.has_local_effects = self.usage.has_local_effects;

@@ -9,7 +9,7 @@ use super::apply::{note, staleness};
 use super::change::Change;
 use super::{Plan, guard, print, running};
 use crate::cli::WaitMode;
-use crate::command::plan::apply::MAX_ATTEMPTS;
+use crate::command::plan::driver::MAX_ATTEMPTS;
 use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::Outcome;

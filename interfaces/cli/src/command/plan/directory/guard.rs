@@ -1,11 +1,17 @@
-//! Asks whether Terraform's state lets a command go on. Every plan and every apply of a directory
-//! passes through [`check`].
+//! Asks whether Terraform's state lets a command go on. Every plan and every apply of a directory,
+//! and every deletion of its stack, passes through [`check`].
+
+use std::path::Path;
 
 use anneal_client::{Client, Read, StackName, v1};
-use anneal_tfconfig::origin::{BackendPrecondition, Clearance, Origin, Stage, Survey};
+use anneal_tfconfig::origin::{
+    BackendPrecondition, Clearance, Origin, Stage, StartMode, Survey, depends_on_backend,
+};
+use anneal_tfconfig::run::{is_configuration, origin_of_stack};
 
 use crate::client_error::failure;
-use crate::command::configuration::{find_stack, refused};
+use crate::command::configuration::{Variables, find_stack, invocation, refused};
+use crate::context::CliContext;
 use crate::exit::Outcome;
 use crate::output;
 
@@ -37,6 +43,35 @@ pub(super) async fn check(
         clearance.warning.iter().for_each(|text| output::note(text));
     }
     Ok(clearance)
+}
+
+/// Gives the deletion of a stack by its name the verdict that a destroy plan of its directory gets.
+/// Like that plan, only warns if Terraform's state cannot be read.
+pub(crate) async fn check_backend_before_deletion(
+    ctx: &CliContext,
+    client: &Client,
+    name: &StackName,
+) -> Outcome {
+    let Some(stack) = find_stack(client, name).await? else {
+        return Ok(());
+    };
+    let here = Path::new(".");
+    let invocation = invocation(ctx, here, &Variables::default(), ctx.template_limits());
+    let find = || origin_of_stack(&invocation, ctx.endpoints(), &stack);
+    let is_candidate = !stack.language.is_empty() && is_configuration(here);
+    if let Some((origin, header)) = is_candidate
+        .then(|| tokio::task::block_in_place(find))
+        .flatten()
+    {
+        let source = (&origin, &origin.precondition(StartMode::Unspecified));
+        Box::pin(check(Some(client), source, &header, Stage::Plan)).await?;
+    } else if depends_on_backend(&stack) {
+        output::warn(&format!(
+            "cannot check whether Terraform has run since stack {name} imported its state\n  \
+             `anneal destroy` in the stack's directory makes that check"
+        ));
+    }
+    Ok(())
 }
 
 pub(super) async fn find_stacks(

@@ -11,7 +11,7 @@ mod running;
 #[cfg(feature = "server")]
 mod stackless;
 
-use std::path::{self, Path, PathBuf};
+use std::path::Path;
 
 use anneal_client::ConfigurationPlan;
 use anneal_client::v1::plan_document::Kind;
@@ -19,6 +19,7 @@ use anneal_client::v1::plan_document::Kind;
 pub(super) use self::apply::{apply, apply_saved, refuse_duplicates};
 use self::change::Change;
 pub(crate) use self::edit::Edited;
+pub(crate) use self::guard::check_backend_before_deletion;
 pub(super) use self::print::{rejection, write_text};
 pub(super) use self::reviewed::{check_request, check_review};
 use super::{Plan, cluster_id, file};
@@ -28,6 +29,7 @@ use crate::command::no_server::stackless;
 use crate::context::CliContext;
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
+use crate::place::absolute;
 
 const NO_STATE_NOTE: &str = "note: this directory has no local state, so the plan starts from an \
     empty stack\n  to plan against a cluster, pass --endpoints HOST:PORT or set ANNEAL_ENDPOINTS";
@@ -138,11 +140,4 @@ async fn plan_on_member(
     .await;
     session.close().await;
     outcome
-}
-
-/// Converts `path` to an absolute path, so that it stays valid after the command changes its
-/// working directory to the directory of the `.tf` files.
-fn absolute(path: &Path) -> Outcome<PathBuf> {
-    let failed = |error| Failure::new(format!("cannot resolve {}: {error}", path.display()));
-    path::absolute(path).map_err(failed)
 }

@@ -85,8 +85,6 @@ impl Change {
         if clearance.is_backend_empty {
             let leftover = self.origin.location.leftover();
             self.other_state = self.start.local_state.clone().or(leftover);
-            // A remote backend identifies its state completely, so a similar name proves nothing.
-            (self.related).take_if(|stack| stack.is_distinct && (is_remote || is_destroy));
             tag = (!is_destroy && client.is_some()).then(|| EMPTY_BACKEND_TAG.to_owned());
         } else if !is_strict && !is_remote && !is_destroy && self.unused_state().is_some() {
             self.start.destroyed = self.destroyed_state(client).await;
