@@ -292,7 +292,8 @@ pub(crate) async fn finish_with_goal(
             .await?;
         }
     }
-    if goal == Goal::Deleted && matches!(end, WaitResult::Reached(_)) && session.is_embedded() {
+    let has_ended = matches!(end, WaitResult::Reached(_) | WaitResult::Gone);
+    if goal == Goal::Deleted && has_ended && session.is_embedded() {
         crate::locate::forget_template(change.stack);
     }
     let remaining = wait_mode.remaining_after(started.elapsed());
