@@ -41,6 +41,7 @@ const HASHABLE: &[&str] = &[
 const NON_EXHAUSTIVE: &[&str] = &[
     ".anneal.log.v1.HostCommand.kind",
     ".anneal.log.v1.TemplateSender",
+    ".anneal.v1.ClusterCredentials",
     ".anneal.v1.InventoryEntry.Kind",
     ".anneal.v1.PlanDocument.Kind",
     ".anneal.v1.Publishing.Mode",
@@ -57,6 +58,7 @@ const ADDED_METHODS: &[(&str, &str)] = &[
     ("Cluster", "preview_forget_host"),
     ("Secrets", "set_many"),
     ("Stacks", "find_stored_files"),
+    ("Stacks", "generated_files"),
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -71,7 +73,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     )?;
     let mut builder = tonic_prost_build::configure()
         .bytes(".")
-        .btree_map("arguments");
+        .btree_map("arguments")
+        // These messages hold credentials. `crate::passed` implements `Debug` without the values.
+        .skip_debug([".anneal.v1.PassedFile", ".anneal.v1.PassedVariable"]);
     for message in HASHABLE {
         builder = builder.message_attribute(message, "#[derive(Eq, Hash)]");
     }

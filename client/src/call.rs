@@ -102,6 +102,13 @@ impl Caller {
         })
     }
 
+    /// Returns a known endpoint that is reached over a network without TLS.
+    pub(crate) fn exposed_endpoint(&self) -> Option<String> {
+        let channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut addresses = channels.keys().filter(|_| self.tls.is_none());
+        addresses.find(|it| !endpoint::is_loopback(it)).cloned()
+    }
+
     /// Calls `send` on one endpoint after another, until a member returns a final response or the
     /// deadline passes.
     ///

@@ -1,10 +1,14 @@
 //! Client methods that plan and apply a Terraform configuration.
 
+use anneal_proto::passed::DOCUMENT;
 use anneal_proto::v1::{self, plan_document, preview_item::Item, text_part::Kind};
 use bytes::Bytes;
+use prost::Message as _;
 
 use crate::{
-    Client, Error, RequestId, StackName, Text, stacks::stream_error, submission::whole_parts,
+    Client, Error, RequestId, StackName, Text,
+    stacks::{stacks_stub, stream_error},
+    submission::whole_parts,
 };
 
 /// A Terraform configuration and its inputs.
@@ -18,6 +22,9 @@ pub struct ConfigurationRequest {
     pub files: Vec<Text>,
     /// A Terraform state file whose objects are imported.
     pub terraform_state: Option<Text>,
+    /// The credentials with which the providers run, instead of the cluster's. They are sent only
+    /// over TLS or to a loopback address, and are never stored.
+    pub credentials: Option<v1::PassedCredentials>,
 }
 
 /// The plan for a [`ConfigurationRequest`].
@@ -37,6 +44,8 @@ pub struct ConfigurationPlan {
     pub show_json: Bytes,
     /// The messages of `tofu plan -json`, as a JSON array. Requested like [`Self::show_json`].
     pub messages: Bytes,
+    /// The archives that the plan has written. Requested like [`Self::show_json`].
+    pub files: v1::GeneratedFilesReply,
 }
 
 impl ConfigurationRequest {
@@ -52,6 +61,7 @@ impl ConfigurationRequest {
             },
             files: Vec::new(),
             terraform_state: None,
+            credentials: None,
         }
     }
 
@@ -75,8 +85,14 @@ impl ConfigurationRequest {
         let settings = self.header.configuration.as_ref();
         let guard = settings.and_then(v1::Configuration::version_guard);
         let guard = guard.map(|name| (Kind::VersionGuard, Text::new(name, Bytes::new())));
-        // The guard comes first, so that an older member refuses before the files are uploaded.
-        guard.into_iter().chain(files).chain(state).collect()
+        // An older member would ignore `clean_workdir`, but refuses even empty credentials.
+        let is_clean = settings.is_some_and(|settings| settings.clean_workdir);
+        let credentials = self.credentials.as_ref().map(|it| it.encode_to_vec());
+        let credentials = credentials.or_else(|| is_clean.then(Vec::new));
+        let credentials = credentials.map(|data| (Kind::Environment, Text::new(DOCUMENT, data)));
+        // The guards come first, so that an older member refuses before the files are uploaded.
+        let guards = guard.into_iter().chain(credentials);
+        guards.chain(files).chain(state).collect()
     }
 }
 
@@ -95,7 +111,7 @@ impl Client {
         let documents = whole_parts(request.documents());
         let mut preview = self.upload(&header, documents, send).await?;
         let (mut resources, mut document, mut record) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut show_json, mut messages) = (Vec::new(), Vec::new());
+        let (mut show_json, mut messages, mut files) = (Vec::new(), Vec::new(), Vec::new());
         while let Some(item) = (preview.items.message().await).map_err(|it| stream_error(&it))? {
             let part = match item.item {
                 Some(Item::Document(part)) => part,
@@ -112,6 +128,7 @@ impl Client {
                 plan_document::Kind::Record => record.extend_from_slice(&part.data),
                 plan_document::Kind::ShowJson => show_json.extend_from_slice(&part.data),
                 plan_document::Kind::Messages => messages.extend_from_slice(&part.data),
+                plan_document::Kind::Files => files.extend_from_slice(&part.data),
                 // A newer member may send a form that this client did not request.
                 _ => {}
             }
@@ -123,6 +140,8 @@ impl Client {
             record: record.into(),
             show_json: show_json.into(),
             messages: messages.into(),
+            files: v1::GeneratedFilesReply::decode(Bytes::from(files))
+                .map_err(|error| stream_error(&tonic::Status::internal(error.to_string())))?,
         })
     }
 
@@ -146,5 +165,40 @@ impl Client {
         documents.push((Kind::PlanRecord, Text::new("plan", plan.record.clone())));
         let send = |documents| self.send_submission(request_id, &header, documents);
         self.upload(&header, whole_parts(documents), send).await
+    }
+
+    /// Returns the files that a stack's `local_file`, `local_sensitive_file` and `archive_file` blocks
+    /// have written on the cluster. Omits the content of the files with `known_digests`.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::Refused`] unless the caller may read the namespace's secrets.
+    pub async fn generated_files(
+        &self,
+        stack: &StackName,
+        known_digests: Vec<Bytes>,
+    ) -> Result<v1::GeneratedFilesReply, Error> {
+        let request = v1::GeneratedFilesRequest {
+            namespace: stack.namespace.clone(),
+            name: stack.name.clone(),
+            known_digests,
+        };
+        let reply = self.read_unbounded(|connection| {
+            let mut stub = stacks_stub(connection).max_decoding_message_size(usize::MAX);
+            let request = request.clone();
+            async move { stub.generated_files(request).await }
+        });
+        Ok(reply.await?.into_inner())
+    }
+
+    /// Fails unless passed credentials can be sent without crossing a network in plain text.
+    pub(crate) fn require_private_connection(&self) -> Result<(), Error> {
+        let Some(address) = self.caller.exposed_endpoint() else {
+            return Ok(());
+        };
+        Err(stream_error(&tonic::Status::failed_precondition(format!(
+            "credentials are passed only over TLS or to a loopback address, not to {address}; pass \
+             --tls-ca to enable TLS"
+        ))))
     }
 }

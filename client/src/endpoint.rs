@@ -130,7 +130,7 @@ pub(crate) fn connect_lazy(
     Ok(InterceptedService::new(channel, headers.clone()))
 }
 
-fn is_loopback(address: &str) -> bool {
+pub(crate) fn is_loopback(address: &str) -> bool {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let ip = host
         .trim_start_matches('[')

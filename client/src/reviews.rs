@@ -159,6 +159,9 @@ impl Client {
         request_id: &RequestId,
         mut request: v1::ApplyReviewRequest,
     ) -> Result<v1::SubmitReply, Error> {
+        if request.credentials.is_some() {
+            self.require_private_connection()?;
+        }
         request.request_id = request_id.to_string();
         let send = |connection| {
             let request = request.clone();

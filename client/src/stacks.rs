@@ -538,6 +538,57 @@ impl Client {
         .await
     }
 
+    /// Keeps a stack from starting further actions, if it is still working on `revision`. Running
+    /// actions finish, and the next apply continues. The reply is `changed` if the stack was stopped.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the stack does not exist, or the cluster's feature level is below 4.
+    pub async fn stop_revision(
+        &self,
+        request_id: &RequestId,
+        stack: &StackName,
+        revision: u64,
+    ) -> Result<v1::ChangeReply, Error> {
+        let request = v1::CancelRequest {
+            request_id: request_id.to_string(),
+            namespace: stack.namespace.clone(),
+            name: stack.name.clone(),
+            by: self.by.to_string(),
+            lets_finish: true,
+            revision: Some(revision),
+            ..Default::default()
+        };
+        self.change(request_id, |channel| {
+            let request = request.clone();
+            async move { stacks_stub(channel).cancel(request).await }
+        })
+        .await
+    }
+
+    /// Returns the resources that the revisions after `revision` have added, changed or removed, or
+    /// `None` if the cluster cannot tell.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the stack does not exist.
+    pub async fn redefined_after(
+        &self,
+        stack: &StackName,
+        revision: u64,
+    ) -> Result<Option<Vec<v1::Redefinition>>, Error> {
+        let request = v1::HistoryRequest {
+            stack: Some(stack.reference(Read::default())),
+            redefined_after: Some(revision),
+            ..Default::default()
+        };
+        let reply = self.read(|channel| {
+            let request = request.clone();
+            async move { stacks_stub(channel).history(request).await }
+        });
+        Ok(reply.await?.redefined.map(|redefined| redefined.items))
+    }
+
     /// Lists a stack's retained revisions and their authors, oldest first.
     pub fn history(&self, stack: &StackName, read: Read) -> Pages<v1::Revision> {
         let client = self.clone();
@@ -547,7 +598,7 @@ impl Client {
             let request = v1::HistoryRequest {
                 stack: Some(reference.clone()),
                 page_token,
-                page_size: 0,
+                ..Default::default()
             };
             async move {
                 let reply = client

@@ -21,6 +21,11 @@ impl Client {
         documents: Vec<v1::TextPart>,
         send: impl Fn(Vec<v1::TextPart>) -> F,
     ) -> Result<T, Error> {
+        let has_credentials =
+            |part: &v1::TextPart| part.kind() == Kind::Environment && !part.data.is_empty();
+        if header.configuration.is_some() && documents.iter().any(has_credentials) {
+            self.require_private_connection()?;
+        }
         if let Some(shortened) = self.without_stored_files(header, &documents).await {
             match send(shortened).await {
                 Err(Error::Refused(refusal)) if refusal.reason == "file_not_stored" => {}

@@ -27,6 +27,8 @@ pub fn preview_without_stack(
     configurations.display(&ConfigurationRequest {
         header,
         files: &Files::new(),
+        credentials: None,
+        changes_credentials: false,
         terraform_state,
         purpose: Purpose::Preview,
         cluster_id: "",

@@ -14,6 +14,12 @@ impl Configuration {
         self.destroy && !self.is_partial()
     }
 
+    /// Returns whether the apply starts without the files that earlier applies have left. A destroy
+    /// keeps them for its provisioners.
+    pub fn cleans_workdir(&self) -> bool {
+        self.clean_workdir && !(self.destroy || self.refresh_only) && self.state_edits.is_empty()
+    }
+
     /// Explains why the planning options contradict each other, if they do. `has_replace` is set
     /// if the request also forces replacements.
     pub fn conflict(&self, has_replace: bool) -> Option<&'static str> {

@@ -8,6 +8,8 @@ pub mod codes;
 mod configuration;
 #[doc(hidden)]
 pub mod link;
+#[doc(hidden)]
+pub mod passed;
 
 /// The id given to a signal that a scaling policy receives while its stack is suspended. A signal
 /// with this id never triggers scaling.

@@ -64,6 +64,8 @@ pub struct Stack {
     drifted: u64,
     verified_ms: Option<u64>,
     unreadable: u64,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    lacks_check_credentials: bool,
     allow_destructive_repair: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     out_of_date: Vec<ChangedSource>,
@@ -123,6 +125,7 @@ impl Stack {
             drifted: stack.drifted,
             verified_ms: Some(stack.verified_ms).filter(|time_ms| *time_ms > 0),
             unreadable: stack.unreadable,
+            lacks_check_credentials: stack.lacks_check_credentials,
             out_of_date: stack.out_of_date.into_iter().map(Into::into).collect(),
             publication: stack.publication.map(|publication| Publication {
                 backend: publication.backend,

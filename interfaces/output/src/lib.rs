@@ -18,6 +18,7 @@ pub mod json;
 pub mod listing;
 pub mod log;
 pub mod monitoring;
+pub mod own_changes;
 pub mod plan;
 pub mod plan_json;
 pub mod problems;

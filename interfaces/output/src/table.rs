@@ -51,8 +51,13 @@ pub fn stack_row(stack: &v1::Stack) -> Vec<String> {
     ]
 }
 
+const NOT_CHECKED: &str = "not checked: no credentials";
+
 fn failing_checks(stack: &v1::Stack) -> Option<String> {
     let objects = text::pluralize(stack.unreadable, "object");
+    if stack.lacks_check_credentials {
+        return Some(NOT_CHECKED.to_owned());
+    }
     (stack.unreadable > 0).then(|| format!("drift checks cannot read {objects}"))
 }
 
@@ -60,6 +65,9 @@ fn verified(stack: &v1::Stack) -> String {
     let time = optional_time(stack.verified_ms);
     match failing_checks(stack) {
         None => time,
+        Some(problem) if stack.lacks_check_credentials => {
+            format!("{problem} (see `--cluster-credentials=checks`)")
+        }
         Some(problem) => {
             let time = if time.is_empty() { "never" } else { &time };
             format!(

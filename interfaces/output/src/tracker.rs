@@ -5,6 +5,7 @@
 
 use anneal_client::{Cursor, Goal, v1};
 
+use crate::own_changes::OwnChanges;
 use crate::summary::ChangeSummary;
 
 /// Maximum number of failure events to keep for a change. Later failures are dropped, because the
@@ -39,6 +40,8 @@ pub struct ChangeTracker {
     /// The log index at which the change last lost an engine or a worker during an action.
     pub engine_lost_at: Option<u64>,
     pub summary: ChangeSummary,
+    /// Set if the change succeeds once these changes are made, whatever later revisions do.
+    pub own_changes: Option<OwnChanges>,
 }
 
 /// The outcome of the command's revision, if the stack moved to a newer revision while the command
@@ -84,6 +87,9 @@ impl ChangeTracker {
         }
         self.cursor = position;
         self.summary.record(event);
+        self.own_changes
+            .iter_mut()
+            .for_each(|own| own.record(event));
         match event.kind.as_str() {
             "failed" if self.failures.len() < MAX_RECORDED_FAILURES => self
                 .failures

@@ -4,12 +4,14 @@
 //! The crate sends no request to a cluster, and knows nothing about command-line flags.
 
 pub mod backend;
+pub mod checkout;
 mod console;
 pub mod identity;
 pub mod install;
 pub mod load;
 pub mod origin;
 pub mod outputs;
+pub mod passed;
 pub mod publishing;
 pub mod run;
 mod upload;

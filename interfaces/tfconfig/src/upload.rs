@@ -1,10 +1,10 @@
 //! Selects and reads the files that a cluster needs to plan and apply a configuration.
 
-mod git_ignore;
+mod git;
 mod ignore;
 mod reads;
+mod rule;
 mod scan;
-mod scripts;
 mod sites;
 mod walk;
 
@@ -28,6 +28,9 @@ use crate::identity::repository_root;
 
 /// Where an upload holds the packages that are installed at an absolute path.
 const UPLOADED_PACKAGES: &str = ".terraform/modules";
+
+/// Maximum number of ignored paths that a request names for each of the plan's notes.
+const MAX_NOTED_PATHS: usize = 1000;
 
 /// The paths that a configuration uses, relative to the root module.
 pub(crate) struct Layout<'a> {
@@ -94,8 +97,9 @@ impl<'a> Layout<'a> {
         (top, root.display().to_string())
     }
 
-    /// Reads the files to upload: the directories of the modules, and whatever else the
-    /// configuration reads from its repository. Describes the upload in `configuration`.
+    /// Reads the files to upload: the repository's tracked and unignored files, and the ignored files
+    /// that the configuration names or that its programs may open.
+    /// Describes the upload in `configuration`.
     ///
     /// `cwd` is the value of `path.cwd`. Skips `inputs`, which are the command's variable and state
     /// files. Adds the ways in which the upload may surprise the user to `warnings`.
@@ -121,18 +125,26 @@ impl<'a> Layout<'a> {
         let (mut selection, found) = host.finish()?;
         warnings.extend(found);
         let (config, variables) = (&loaded.config, &configuration.variables);
-        warnings.extend(git_ignore::add_needed(
-            &mut selection,
-            root,
-            config,
-            variables,
-        )?);
-        if git_ignore::runs_programs(config) {
-            warnings.extend(scripts::warn_about_missing_directories(&selection, root));
+        warnings.extend(rule::complete(&mut selection, root, config, variables)?);
+        if let Some(repository) = repository.filter(|_| rule::runs_programs(config)) {
+            (configuration.commit, configuration.branch) = git::head(repository);
         }
         let Selection {
-            files, inventory, ..
+            files,
+            inventory,
+            git_ignored,
+            temporary,
+            omitted,
+            ..
         } = selection;
+        let is_sent = |name: &&PathBuf| {
+            let next = temporary.range((*name).clone()..).next();
+            next.is_some_and(|file| file.starts_with(name))
+        };
+        let shown = |name: &PathBuf| relative(root, name).display().to_string();
+        let temporary_paths = git_ignored.iter().filter(is_sent).take(MAX_NOTED_PATHS);
+        let temporary_paths = temporary_paths.map(shown).collect();
+        let omitted_paths = omitted.iter().take(MAX_NOTED_PATHS).map(shown).collect();
         for module in &mut configuration.modules {
             for path in [&mut module.directory, &mut module.package] {
                 if let Some(relocated) = self.relocated(Path::new(path)) {
@@ -167,12 +179,15 @@ impl<'a> Layout<'a> {
         configuration.inventory = Some(v1::Inventory {
             parents: parents.display().to_string(),
             entries: entries.collect(),
+            temporary_paths,
+            omitted_paths,
         });
         let read = |(name, metadata): (PathBuf, fs::Metadata)| {
             let path = top.join(&name);
             let data = fs::read(&path).map_err(|error| unreadable(&path, &error))?;
+            let is_temporary = temporary.contains(&name);
             let name = below(parents, &uploaded(&name)).display().to_string();
-            describe(configuration, &name, &metadata);
+            describe(configuration, &name, &metadata, is_temporary);
             Ok((name, data))
         };
         files.into_iter().map(read).collect()
@@ -199,14 +214,19 @@ impl<'a> Layout<'a> {
         for file in &self.required {
             selection.add_required(&name(file))?;
         }
-        for directory in &self.directories {
-            selection.add_tree(&name(directory), !self.packages.contains_key(directory))?;
-        }
+        let local = (self.directories.iter()).filter(|it| !self.packages.contains_key(*it));
+        let local = local.map(name).collect();
+        selection.add_modules(local, self.packages.keys().map(name).collect())?;
         Ok(selection)
     }
 }
 
-fn describe(configuration: &mut v1::Configuration, name: &str, metadata: &fs::Metadata) {
+fn describe(
+    configuration: &mut v1::Configuration,
+    name: &str,
+    metadata: &fs::Metadata,
+    is_temporary: bool,
+) {
     let mode = metadata.permissions().mode() & 0o777;
     if mode & 0o111 != 0 {
         configuration.executables.push(name.to_owned());
@@ -216,6 +236,7 @@ fn describe(configuration: &mut v1::Configuration, name: &str, metadata: &fs::Me
     configuration.file_metadata.push(v1::FileMetadata {
         name: name.to_owned(),
         mode,
+        is_temporary,
         modified_ns: u64::try_from(modified.as_nanos()).unwrap_or(u64::MAX),
     });
 }
@@ -254,10 +275,15 @@ pub(crate) fn link_target(base: &Path, directory: &Path) -> Option<PathBuf> {
         .canonicalize()
         .ok()
         .filter(|path| *path != written)?;
-    let shared = base.iter().zip(&target).take_while(|(a, b)| a == b).count();
+    Some(relative(&base, &target))
+}
+
+/// Returns the path that leads from the directory `base` to `target`.
+fn relative(base: &Path, target: &Path) -> PathBuf {
+    let shared = base.iter().zip(target).take_while(|(a, b)| a == b).count();
     let mut path = PathBuf::from_iter(base.iter().skip(shared).map(|_| ".."));
     path.extend(target.iter().skip(shared));
-    Some(path)
+    path
 }
 
 /// Removes `.`, and every `..` that follows a name.

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use anneal_hcl_config::Config;
-use anneal_hcl_config::address::ResourceMode;
 use anneal_hcl_syntax::Body;
 
 /// Variables with which common providers select an account, a region or a server.
@@ -41,6 +40,7 @@ const PROVIDER_VARIABLES: &[&str] = &[
     "KUBE_CONFIG_PATHS",
     "KUBE_CTX",
     "KUBE_HOST",
+    "KUBE_TOKEN",
     "NOMAD_ADDR",
     "OS_AUTH_URL",
     "OS_CLOUD",
@@ -76,7 +76,7 @@ const READERS: &[(&str, &[&str])] = &[
     ("VSPHERE_", &["vsphere"]),
 ];
 
-/// The managed resource types whose objects are files of the machine that runs the provider.
+/// The resource types that write files on the machine that runs the provider.
 const FILE_TYPES: [&str; 3] = ["archive_file", "local_file", "local_sensitive_file"];
 
 /// Variables that describe the machine, and that a command therefore should take from the member.
@@ -86,7 +86,8 @@ const HOST_VARIABLES: [&str; 13] = [
 ];
 
 /// The starts of further variables that describe the machine, the login session or the CI runner.
-const HOST_PREFIXES: [&str; 6] = [
+const HOST_PREFIXES: [&str; 7] = [
+    "ANNEAL_GIT_",
     "GITHUB_ACTIONS",
     "GITHUB_OUTPUT",
     "GITHUB_STEP_",
@@ -100,8 +101,8 @@ const HOST_PREFIXES: [&str; 6] = [
 pub struct Usage {
     /// The names of the providers, such as `aws`.
     pub providers: Vec<String>,
-    /// Whether an apply writes local files, or runs a `local-exec` provisioner.
-    pub has_local_effects: bool,
+    /// Whether a plan or an apply writes files that a cluster returns.
+    pub writes_files: bool,
     /// The environment variables that commands and their scripts read, but do not set.
     pub shell_variables: BTreeSet<String>,
 }
@@ -116,11 +117,7 @@ impl Usage {
                 .flat_map(|command| inherited_variables(&command.text, &command.environment))
                 .collect(),
             providers: providers.map(|name| name.type_name.to_string()).collect(),
-            has_local_effects: resources.any(|resource| {
-                let (address, mut provisioners) = (&resource.address, resource.provisioners.iter());
-                (address.mode == ResourceMode::Managed && FILE_TYPES.contains(&&*address.type_name))
-                    || provisioners.any(|provisioner| &*provisioner.type_name == "local-exec")
-            }),
+            writes_files: resources.any(|it| FILE_TYPES.contains(&&*it.address.type_name)),
         }
     }
 
@@ -222,7 +219,7 @@ mod tests {
         let variables = |provider: &str| {
             let usage = Usage {
                 providers: vec![provider.to_owned()],
-                has_local_effects: false,
+                writes_files: false,
                 shell_variables: BTreeSet::new(),
             };
             usage.provider_variables()

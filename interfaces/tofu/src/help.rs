@@ -20,6 +20,9 @@ Anneal's own flags:
   -publish-state[=false]             Write the state to the backend after each apply
   -publish-state=resume              Publish again after someone else wrote to the backend
   -request-review                    Store the plan for `anneal review`
+  -pass-env PATTERNS, -pass-file F   Run on a cluster with this job's credentials
+  -cluster-credentials[=checks]      Use the cluster's instead, or only for drift checks
+  -clean-workdir                     Start without the files that earlier applies left
   -stack NAME [-move-identity]       Select another stack
 ";
 

@@ -147,6 +147,7 @@ export function stackPage(first, signal) {
         : null,
       el("div", { class: "progress" }, bar(stack.counts), el("span", {}, describeCounts(stack.counts))),
       el("p", { class: "hint" }, ...lastChange(stack, newest)),
+      stack.lacks_check_credentials ? el("p", { class: "hint" }, "Drift: not checked: no credentials") : null,
       stack.verified_ms > 0 ? el("p", { class: "hint" }, "Last verified ", time(stack.verified_ms)) : null,
       stack.out_of_date.length > 0 ? el("p", { class: "hint" }, ...changedSources(stack)) : null,
     );

@@ -28,6 +28,7 @@
  * @property {boolean} paused
  * @property {number} drifted
  * @property {number} unreadable
+ * @property {boolean} lacks_check_credentials
  * @property {number} verified_ms
  * @property {number} held
  * @property {{namespace: string, name: string, change: string, outputs: string[]}[]} out_of_date

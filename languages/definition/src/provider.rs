@@ -30,6 +30,8 @@ pub const DESTROY_PROVISIONERS_KEY: &str = "$destroy_provisioners";
 /// The hidden parameter that records the conditions under which a `.tf` stack was last planned.
 /// Each provider configuration of the stack receives the value under the same key.
 pub const PLAN_CONDITIONS_KEY: &str = "$plan_conditions";
+/// The hidden parameter that describes the run which made a configuration's revision.
+pub const RUN_KEY: &str = "$run";
 
 /// Keys under which Anneal stores its own data in the same map as a provider's secrets. These
 /// entries are not secret, and are never sent to the provider plugin.

@@ -54,7 +54,8 @@ impl Environment {
         } else if let Ok(Some(user)) = sandbox.user() {
             variables.insert("HOME".to_owned(), user.home.display().to_string());
         }
-        variables.extend(sandbox.secrets().clone());
+        // A run that has lost its credentials gets none.
+        variables.extend(sandbox.variables().unwrap_or_default());
         Self {
             sandbox: sandbox.clone(),
             has_machine_identity: inherits,
@@ -102,8 +103,8 @@ impl Environment {
             return Ok(());
         }
         Err(Error::Credentials(format!(
-            "{source} would use the machine's own identity, which this namespace may not use; \
-             store credentials with `anneal secret set`"
+            "{source} would use the machine's own identity, which this run may not use; \
+             pass credentials with --pass-env, or store them with `anneal secret set`"
         )))
     }
 
@@ -146,7 +147,8 @@ impl Environment {
         let Some((program, arguments)) = command.split_first().filter(|_| self.runs_programs)
         else {
             return Err(failed(
-                "cannot run under a namespace policy; store credentials with `anneal secret set`"
+                "cannot run under a namespace policy; pass credentials with --pass-env, or store \
+                 them with `anneal secret set`"
                     .to_owned(),
             ));
         };

@@ -30,6 +30,8 @@ pub(crate) struct Recorder<'a> {
     /// The paths of the two copies of the stack's files: `plan/` for planning and `apply/` for
     /// actions. `None` if both use the same directory.
     pub(crate) copies: Option<(&'a str, &'a str)>,
+    /// The home directory of a plan that has passed credentials, and the path that expressions see.
+    pub(crate) home: Option<(&'a str, &'a str)>,
     pub(crate) reviewed: &'a Results,
     pub(crate) results: RefCell<Results>,
     /// Whether the plan has read something that every apply reads again: a remote state, an
@@ -48,17 +50,23 @@ impl Recorder<'_> {
     /// actually in `plan/`. This method translates the paths in each request, and translates them
     /// back in the response.
     fn read_plugins(&self, mut requests: Vec<ReadRequest>) -> Vec<Response<Value>> {
-        let Some((plan, apply)) = self.copies else {
-            return self.plugins.read(&requests);
-        };
         for request in &mut requests {
-            request.config = replace_text(&request.config, apply, plan);
+            request.config = self.with_actual_paths(&request.config);
         }
         let mut responses = self.plugins.read(&requests);
         for value in responses.iter_mut().filter_map(|it| it.value.as_mut()) {
-            *value = replace_text(value, plan, apply);
+            for (actual, shown) in self.copies.into_iter().chain(self.home) {
+                *value = replace_text(value, actual, shown);
+            }
         }
         responses
+    }
+
+    fn with_actual_paths(&self, value: &Value) -> Value {
+        let pairs = self.copies.into_iter().chain(self.home);
+        pairs.fold(value.clone(), |value, (actual, shown)| {
+            replace_text(&value, shown, actual)
+        })
     }
 
     /// Returns whether a read must be sent to the provider plugin.
@@ -163,12 +171,7 @@ impl Providers for Recorder<'_> {
     }
 
     fn configure(&self, instance: &ProviderInstance, config: &Value) -> Response<()> {
-        match self.copies {
-            Some((plan, apply)) => {
-                (self.plugins).configure(instance, &replace_text(config, apply, plan))
-            }
-            None => self.plugins.configure(instance, config),
-        }
+        (self.plugins).configure(instance, &self.with_actual_paths(config))
     }
 
     fn validate(&self, requests: &[ValidateRequest]) -> Vec<Response<()>> {

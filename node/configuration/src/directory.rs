@@ -9,7 +9,8 @@
 //!     previews/ID/    the files that the programs of a preview wrote, for its apply
 //!     staged/UPLOAD/  the changes to apply/ of a submitted plan, until the plan is committed
 //!     apply/          used by engines
-//!     retained/ID/    the files that a deleted stack left in apply/, or that an upload replaced
+//!     retained/ID/    the files that a deleted stack left in apply/, or that an upload replaced or
+//!                     cleaned away
 //!     manifest.json   the upload that apply/ contains, and the stack that owns apply/
 //!     stored.json     the bundles of the file store that apply/ contains
 //!     listing.json    the files that apply/ last had in common with the file store
@@ -33,6 +34,7 @@ mod copies;
 mod head;
 mod layout;
 mod listing;
+mod outputs;
 mod owner;
 mod previews;
 mod space;
@@ -53,6 +55,7 @@ pub use self::cache::Snapshot;
 use self::copies::{Copies, Staged, Upload};
 pub(crate) use self::head::Pin;
 use self::layout::Layout;
+pub(crate) use self::outputs::stored_outputs;
 use self::storage::StackKey;
 pub use self::upkeep::{Cleanup, WorkingDirectories};
 use crate::files::UploadView;
@@ -147,6 +150,12 @@ impl<'a> WorkingDirectory<'a> {
                 name: name.clone(),
                 id: request.stack.map_or(0, |it| it.id),
             },
+            revision: request.stack.map_or(0, |stack| stack.revision) + 1,
+            outputs: (request
+                .stack
+                .map(|stack| outputs::of_stack(stack, &layout.root)))
+            .unwrap_or_default(),
+            is_clean: configuration.cleans_workdir(),
             layout,
             files: request.files,
             metadata: &configuration.file_metadata,
@@ -255,8 +264,8 @@ impl<'a> WorkingDirectory<'a> {
             leftovers.len()
         );
         Some(Diagnostic::warning(summary).with_detail(
-            "Generated files outlive a clean checkout, and may be deployed again. Make sure that the \
-             build deletes its output directory first. To repeat a build, pass -replace=ADDRESS.",
+            "Generated files outlive a clean checkout, and may be deployed again. To start without \
+             them, pass --clean-workdir. To repeat a build, pass -replace=ADDRESS.",
         ))
     }
 
@@ -295,6 +304,19 @@ impl<'a> WorkingDirectory<'a> {
         let Staged { upload, bundle } = staged.map_err(disk_error)?;
         let host = self.placement.to_owned();
         Ok(Some((Pin { host, upload }, bundle)))
+    }
+
+    /// Reads the files that the plan has written to the paths in `arguments`.
+    pub(crate) fn planned_outputs<'b>(
+        &self,
+        arguments: impl Iterator<Item = &'b str>,
+        files: &anneal_terraform::FileAccess,
+    ) -> Result<v1::GeneratedFilesReply, SubmitError> {
+        let read = |copies: &Copies<'_>| {
+            outputs::planned((&copies.plan, &copies.layout().root), arguments, files)
+        };
+        let reply = self.copies.as_ref().map(read).transpose();
+        Ok(reply.map_err(disk_error)?.unwrap_or_default())
     }
 
     /// Records the root module's place in the working directory in the new revision's `head`.

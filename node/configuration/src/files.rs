@@ -85,6 +85,10 @@ impl Host for TrackingHost {
         let digest = contents
             .as_ref()
             .map(|found| found.as_deref().map(blake3::hash));
+        // Every job has its own credentials, whose digests must not enter a saved plan.
+        if self.inner.is_passed(path) {
+            return contents;
+        }
         if let Some(digest) =
             (self.answer(Question::Content, path, digest)).map_err(FileError::clone)?
         {

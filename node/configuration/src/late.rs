@@ -12,9 +12,13 @@
 //! Only the plugin process that opened an ephemeral resource renews and closes the resource. The
 //! protocol does not promise that another process understands the resource's private data, and a
 //! member that seems lost may still be renewing. Other members therefore only use the value.
+//!
+//! The credentials that a run passes travel in the same memory: see [`Runs`].
 
 mod evaluation;
+mod home;
 mod reads;
+mod runs;
 mod session;
 mod settings;
 mod sharing;
@@ -34,6 +38,7 @@ use anneal_proto::peer::v1::{LateInputRequest, LateInputResponse};
 use anneal_submission::SubmitError;
 
 use self::evaluation::{Evaluation, EvaluationError};
+pub use self::runs::Runs;
 use self::session::Session;
 pub(crate) use self::settings::{LateSettings, is_needed};
 use self::sharing::SharedApply;
@@ -56,7 +61,8 @@ const UNFINISHED_IDLE_TIMEOUT: Duration = Duration::from_secs(6 * 60 * 60);
 /// values, write-only arguments and expiring credentials. All methods block.
 pub struct LateInputs {
     stacks: StoredStacks,
-    shared: Box<dyn SharedValues>,
+    shared: Arc<dyn SharedValues>,
+    runs: Runs,
     host_directory: PathBuf,
     limits: Limits,
     pool: PluginPool,
@@ -109,11 +115,12 @@ enum StackKey {
 impl LateInputs {
     pub fn new(
         stacks: StoredStacks,
-        shared: Box<dyn SharedValues>,
+        shared: Arc<dyn SharedValues>,
         host_directory: PathBuf,
         limits: Limits,
     ) -> Self {
         Self {
+            runs: Runs::new(stacks.clone(), Arc::clone(&shared), &host_directory),
             stacks,
             shared,
             host_directory,
@@ -121,6 +128,10 @@ impl LateInputs {
             pool: PluginPool::default(),
             applies: Mutex::default(),
         }
+    }
+
+    pub fn runs(&self) -> &Runs {
+        &self.runs
     }
 
     /// Evaluates the provider or resource arguments that are computed at call time instead of being
@@ -141,7 +152,11 @@ impl LateInputs {
 
     /// Performs periodic cleanup. Removes an entry from `applies` once its stack is deleted or has
     /// a newer apply. Closes idle ephemeral resources, and renews those still in use.
-    pub fn sweep(&self) {
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the home directory of a run that has ended cannot be removed.
+    pub fn sweep(&self) -> std::io::Result<()> {
         let applies = lock(&self.applies).clone();
         for (id, apply) in applies {
             // Skip the session if an evaluation currently holds its lock.
@@ -171,6 +186,7 @@ impl LateInputs {
                 lock(&self.applies).remove(&id);
             }
         }
+        self.runs.sweep()
     }
 
     /// Drops all values, and closes the ephemeral resources. The resources of the applies in
@@ -245,6 +261,7 @@ impl LateInputs {
         let mut session = lock(&apply.session);
         session.is_committed = true;
         let (policy, sandbox) = self.stacks.isolation(request.stack_id)?;
+        let sandbox = sandbox.with_run(self.runs.for_evaluation(request.stack_id));
         session.use_secrets(sandbox.secrets());
         let evaluation = Evaluation {
             policy: &policy,
@@ -255,11 +272,15 @@ impl LateInputs {
             variables: lock(&apply.variables).clone(),
             is_intact: apply.is_intact.load(Ordering::Relaxed),
         };
-        if request.provider.is_empty() {
+        let outcome = if request.provider.is_empty() {
             session.resource(|reads| evaluation.run(reads))
         } else {
             session.provider(request, |reads| evaluation.run(reads))
-        }
+        };
+        outcome.map_err(|error| EvaluationError {
+            message: sandbox.mask(&error.message),
+            ..error
+        })
     }
 }
 

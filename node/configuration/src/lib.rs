@@ -46,7 +46,8 @@ use std::sync::Arc;
 
 use anneal_hcl_host::providers::PluginPool;
 use anneal_planner::configuration::{
-    Attempt, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest,
+    Attempt, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest, DirectoryStore,
+    StoredStack,
 };
 use anneal_proto::v1;
 use anneal_submission::SubmitError;
@@ -55,7 +56,7 @@ use anneal_terraform::FileAccess;
 use crate::directory::WorkingDirectory;
 pub use crate::directory::{Cleanup, Snapshot, WorkingDirectories};
 use crate::edits::Edit;
-pub use crate::late::{LateInputs, SharedValues, SharingError};
+pub use crate::late::{LateInputs, Runs, SharedValues, SharingError};
 use crate::problems::Failure;
 use crate::thread::on_large_stack;
 
@@ -188,9 +189,37 @@ impl ConfigurationPlanner for Configurations {
         &self,
         request: &ConfigurationRequest<'_>,
     ) -> Result<Attempt<ConfigurationPlan>, SubmitError> {
+        let sandbox = match &self.late {
+            Some(late) => &late.runs().for_plan(request)?,
+            None if request.credentials.is_none() => request.sandbox,
+            None => return Err(takes_no_credentials()),
+        };
+        let request = &ConfigurationRequest {
+            sandbox,
+            ..request.clone()
+        };
         on_large_stack(request.limits, request.policy.is_set(), || {
             self.run(request, false)
         })?
+    }
+
+    fn share_credentials(
+        &self,
+        run: &str,
+        stack: (&str, &str),
+        credentials: &v1::PassedCredentials,
+    ) -> Result<(), SubmitError> {
+        let late = self.late.as_ref().ok_or_else(takes_no_credentials)?;
+        late.runs().share(run, stack, credentials)
+    }
+
+    fn generated_files(
+        &self,
+        store: &DirectoryStore,
+        stack: &StoredStack,
+        known: &[bytes::Bytes],
+    ) -> std::io::Result<v1::GeneratedFilesReply> {
+        directory::stored_outputs(store, stack, known)
     }
 
     fn confirm(
@@ -211,4 +240,8 @@ impl ConfigurationPlanner for Configurations {
     fn pinned_host(&self, head: &str) -> Option<String> {
         Some(directory::Pin::stored(head)?.host)
     }
+}
+
+fn takes_no_credentials() -> SubmitError {
+    SubmitError::Argument("this member does not accept passed credentials".to_owned())
 }

@@ -63,9 +63,9 @@ pub(crate) fn warn_about_programs(config: &Config, plan: &Plan) -> Option<Diagno
     let address = instances.find(|address| &*address.resource.type_name == "external")?;
     let block = config.resource(&address.config_resource())?;
     let summary = "`external` programs run on the cluster, and see only the uploaded files";
-    let detail = "A program that opens .git, or a path outside the modules that neither `program` \
-        nor `query` names, finds nothing there, and the plan may then be wrong. Name such a path \
-        in `query`, or pass the result in a variable.";
+    let detail = "A program that opens .git, or a path outside the repository, finds nothing there, \
+        and the plan may then be wrong. Programs get the commit in ANNEAL_GIT_COMMIT, and the branch \
+        in ANNEAL_GIT_BRANCH.";
     let warning = Diagnostic::warning(summary).with_detail(detail);
     Some(warning.at(&block.span).for_address(address))
 }

@@ -331,6 +331,8 @@ pub(crate) fn digest_inputs(
         file_metadata: Vec::new(),
         inherited_variables: Vec::new(),
         variables: Vec::new(),
+        passed: None,
+        cluster_credentials: 0,
         ..it
     });
     // Any checkout that has the stack's identity and the same sources may apply the plan.

@@ -140,10 +140,14 @@ impl Run<'_> {
         diagnostics.extend_from_slice(plugins.warnings());
         diagnostics.extend(stored.unknown_deletions().chain(stored.resolved_objects()));
         diagnostics.extend(stored.held_creates());
-        let environments = Environments::of(programs.keys(), self.request.sandbox, &plugins);
+        // Drift checks never have a run's credentials.
+        let of_checks = self.request.sandbox.with_run(Default::default());
+        let environments = Environments::of(programs.keys(), &of_checks, &plugins);
         // The last drift check may have read another account, or another version of a file.
         if earlier.is_none()
-            && (environments.has_any_changed(stored) || self.directory.reverts_files())
+            && (environments.has_any_changed(stored)
+                || self.request.changes_credentials
+                || self.directory.reverts_files())
         {
             record.run.trusts_observations = false;
         }
@@ -157,6 +161,8 @@ impl Run<'_> {
             host: &host,
             sources: &sources,
             copies: self.directory.copies(),
+            home: (self.request.sandbox.run_credentials())
+                .and_then(|run| run.home.to_str().zip(run.shown_home.to_str())),
             reviewed: earlier.map_or(progress, |it| &it.run.data_sources),
             results: RefCell::default(),
             needs_second_read: Cell::default(),
@@ -288,11 +294,14 @@ impl Run<'_> {
             );
             let mut secrets = document::quoted_secrets(&plan, context, stored);
             secrets.extend(file_secrets.all().cloned());
+            let passed = self.request.sandbox.run_credentials().into_iter();
+            secrets.extend(passed.flat_map(|run| run.masked.iter().cloned()));
             let is_for_viewers = self.request.header.is_for_viewers;
             secrets.retain(|secret| anneal_mask::is_masked_in_plan(secret, is_for_viewers));
             plan.mark_copied_secrets();
             plan.imports_state = self.request.terraform_state.is_some();
             extra_documents = document::extras(self.configuration, context, inputs, &plan, stored);
+            extra_documents.extend(self.planned_files(&plan)?);
             if !self.configuration.terraform_json {
                 document::mask_stored_secrets(&mut plan, stored);
             }
@@ -374,6 +383,9 @@ impl Run<'_> {
                 let plugins = self
                     .pool
                     .plugins(&requirements, &BTreeMap::new(), &options)?;
+                if self.request.credentials.is_some() {
+                    plugins.stop_on_drop();
+                }
                 let context = self.context(config, &plugins, host);
                 state_import::read(bytes, stored, self.configuration, context)?
             }
@@ -383,6 +395,9 @@ impl Run<'_> {
         let mut earlier = stored.programs(&state);
         skipped.add_programs(&mut earlier);
         let plugins = self.pool.plugins(&requirements, &earlier, &options)?;
+        if self.request.credentials.is_some() {
+            plugins.stop_on_drop();
+        }
         plugins.start_all();
         if self.request.terraform_state.is_none() {
             stored::assign_types(&mut state, stored, &plugins);
@@ -439,6 +454,7 @@ impl Run<'_> {
             ));
         }
         notes.extend(self.tied_resources_note(plan));
+        notes.extend(self.ignored_files_notes());
         let Some(stack) = self.request.stack else {
             return notes;
         };

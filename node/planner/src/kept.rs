@@ -243,6 +243,8 @@ fn digest(received: &ReceivedSubmission) -> blake3::Hash {
             add(&mut hasher, &file.data);
         }
     }
+    let credentials = received.credentials.as_ref().map(|it| it.encode_to_vec());
+    add(&mut hasher, &credentials.unwrap_or_default());
     for (path, content) in &received.files {
         add(&mut hasher, path.as_bytes());
         add(&mut hasher, content);

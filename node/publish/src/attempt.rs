@@ -7,6 +7,7 @@ use anneal_planner::configuration::publication::{
     Destination, digest, is_destroyed, is_own_lock, lock_attempt_key, progress,
 };
 use anneal_proto::stored::v1::{Publication, publication::Outcome};
+use anneal_resource::sandbox::RunPurpose;
 use anneal_statemachine::{
     command::CommandKind,
     id::{Revision, StackId},
@@ -90,6 +91,8 @@ impl<'a> Attempt<'a> {
                 progress(state, stack)?,
             ))
         })?;
+        let run = context.runs.current(stack, RunPurpose::Change);
+        let sandbox = sandbox.with_run(run);
         let saved = progress.clone();
         // An earlier leader's lock may have been broken while the cluster was down.
         if progress.lock_leader_nonce != leadership.nonce {

@@ -36,6 +36,8 @@ pub type Export = Arc<dyn Fn(StackId) -> Result<Vec<u8>, String> + Send + Sync>;
 pub struct Context {
     pub replica: Replica,
     pub export: Export,
+    /// Supplies the credentials of the run whose state is published.
+    pub runs: Arc<dyn anneal_resource::sandbox::Runs>,
     /// Set for local state, where a command works only on the stacks that it has changed. Returns
     /// whether a stack is one of them.
     pub gate: Option<Arc<dyn Fn(StackId) -> bool + Send + Sync>>,

@@ -1,6 +1,7 @@
 //! Builds the sandbox of a namespace from its policy and secrets.
 
 use anneal_policy::Policy;
+use anneal_provider_core::sandbox::Run;
 use anneal_provider_core::{ProcessLimits, Sandbox, SandboxSettings, default_host_dir};
 use anneal_statemachine::{StateMachine, id::StackId};
 
@@ -34,4 +35,19 @@ pub fn of_namespace(state: &StateMachine, namespace: &str) -> Sandbox {
 /// namespace. Returns `None` if the stack no longer exists.
 pub fn of_stack(state: &StateMachine, stack: StackId) -> Option<Sandbox> {
     Some(of_namespace(state, &state.stack(stack)?.row.namespace))
+}
+
+/// What needs the sandbox of a Terraform configuration's stack.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunPurpose {
+    /// An action or a publication, which needs the credentials that the run has passed.
+    Change,
+    /// A drift check, which never gets those credentials.
+    Check,
+}
+
+/// The runs of Terraform configurations.
+pub trait Runs: Send + Sync {
+    /// Returns what the run of the stack's current revision adds to its namespace's sandbox. Blocks.
+    fn current(&self, stack: StackId, purpose: RunPurpose) -> Run;
 }

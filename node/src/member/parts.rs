@@ -19,6 +19,7 @@ use anneal_provider_core::{Registry, default_host_dir};
 use anneal_runtime::{
     dispatch::AutoReviser,
     engine::{self, Part},
+    execute::Runs,
     host::Host,
     plugins, worker,
 };
@@ -86,7 +87,8 @@ pub(super) async fn start(
         .with_configurations(Arc::new(configurations.with_late_inputs(late.inputs())));
     let revisions: Arc<dyn AutoReviser> = Arc::new(Revisions(submitter.clone()));
     let files = StackFiles::new(&context.replica, &context.stop);
-    let mut runtime = runtime_context(context, &submitter, Arc::clone(&files));
+    let mut runtime = runtime_context(context, &submitter, Arc::clone(&files), late.runs());
+    let runs = late.runs();
     let late = late.mount(&mut runtime, routes);
     let (engine, handles) = engine::start(&runtime, routes, Some(revisions))?;
     let workers = worker::mount(&runtime, routes, handles.hub, worker_scope);
@@ -100,13 +102,14 @@ pub(super) async fn start(
         tokio::spawn(context.stop.clone().run_until_cancelled_owned(revoker));
     }
     directories::spawn_upkeep(files, &context.replica, &context.stop);
-    Ok(vec![engine, workers, late, publisher::start(context)])
+    Ok(vec![engine, workers, late, publisher::start(context, runs)])
 }
 
 fn runtime_context(
     context: &Context,
     submitter: &Submitter,
     host_files: Arc<StackFiles>,
+    runs: Arc<dyn Runs>,
 ) -> engine::Context {
     let config = &context.config;
     engine::Context {
@@ -131,6 +134,7 @@ fn runtime_context(
         stack_gate: config.stack_gate.clone(),
         replaced_along: plan_cascade,
         host_files,
+        runs,
         draining: context.draining.subscribe(),
         stop: context.stop.clone(),
     }
@@ -145,6 +149,7 @@ fn api_context(context: &Context) -> service::Context {
         host: context.host.clone(),
         before: Arc::clone(&context.before),
         address: context.address.clone(),
+        has_tls: context.config.tls.is_some(),
         sessions: context.sessions.clone(),
         stack_gate: context.config.stack_gate.clone(),
         stop: context.stop.clone(),

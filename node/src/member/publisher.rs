@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use anneal_api::service::export_with_secrets;
-use anneal_runtime::engine::Part;
+use anneal_runtime::{engine::Part, execute::Runs};
 use async_trait::async_trait;
 use tokio::sync::Mutex;
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
@@ -18,13 +18,14 @@ struct Publisher {
     task: Mutex<Option<AbortOnDropHandle<()>>>,
 }
 
-pub(super) fn start(context: &Context) -> Arc<dyn Part> {
+pub(super) fn start(context: &Context, runs: Arc<dyn Runs>) -> Arc<dyn Part> {
     let (replica, registry) = (context.replica.clone(), Arc::new(context.providers.clone()));
     let finish = CancellationToken::new();
     let gate = context.config.stack_gate.clone();
     let publisher = anneal_publish::run(anneal_publish::Context {
         replica: context.replica.clone(),
         export: Arc::new(move |stack| export_with_secrets(&replica, &registry, stack)),
+        runs,
         gate: gate.map(|gate| Arc::new(move |stack| gate.is_open(stack)) as _),
         finish: finish.clone(),
         left_locks: anneal_publish::LeftLocks::default(),

@@ -177,6 +177,7 @@ pub fn merge_options(given: Option<v1::StackOptions>, before: StackOptions) -> S
         suspended: before.suspended,
         uuid_tag: before.uuid_tag,
         publishes_state: before.publishes_state,
+        lacks_check_credentials: before.lacks_check_credentials,
     }
 }
 

@@ -19,6 +19,8 @@ use crate::{
 
 /// Maximum number of documents and files in one submission.
 const MAX_FILES: usize = 10_000;
+/// The same for a Terraform configuration, which comes with the files of its repository.
+const MAX_CONFIGURATION_FILES: usize = 20_010;
 /// Maximum total size of a submission, as a multiple of the template size limit. This leaves as
 /// much space for files as for the template.
 const TOTAL_SIZE_FACTOR: usize = 2;
@@ -57,6 +59,8 @@ pub struct ReceivedSubmission {
     pub files: BTreeMap<String, Arc<[u8]>>,
     /// The digests of the `files` that were read from the stack's stored files.
     pub stored_digests: BTreeMap<String, Bytes>,
+    /// The credentials that the run of a Terraform configuration has passed.
+    pub credentials: Option<v1::PassedCredentials>,
     /// The submission's memory reservation.
     pub memory: Claim,
     /// Whether the document came from an exported stack, whose objects are adopted.
@@ -372,7 +376,7 @@ impl SubmissionReceiver {
             )));
         }
         if part.offset == 0 {
-            self.start_file(&part)?;
+            self.start_file(&part, is_terraform)?;
         }
         let text = self.files.last_mut().filter(|last| {
             let is_open = last.stored_digest.is_empty() || part.offset == 0;
@@ -410,9 +414,14 @@ impl SubmissionReceiver {
     }
 
     /// Starts receiving a new document or file.
-    fn start_file(&mut self, part: &v1::TextPart) -> Result<(), SubmitError> {
-        if self.files.len() >= MAX_FILES {
-            return Err(TooLarge::new("files in a submission", MAX_FILES).into());
+    fn start_file(&mut self, part: &v1::TextPart, is_terraform: bool) -> Result<(), SubmitError> {
+        let limit = if is_terraform {
+            MAX_CONFIGURATION_FILES
+        } else {
+            MAX_FILES
+        };
+        if self.files.len() >= limit {
+            return Err(TooLarge::new("files in a submission", limit).into());
         }
         let (kind, name) = (part.kind(), part.name.clone());
         let is_document = |kind| matches!(kind, Kind::Template | Kind::Export);
@@ -551,6 +560,7 @@ impl SubmissionReceiver {
             environments,
             files,
             stored_digests: BTreeMap::new(),
+            credentials: None,
             memory: self.memory,
             is_export,
             exported,

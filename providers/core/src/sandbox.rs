@@ -11,6 +11,7 @@ mod cgroup;
 mod limits;
 mod path;
 mod process;
+mod run;
 mod user;
 
 use std::collections::BTreeMap;
@@ -30,6 +31,8 @@ pub(crate) use limits::regain_cpus;
 pub use limits::{ProcessLimits, ProgramLimits};
 pub use path::PinnedPath;
 pub use process::{ProcessSandbox, ProgramSandbox};
+#[doc(hidden)]
+pub use run::{Run, RunCredentials};
 pub use user::UnixUser;
 pub use user::{as_member, is_switched};
 
@@ -96,7 +99,16 @@ pub enum RunIdentity {
 /// The default value is for namespaces without a policy and without secrets, whose calls run with
 /// the member's own identity and environment.
 #[derive(Clone, Default)]
-pub struct Sandbox(Option<Arc<Shared>>);
+pub struct Sandbox {
+    shared: Option<Arc<Shared>>,
+    run: Option<Arc<SharedRun>>,
+}
+
+struct SharedRun {
+    run: Run,
+    /// The namespace's secrets that the run gets.
+    secrets: BTreeMap<String, String>,
+}
 
 struct Shared {
     settings: SandboxSettings,
@@ -108,7 +120,41 @@ impl Sandbox {
     /// Creates a sandbox. Performs no I/O.
     pub fn new(settings: SandboxSettings) -> Self {
         let user = OnceLock::new();
-        Self(Some(Arc::new(Shared { settings, user })))
+        Self {
+            shared: Some(Arc::new(Shared { settings, user })),
+            run: None,
+        }
+    }
+
+    /// Returns the sandbox of `run` in the same namespace.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_run(&self, run: Run) -> Self {
+        let mut sandbox = Self {
+            shared: self.shared.clone(),
+            run: None,
+        };
+        if run.credentials.is_some() || !run.commit_variables.is_empty() {
+            let mut secrets = sandbox.secrets().clone();
+            secrets.retain(|name, _| match &run.credentials {
+                None => true,
+                Some(credentials) => credentials.as_ref().is_ok_and(|it| !(it.is_passed)(name)),
+            });
+            sandbox.run = Some(Arc::new(SharedRun { run, secrets }));
+        }
+        sandbox
+    }
+
+    /// Returns what the run adds to the namespace's sandbox, if anything.
+    #[doc(hidden)]
+    pub fn run(&self) -> Option<&Run> {
+        self.run.as_ref().map(|shared| &shared.run)
+    }
+
+    /// Returns the credentials that the run has passed, if they are available.
+    #[doc(hidden)]
+    pub fn run_credentials(&self) -> Option<&RunCredentials> {
+        self.run()?.credentials.as_ref()?.as_deref().ok()
     }
 
     /// Returns the sandbox of the running provider call.
@@ -127,7 +173,7 @@ impl Sandbox {
     }
 
     fn settings(&self) -> Option<&SandboxSettings> {
-        self.0.as_ref().map(|shared| &shared.settings)
+        self.shared.as_ref().map(|shared| &shared.settings)
     }
 
     /// Returns the name of the namespace. Returns `None` for the default sandbox, which is used by
@@ -163,15 +209,38 @@ impl Sandbox {
     /// cluster member.
     ///
     /// Returns `false` if the namespace is denied access to the host. Also returns `false` if the
-    /// namespace has both a policy and secrets, because its calls use those secrets instead.
+    /// namespace has both a policy and secrets, or if the run has passed credentials, because the
+    /// calls use those instead.
     pub fn inherits_environment(&self) -> bool {
-        self.allows_host_access() && (!self.has_policy() || self.secrets().is_empty())
+        self.allows_host_access()
+            && (!self.has_policy() || self.secrets().is_empty())
+            && self.run().is_none_or(|run| run.credentials.is_none())
     }
 
     /// Returns the namespace's secrets, by the name of their environment variable.
     pub fn secrets(&self) -> &BTreeMap<String, String> {
         static EMPTY: BTreeMap<String, String> = BTreeMap::new();
-        self.settings().map_or(&EMPTY, |it| &it.secrets)
+        match &self.run {
+            Some(run) => &run.secrets,
+            None => self.settings().map_or(&EMPTY, |it| &it.secrets),
+        }
+    }
+
+    /// Returns the variables that programs get in addition to any that they inherit.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the run's credentials are not available.
+    #[doc(hidden)]
+    pub fn variables(&self) -> Result<BTreeMap<String, String>, Failure> {
+        let mut variables = self.secrets().clone();
+        if let Some(run) = self.run() {
+            if let Some(credentials) = run.credentials.clone().transpose()? {
+                credentials.extend(&mut variables, self.allows_host_access());
+            }
+            variables.extend(run.commit_variables.clone());
+        }
+        Ok(variables)
     }
 
     /// Returns the version of the namespace's secrets.
@@ -186,7 +255,7 @@ impl Sandbox {
     ///
     /// Returns an error if the user is unknown or privileged, or if the member cannot switch users.
     pub fn user(&self) -> Result<Option<&UnixUser>, Failure> {
-        let Some(Shared { settings, user }) = self.0.as_deref() else {
+        let Some(Shared { settings, user }) = self.shared.as_deref() else {
             return Ok(None);
         };
         let Some(name) = &settings.user else {
@@ -225,7 +294,7 @@ impl Sandbox {
         Ok(ProcessSandbox {
             user: self.user()?.cloned(),
             clears_environment: !self.inherits_environment(),
-            secrets: self.secrets().clone(),
+            secrets: self.variables()?,
         })
     }
 
@@ -264,7 +333,13 @@ impl Sandbox {
             return fs::File::open(path);
         }
         let denied = |message: String| io::Error::new(io::ErrorKind::PermissionDenied, message);
+        let is_passed = |it: &RunCredentials| {
+            path.canonicalize()
+                .is_ok_and(|path| path.starts_with(&it.home))
+        };
         match self.user().map_err(|failure| denied(failure.message))? {
+            // Without a user, the run's programs can open all of the member's files anyway.
+            None if self.run_credentials().is_some_and(is_passed) => fs::File::open(path),
             Some(user) => user.run(|| path::open_for_reading(&user.home.join(path)))?,
             None => Err(denied(format!(
                 "the policy of namespace {} forbids reading a member's files (rule host-access)",
@@ -320,10 +395,11 @@ impl Sandbox {
         self.secret_set().mask(text)
     }
 
-    /// Returns the namespace's secrets, for searching several texts.
+    /// Returns the namespace's secrets and the run's credentials, for searching several texts.
     #[doc(hidden)]
     pub fn secret_set(&self) -> SecretSet {
-        self.secrets().values().collect()
+        let passed = self.run_credentials().into_iter().flat_map(|it| &it.masked);
+        self.secrets().values().chain(passed).collect()
     }
 }
 

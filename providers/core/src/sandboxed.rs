@@ -28,7 +28,7 @@ impl Sandbox {
     /// namespace's secrets. The default sandbox returns `provider` itself.
     pub fn wrap(&self, provider: &Arc<dyn Provider>) -> Arc<dyn Provider> {
         let inner = Arc::clone(provider);
-        if self.namespace().is_none() {
+        if self.namespace().is_none() && self.run().is_none() {
             return inner;
         }
         let sandbox = self.clone();

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anneal_hcl_functions::{FileError, FileKind, Host};
@@ -70,6 +70,11 @@ impl LocalHost {
     pub fn with_access(mut self, files: FileAccess) -> Self {
         self.files = files;
         self
+    }
+
+    /// Returns whether `path` is in the home directory of a run that has passed credentials.
+    pub fn is_passed(&self, path: &str) -> bool {
+        self.files.is_passed(Path::new(path))
     }
 
     fn locate(&self, path: &str) -> PathBuf {

@@ -1,5 +1,6 @@
 //! Reads files on behalf of a Terraform configuration, enforcing the namespace's access policy.
 
+use std::borrow::Cow;
 use std::ffi::OsString;
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind};
@@ -74,7 +75,8 @@ impl FileAccess {
             let is_own = *top.iter().nth(1)? == *directory_name(sandbox.namespace()?);
             (is_own && top.iter().count() == WORKING_DIRECTORY_DEPTH).then(|| all.join(top))
         };
-        let tops = roots.iter().filter_map(top).collect();
+        let home = sandbox.run_credentials().map(|run| run.home.clone());
+        let tops = roots.iter().filter_map(top).chain(home).collect();
         Self { sandbox, tops }
     }
 
@@ -85,12 +87,29 @@ impl FileAccess {
 
     /// Returns the directory that `~` expands to.
     pub fn home(&self) -> Option<PathBuf> {
+        if let Some(credentials) = self.sandbox.run().and_then(|run| run.credentials.as_ref()) {
+            return Some(credentials.as_ref().ok()?.shown_home.clone());
+        }
         let user = self.sandbox.user().ok()?;
         user.map(|it| it.home.clone()).or_else(std::env::home_dir)
     }
 
+    /// Returns whether `path` is in the home directory of a run that has passed credentials.
+    pub fn is_passed(&self, path: &Path) -> bool {
+        matches!(self.locate(path), Cow::Owned(_))
+    }
+
+    fn locate<'a>(&self, path: &'a Path) -> Cow<'a, Path> {
+        let located = self
+            .sandbox
+            .run_credentials()
+            .and_then(|it| it.locate(path));
+        located.map_or(Cow::Borrowed(path), Cow::Owned)
+    }
+
     /// Like [`fs::metadata`].
     pub fn metadata(&self, path: &Path) -> io::Result<Metadata> {
+        let path = &*self.locate(path);
         if self.sandbox.allows_host_access() {
             fs::metadata(path)
         } else {
@@ -100,6 +119,7 @@ impl FileAccess {
 
     /// Like [`File::open`]. An isolated namespace can open only regular files.
     pub fn open(&self, path: &Path) -> io::Result<File> {
+        let path = &*self.locate(path);
         if self.sandbox.allows_host_access() {
             return File::open(path);
         }
@@ -129,6 +149,7 @@ impl FileAccess {
 
     /// Returns the name and the type of each entry of a directory.
     pub fn list(&self, path: &Path) -> io::Result<Vec<(OsString, fs::FileType)>> {
+        let path = &*self.locate(path);
         let entries = if self.sandbox.allows_host_access() {
             fs::read_dir(path)?
         } else {

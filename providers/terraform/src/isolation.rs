@@ -19,22 +19,39 @@ use crate::digest::digest;
 pub struct PluginSandbox {
     pub(crate) namespace: String,
     pub(crate) process: ProgramSandbox,
+    /// The id of the run whose credentials the plugin has.
+    pub(crate) run: Option<String>,
+    /// Whether the plugin has variables that the namespace's other plugins lack.
+    pub(crate) is_of_run: bool,
+}
+
+/// Returns whether the purpose of the provider at `source` is to run the configuration's programs.
+pub fn runs_programs(source: &str) -> bool {
+    matches!(source.rsplit('/').next(), Some("external" | "shell"))
 }
 
 impl PluginSandbox {
     /// Returns the user and the environment with which the namespace's plugins run. Returns `None`
-    /// if the namespace has neither a policy nor secrets, and so is not sandboxed.
+    /// if the plugins have the member's own. Only a plugin that [`runs_programs`] gets the commit.
     ///
     /// # Errors
     ///
-    /// Returns an error if this member cannot run programs as the namespace's user.
-    pub fn of(sandbox: &Sandbox) -> Result<Option<Self>, Failure> {
-        let Some(namespace) = sandbox.namespace() else {
+    /// Returns an error if this member cannot run programs as the namespace's user, or if the run's
+    /// credentials are not available.
+    pub fn of(sandbox: &Sandbox, runs_programs: bool) -> Result<Option<Self>, Failure> {
+        let mut run = sandbox.run().cloned().unwrap_or_default();
+        if !runs_programs {
+            run.commit_variables.clear();
+        }
+        let sandbox = sandbox.with_run(run);
+        if sandbox.namespace().is_none() && sandbox.run().is_none() {
             return Ok(None);
-        };
+        }
         Ok(Some(Self {
-            namespace: namespace.to_owned(),
+            namespace: sandbox.namespace().unwrap_or_default().to_owned(),
             process: sandbox.program()?,
+            run: sandbox.run_credentials().map(|it| it.id.clone()),
+            is_of_run: sandbox.run().is_some(),
         }))
     }
 

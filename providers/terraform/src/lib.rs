@@ -55,7 +55,7 @@ pub use companion::companion_main;
 pub use created::CreatedObject;
 pub use file_access::{CONFIGURATIONS_DIR, FileAccess, directory_name, local_directory};
 pub use host::{Executable, Host, PluginTimeouts};
-pub use isolation::{PluginSandbox, schema_key};
+pub use isolation::{PluginSandbox, runs_programs, schema_key};
 pub use plan_conditions::PlanConditions;
 pub use planned_reads::ReadSource;
 pub use pool::{PluginLease, PoolEntry, set_plugin_memory};

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Once, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
+use anneal_provider_core::sandbox::RunCredentials;
 use anneal_provider_core::{
     CallContext, Companion, Failure, FailureClass, PluginPeers, Sandbox, Seals, Values,
     default_host_dir,
@@ -23,7 +24,7 @@ use crate::digest::digest;
 use crate::host::{ConnectError, Host, PluginTimeouts};
 use crate::install::{Error, ProviderSources, SelectedProvider};
 use crate::installed::{InstalledPlugin, NOT_CONFIGURED};
-use crate::isolation::{PluginSandbox, schema_key};
+use crate::isolation::{PluginSandbox, runs_programs, schema_key};
 use crate::planned_reads::ReadSource;
 use crate::pool::{PluginLease, PoolEntry};
 use crate::reserved::{self, PROGRAM};
@@ -46,8 +47,8 @@ const ACKNOWLEDGED_MAX: usize = 50_000;
 /// largest providers takes seconds.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
-/// Idle timeout for plugins whose credentials are renewed regularly. Each renewal starts a new
-/// plugin process, so the timeout is short to keep old processes from piling up.
+/// Idle timeout for plugins whose credentials are renewed regularly, or belong to a run. New
+/// credentials start a new plugin process, so the timeout is short to keep old processes from piling up.
 const RENEWED_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection to a configured provider, whose plugin keeps running while this value exists.
@@ -91,6 +92,7 @@ impl Connection {
     /// new revision, or the user or environment of the same namespace has changed.
     fn supersedes(&self, older: &Self) -> bool {
         let sandboxes = self.sandbox.as_ref().zip(older.sandbox.as_ref());
+        let sandboxes = sandboxes.filter(|(new, old)| !new.is_of_run && !old.is_of_run);
         (self.scope.is_some() && self.scope == older.scope)
             || sandboxes.is_some_and(|(new, old)| new.namespace == old.namespace && new != old)
     }
@@ -191,7 +193,7 @@ impl Sessions {
         } else {
             host
         };
-        Ok(host.in_sandbox(PluginSandbox::of(&place.sandbox)?))
+        Ok(host.in_sandbox(PluginSandbox::of(&place.sandbox, false)?))
     }
 
     /// Sets the members from which missing plugins are downloaded.
@@ -260,11 +262,15 @@ impl Sessions {
     ) -> Result<(Arc<Connection>, Option<PluginLease>), Failure> {
         let chosen = selected_provider(config)?;
         let program = self.program(place, &chosen).await?;
-        let settings = reserved::provider_arguments(config);
+        let mut settings = reserved::provider_arguments(config);
+        if let Some(run) = place.sandbox.run_credentials() {
+            settings.values_mut().for_each(|it| locate_in_home(run, it));
+        }
         let directory = working_directory(place, config)?;
         let text = Json::Object(settings.clone()).to_string();
         let digest = digest([text.as_bytes()]);
-        let sandbox = PluginSandbox::of(&place.sandbox)?;
+        let sandbox = PluginSandbox::of(&place.sandbox, runs_programs(&chosen.source.to_string()))?;
+        let is_passed = sandbox.as_ref().is_some_and(|it| it.run.is_some());
         let scope = reserved::scope(config);
         let key = format!(
             "{} {} {digest} {} {} {} {scope:?}",
@@ -281,7 +287,7 @@ impl Sessions {
         let found = entry
             .get_or_try_init(|| async {
                 let mut digest = digest;
-                if let Some(scope) = &scope {
+                if let Some(scope) = scope.as_ref().filter(|_| !is_passed) {
                     let process = sandbox.as_ref().map(|sandbox| &*sandbox.process);
                     let path = directory.as_ref().map(|directory| &*directory.path);
                     let current = || credential_files::version(&settings, process, path);
@@ -300,8 +306,8 @@ impl Sessions {
                         ReadSource::new(&chosen.sha256, &arguments, &directory.path)
                     });
                 let host = self.host(place)?.in_directory(directory);
-                let mut host = host.in_scope(scope.clone());
-                if reserved::is_renewed(config) {
+                let mut host = host.in_scope(scope.clone()).in_sandbox(sandbox.clone());
+                if reserved::is_renewed(config) || is_passed {
                     host = host.with_timeouts(PluginTimeouts {
                         idle: RENEWED_IDLE_TIMEOUT,
                         ..PluginTimeouts::default()
@@ -331,6 +337,11 @@ impl Sessions {
                 tokio::spawn(expire_when_idle(
                     Arc::clone(&self.sessions),
                     Arc::downgrade(&session),
+                    if is_passed {
+                        RENEWED_IDLE_TIMEOUT
+                    } else {
+                        IDLE_TIMEOUT
+                    },
                 ));
                 Ok::<_, Failure>(session)
             })
@@ -386,9 +397,13 @@ async fn connect(
 
 /// Drops a session after it has been idle for a while, because an open connection keeps the plugin
 /// running.
-async fn expire_when_idle(all: Arc<LazyMap<Connection>>, session: Weak<Connection>) {
+async fn expire_when_idle(
+    all: Arc<LazyMap<Connection>>,
+    session: Weak<Connection>,
+    idle: Duration,
+) {
     loop {
-        tokio::time::sleep(IDLE_TIMEOUT).await;
+        tokio::time::sleep(idle).await;
         let Some(session) = session.upgrade() else {
             return;
         };
@@ -397,6 +412,20 @@ async fn expire_when_idle(all: Arc<LazyMap<Connection>>, session: Weak<Connectio
             all.retain(|_, entry| entry.get().is_none_or(|it| !Arc::ptr_eq(it, &session)));
             return;
         }
+    }
+}
+
+/// Translates the paths that `pathexpand` has returned for the run's home directory.
+fn locate_in_home(run: &RunCredentials, value: &mut Json) {
+    match value {
+        Json::String(text) => {
+            if let Some(path) = run.locate(Path::new(text)) {
+                *text = path.display().to_string();
+            }
+        }
+        Json::Array(items) => items.iter_mut().for_each(|it| locate_in_home(run, it)),
+        Json::Object(items) => items.values_mut().for_each(|it| locate_in_home(run, it)),
+        _ => {}
     }
 }
 

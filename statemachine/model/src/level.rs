@@ -212,6 +212,9 @@ pub enum Feature {
     QuotedSecrets,
     /// Enables `ClusterRow::restored`.
     RestoredFlag,
+    /// Enables `StackOptions::lacks_check_credentials` and `Change::Stop`. The next plan of a
+    /// configuration continues the work of a paused stack.
+    JobRuns,
 }
 
 impl Feature {
@@ -284,7 +287,8 @@ impl Feature {
             | Self::StoredDirectories
             | Self::StepGroups
             | Self::QuotedSecrets
-            | Self::RestoredFlag => 4,
+            | Self::RestoredFlag
+            | Self::JobRuns => 4,
         }
     }
 }
@@ -298,6 +302,10 @@ impl CommandKind {
                 change: Change::TakeSnapshot { has_data: true, .. },
                 ..
             }) => Feature::SnapshotData.since(),
+            Self::ChangeStack(ChangeStack {
+                change: Change::Stop { .. },
+                ..
+            }) => Feature::JobRuns.since(),
             Self::MarkHealth { .. }
             | Self::ChangeStack(ChangeStack {
                 change:

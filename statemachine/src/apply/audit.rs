@@ -67,7 +67,7 @@ fn audit_action_name(change: &Change) -> Option<&'static str> {
         (Change::Abandon { .. }, _) => "abandon",
         (Change::Pause, _) => "pause",
         (Change::Resume, _) => "resume",
-        (Change::Cancel { .. }, _) => "cancel",
+        (Change::Cancel { .. } | Change::Stop { .. }, _) => "cancel",
         (Change::BeginCheck, _) => "check",
         (Change::TakeSnapshot { .. }, _) => "take_snapshot",
         (Change::DeleteSnapshot { .. }, _) => "delete_snapshot",

@@ -84,6 +84,7 @@ impl ApplyContext<'_> {
             Change::Pause => Ok(self.pause(id)),
             Change::Resume => Ok(self.resume(id)),
             Change::Cancel { allow_finish } => Ok(self.cancel(id, allow_finish)),
+            Change::Stop { revision } => Ok(self.stop_revision(id, revision)),
             Change::BeginCheck => Ok(self.begin_check(id, credentials)),
             Change::EndCheck {
                 start_index: begun,
@@ -130,6 +131,12 @@ impl ApplyContext<'_> {
             consent.is_configuration() && !joins_running_apply(self.state, id, &consent);
         let has_actions = consent.actions().is_some_and(|actions| actions.count() > 0)
             || (!consent.plan_items().is_empty() && (is_new_apply || is_queued));
+        let stack = self.state.stack(id);
+        let has_actions = has_actions
+            || (is_new_apply
+                && stack.row.paused
+                && !stack.converged
+                && self.state.has(Feature::JobRuns));
         let before = &self.state.stack(id).row.options;
         let linked = difference
             .options
@@ -239,6 +246,11 @@ impl ApplyContext<'_> {
             self.confirm_leftovers(id);
         }
         let row = &self.state.stack(id).row;
+        if is_planned && row.deleting && row.is_configuration() && self.state.has(Feature::JobRuns)
+        {
+            self.resume(id);
+        }
+        let row = &self.state.stack(id).row;
         if row.deleting && (row.abandoning || !abandon) {
             self.resubmit_unchanged(id, Consent::Submission);
             return Ok(true);
@@ -308,6 +320,12 @@ impl ApplyContext<'_> {
             self.emit(Some(id), EventKind::Cancelled, Message::ActionsStopped);
         }
         unchanged
+    }
+
+    fn stop_revision(&mut self, id: StackId, revision: Revision) -> bool {
+        let stack = self.state.stack(id);
+        let is_finished = stack.converged && !stack.row.deleting;
+        stack.row.revision != revision || is_finished || self.cancel(id, true)
     }
 
     fn resume(&mut self, id: StackId) -> bool {

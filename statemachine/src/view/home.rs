@@ -36,6 +36,18 @@ impl StateMachine {
         })
     }
 
+    /// Returns the uploads of the stacks that [are applying](Self::is_applying) them.
+    pub fn running_uploads(&self) -> impl Iterator<Item = Digest> {
+        let homes = self.homes().filter(|(id, _)| self.is_applying(*id));
+        homes.filter_map(|(_, home)| home.upload)
+    }
+
+    /// Returns whether the stack is being deleted, or its revision has never converged.
+    pub fn is_applying(&self, stack: StackId) -> bool {
+        (self.state.stacks.get(&stack))
+            .is_some_and(|it| it.row.deleting || it.row.settled_revision < it.row.revision)
+    }
+
     /// Returns the host on which the resource is placed, which may be its stack's home.
     pub fn placement_host(&self, id: ResourceId) -> Option<&Text> {
         self.state.resources.get(&id)?;

@@ -190,6 +190,23 @@ impl StateMachine {
         })
     }
 
+    /// Returns the resources that each revision after `revision` has added, changed or removed.
+    /// Returns `None` if one of those revisions was pruned, or is not completely applied yet.
+    pub fn redefined_after(
+        &self,
+        id: StackId,
+        revision: Revision,
+    ) -> Option<Vec<(Revision, &Text)>> {
+        let stack = self.state.stacks.get(&id)?;
+        let later = || stack.history.range(revision.next()..);
+        let is_complete = stack.row.revision.0.checked_sub(revision.0)? == later().count() as u64;
+        let names = later().flat_map(|(revision, undo)| {
+            let items = undo.items.iter_from::<Text>(Bound::Unbounded);
+            items.map(|(name, _)| (*revision, name))
+        });
+        (is_complete && !stack.has_pending_changes()).then(|| names.collect())
+    }
+
     /// Returns the trace context of a stack's latest change, if the change is traced.
     pub fn trace(&self, id: StackId) -> Option<&Text> {
         let stack = self.state.stacks.get(&id)?;

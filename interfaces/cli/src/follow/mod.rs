@@ -6,11 +6,13 @@
 mod failures;
 mod notes;
 mod other_stacks;
+mod overtaken;
 mod provisioners;
 mod publication;
 mod recovery;
 mod refresh;
 mod report;
+mod stop;
 
 use std::pin::pin;
 use std::time::Duration;
@@ -29,17 +31,20 @@ use crate::exit::Outcome;
 use crate::interrupt::Interrupts;
 use crate::output::classify::takeover_wait;
 use crate::output::events::EventColumns;
+use crate::output::own_changes::OwnChanges;
 use crate::output::progress::Progress;
 use crate::output::summary;
 use crate::output::tracker::{ChangeTracker, RevisionEffect};
 
 pub(crate) use notes::{inspect_stack, note_held_actions};
 pub(crate) use other_stacks::{note_other_stacks, note_unfinished_stacks, resume_hint};
+use overtaken::Overtaken;
 use provisioners::ProvisionerOutput;
 use recovery::Recovery;
 use refresh::refresh_and_fetch;
 pub(crate) use refresh::{RefreshResult, refresh_stack};
 pub(crate) use report::{Headline, note_unfinished_work, report_reached};
+pub(crate) use stop::await_commit;
 
 /// Interval at which the running actions are polled for the progress display.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -74,6 +79,9 @@ pub(crate) struct CommittedChange<'a> {
     pub(crate) deletion_watch: Option<Watch>,
     /// The layout of the progress lines.
     pub(crate) columns: EventColumns,
+    /// The planned changes, if the command succeeds once they are made although a later apply has
+    /// overtaken it.
+    pub(crate) own_changes: Option<OwnChanges>,
 }
 
 impl<'a> CommittedChange<'a> {
@@ -90,6 +98,7 @@ impl<'a> CommittedChange<'a> {
             refresh_external: true,
             deletion_watch: None,
             columns: EventColumns::default(),
+            own_changes: None,
         }
     }
 
@@ -105,6 +114,7 @@ impl<'a> CommittedChange<'a> {
             refresh_external: true,
             deletion_watch: None,
             columns: EventColumns::default(),
+            own_changes: None,
         }
     }
 
@@ -154,6 +164,8 @@ enum WaitResult {
     RolledBack(Box<v1::Stack>),
     /// The awaited revision converged, but the stack has already received a newer revision.
     ReachedThenRevised,
+    /// The planned changes are made, but the stack is working on a newer revision.
+    MadeThenRevised,
     /// Another change was submitted before the goal was reached. Holds a description of that
     /// change.
     Superseded(String),
@@ -165,6 +177,8 @@ enum WaitResult {
     TimedOut,
     /// The user pressed Ctrl-C, or the process received SIGTERM.
     Interrupted,
+    /// The command has joined the revision of another command, which has stopped that revision.
+    Stopped,
     /// The process that ran the embedded member has exited.
     MemberStopped,
 }
@@ -246,13 +260,11 @@ pub(crate) async fn finish_with_goal(
     note_other_stacks(session, change.stack).await;
     session.start_executing();
     let columns = change.columns;
-    let progress = || match ctx.format() {
-        OutputFormat::Table => Progress::on_stdout(ctx.progress_interval(), columns),
-        OutputFormat::Json => Progress::on_stderr(ctx.json_progress_interval()),
-    };
+    let progress = || progress(ctx, columns);
     let started = Instant::now();
     let client = &session.client;
     let mut tracker = ChangeTracker::after(change.index, change.revision, goal);
+    tracker.own_changes = change.own_changes.take().filter(|_| goal != Goal::Deleted);
     let mut end = wait_for_goal(
         session,
         &mut change,
@@ -300,6 +312,13 @@ pub(crate) async fn finish_with_goal(
     let published = publication::wait(session, &change, &mut end, remaining).await;
     let reported = report::report_result(ctx, session, &change, goal, end, &tracker).await;
     publication::combine(reported, published)
+}
+
+fn progress(ctx: &CliContext, columns: EventColumns) -> Progress {
+    match ctx.format() {
+        OutputFormat::Table => Progress::on_stdout(ctx.progress_interval(), columns),
+        OutputFormat::Json => Progress::on_stderr(ctx.json_progress_interval()),
+    }
 }
 
 /// Prints the result of a command that was interrupted after its change was committed, but before
@@ -367,7 +386,7 @@ async fn wait_for_goal(
     let mut follow = client.follow(change.stack, goal, start_index);
     let (mut was_paused, mut lock_notice) = (false, publication::LockNotice::default());
     let mut printer = ProvisionerOutput::new(client, change.stack);
-    let mut recovery = Recovery::default();
+    let (mut recovery, mut overtaken) = (Recovery::default(), Overtaken::default());
     let mut polls = interval_at(Instant::now() + POLL_INTERVAL, POLL_INTERVAL);
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let end = 'waiting: loop {
@@ -415,7 +434,11 @@ async fn wait_for_goal(
                 match tracker.newer_revision() {
                     Some(RevisionEffect::AlreadyConverged) => break WaitResult::ReachedThenRevised,
                     Some(RevisionEffect::Superseded(by)) => {
-                        break WaitResult::Superseded(by.clone());
+                        let judged =
+                            overtaken.judge(client, (change, tracker), (event.revision, by), None);
+                        if let Some(end) = judged.await {
+                            break end;
+                        }
                     }
                     // If the change failed and triggered a rollback, keep waiting until the
                     // rollback has finished.
@@ -424,6 +447,14 @@ async fn wait_for_goal(
             }
             Ok(Step::Stack(stack)) => {
                 let paused = stack.status == "paused" && goal != Goal::Quiet;
+                // The command that made the revision was interrupted, and nobody will resume it.
+                if paused
+                    && stack.action_status == "failed"
+                    && !change.changed
+                    && tracker.own_changes.is_some()
+                {
+                    break WaitResult::Stopped;
+                }
                 if paused && !std::mem::replace(&mut was_paused, paused) {
                     progress.notice("the stack is paused; to continue, run `anneal stack resume`");
                 }
@@ -444,7 +475,16 @@ async fn wait_for_goal(
                 } else {
                     drain_deletion_events(change, tracker, &mut printer, &mut progress).await?;
                 }
-                let end = classify_result(ended, change, tracker);
+                let end = match tracker.newer_revision() {
+                    Some(RevisionEffect::Superseded(by))
+                        if matches!(ended, Ended::Reached(_) | Ended::Failed(_)) =>
+                    {
+                        let judged =
+                            overtaken.judge(client, (change, tracker), (0, by), Some(ended));
+                        (judged.await).unwrap_or_else(|| WaitResult::Superseded(by.clone()))
+                    }
+                    _ => classify_result(ended, change, tracker),
+                };
                 // The engine of local state runs in this process, and so cannot return later.
                 if let (WaitResult::Failed(_), Some(lost_at)) = (&end, tracker.engine_lost_at)
                     && !session.is_embedded()
@@ -561,9 +601,6 @@ fn classify_result(
         }
         (Ended::Reached(_) | Ended::Failed(_), Some(RevisionEffect::AlreadyConverged)) => {
             WaitResult::ReachedThenRevised
-        }
-        (Ended::Reached(_) | Ended::Failed(_), Some(RevisionEffect::Superseded(by))) => {
-            WaitResult::Superseded(by.clone())
         }
         // The stack has moved on to a newer revision. The events that would show whether our change
         // finished first are no longer available, so report the change as superseded.

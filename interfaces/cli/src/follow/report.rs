@@ -5,7 +5,7 @@ use anneal_client::{Error, Goal, Read, StackName, v1};
 use anneal_tfconfig::outputs;
 
 use super::failures::FailureReport;
-use super::{ChangeTracker, CommittedChange, WaitResult};
+use super::{ChangeTracker, CommittedChange, WaitResult, stop};
 use crate::address::with_addresses;
 use crate::cli::OutputFormat;
 use crate::client_error::failure;
@@ -128,7 +128,10 @@ pub(super) async fn report_result(
             )
             .await
         }
-        WaitResult::ReachedThenRevised => report_reached_then_revised(ctx, session, change).await,
+        WaitResult::ReachedThenRevised => report_revised(ctx, session, change, "converged").await,
+        WaitResult::MadeThenRevised => {
+            report_revised(ctx, session, change, "made its changes").await
+        }
         WaitResult::Gone => report_superseded(ctx, session, change, goal, "").await,
         WaitResult::Superseded(by) => report_superseded(ctx, session, change, goal, &by).await,
         WaitResult::Failed(observed) => report_failed(ctx, session, change, *observed).await,
@@ -136,7 +139,18 @@ pub(super) async fn report_result(
         WaitResult::TimedOut => {
             report_detached(ctx, session, change, goal, "timed out waiting").await
         }
-        WaitResult::Interrupted => report_detached(ctx, session, change, goal, "interrupted").await,
+        WaitResult::Interrupted => {
+            if stop::stops_on_signal(ctx, session)
+                && let Some(message) = stop::stop(ctx, session, change, tracker).await?
+            {
+                return Err(Failure::GaveUp(message));
+            }
+            report_detached(ctx, session, change, goal, "interrupted").await
+        }
+        WaitResult::Stopped => Err(Failure::GaveUp(format!(
+            "{}: another command has stopped revision {}\n  to continue, run this command again",
+            change.stack, change.revision
+        ))),
         WaitResult::MemberStopped => Err(Failure::GaveUp(format!(
             "{}: `anneal ui` stopped before the change completed\n  {}",
             change.stack,
@@ -264,19 +278,20 @@ pub(crate) async fn report_reached(
     out.finish()
 }
 
-/// Prints that the command's revision converged, and that a newer revision has been submitted in
+/// Prints the `result` of the command's revision, and that a newer revision has been submitted in
 /// the meantime.
-async fn report_reached_then_revised(
+async fn report_revised(
     ctx: &CliContext,
     session: &Session,
     change: &CommittedChange<'_>,
+    result: &str,
 ) -> Outcome {
     if ctx.format() == OutputFormat::Json {
         return print_current_stack(session, change).await;
     }
     let mut out = Out::new();
     out.line(&format!(
-        "{}: revision {} converged; a newer revision has been submitted since",
+        "{}: revision {} {result}; a newer revision has been submitted since",
         change.stack, change.revision
     ))?;
     out.finish()

@@ -31,9 +31,8 @@ pub struct RequestOptions<'a> {
     pub targets: &'a [String],
     /// The arguments of `-replace`.
     pub replace: &'a [String],
-    /// The absolute path of a state file to import. This file is excluded from the directory
-    /// upload.
-    pub state_file: Option<PathBuf>,
+    /// The absolute paths of files that the upload must omit: a state to import, and credentials.
+    pub private_files: Vec<PathBuf>,
 }
 
 /// A Terraform configuration that has been loaded from disk, with all the data needed to request a
@@ -91,7 +90,7 @@ pub(super) fn prepare(
     let mut files = Vec::new();
     if options.is_upload {
         let mut private = session.variable_files();
-        private.extend(options.state_file.clone());
+        private.extend(options.private_files.clone());
         let (cwd, limits) = (Path::new(&session.cwd), &session.invocation.limits);
         files = layout.read(
             &loaded,

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+pub(super) const IGNORE_FILE: &str = ".terraformignore";
+
 /// The rules of one file, in order. The last rule that matches a path decides.
 #[derive(Debug, Default)]
 pub(super) struct Rules(Vec<Rule>);
@@ -41,6 +43,10 @@ impl Rules {
         };
         let last = self.0.iter().rev().find(applies);
         last.map(|rule| !rule.is_negated)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     /// Returns whether any rule starts with `!`. Such a rule can re-include a file inside an

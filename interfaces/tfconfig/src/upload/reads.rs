@@ -13,8 +13,6 @@ use anneal_proto::v1::inventory_entry::Kind;
 
 use super::ignore::{Rules, names_below};
 use super::normalized;
-use super::scripts::{leaves_directory, operands, words};
-use super::sites::is_command_line;
 use super::walk::Selection;
 
 /// Stands for the top of the member's working directory. An absolute path that `abspath` did not
@@ -73,36 +71,14 @@ impl RecordingHost {
         self.selection.borrow_mut().has_unknown_path = true;
     }
 
-    /// Records the file names in a command line, or in the source of an unknown path.
-    pub(super) fn mention(&self, text: &str) {
-        self.selection.borrow_mut().mentioned.extend(words(text));
-    }
-
-    /// Adds the file or the directory tree that `value` names. For a command line, adds the paths
-    /// that its words name.
+    /// Adds the file or the directory tree that `value` names.
     pub(super) fn add_argument(&self, argument: &Argument<'_>, value: &str) {
-        let is_program = argument.name == "program";
-        if (is_program || !is_command_line(argument.name)) && !value.is_empty() {
+        if !value.is_empty() {
             self.add_tree(argument, value, argument.name != "working_dir");
         }
-        if !is_command_line(argument.name) {
-            return;
-        }
-        self.mention(value);
-        if leaves_directory(value) {
-            self.selection.borrow_mut().operands.extend(operands(value));
-        }
-        let words = value.split(|c: char| c.is_whitespace() || "\"'=;&|<()`".contains(c));
-        for word in words.filter(|word| word.contains("../") || word.starts_with(REPORTED_TOP)) {
-            // A pattern needs the directory in which the shell expands the pattern.
-            let end = word
-                .find(['*', '?', '['])
-                .and_then(|end| word[..end].rfind('/'));
-            let path = &word[..end.unwrap_or(word.len())];
-            self.add_tree(argument, path, false);
-            if is_program {
-                self.require(argument, &self.name(path));
-            }
+        if argument.name == "program" && (value.contains("../") || value.starts_with(REPORTED_TOP))
+        {
+            self.require(argument, &self.name(value));
         }
     }
 
@@ -113,7 +89,10 @@ impl RecordingHost {
         if name.is_absolute() || (!may_be_ancestor && self.root.starts_with(&name)) {
             return;
         }
-        let _ = self.select(path, Selection::add_path);
+        let _ = self.select(path, |selection, name| {
+            selection.names_directory |= selection.top.join(name).is_dir();
+            selection.add_path(name)
+        });
         self.check_contents(argument, &name);
     }
 

@@ -19,7 +19,7 @@ use anneal_hcl_value::{Type, Value, convert};
 
 use super::ignore::Rules;
 use super::reads::{Argument, RecordingHost, reported};
-use super::sites::{Sites, file_calls, is_command_line};
+use super::sites::{Sites, file_calls};
 
 /// Maximum length of a chain of references, which bounds the stack. Longer chains are unknown.
 const MAX_REFERENCE_DEPTH: usize = 200;
@@ -143,13 +143,11 @@ impl<'a> ModuleScope<'_, 'a> {
             }
             // Validation does not open the paths in arguments.
             for (name, expr) in sites.paths.iter().filter(|_| self.scanner.inputs.is_some()) {
-                let value = if is_command_line(name) {
-                    self.known_parts(expr, &bindings)
-                } else {
-                    self.evaluate(expr, &bindings)
-                };
-                if !value.is_wholly_known() {
-                    self.add_unknown_path(expr);
+                let value = self.evaluate(expr, &bindings);
+                // Most arguments with such a name, as in `source_security_group_id`, are no paths.
+                let is_path = sites.is_archive || expr.span().text().contains('/');
+                if is_path && !value.is_wholly_known() {
+                    self.add_unknown_path();
                 }
                 let argument = Argument {
                     name,
@@ -179,25 +177,6 @@ impl<'a> ModuleScope<'_, 'a> {
         Rules::parse(&Vec::from_iter(rules).join("\n"))
     }
 
-    /// Evaluates a command line, with a space in place of each interpolation that is unknown.
-    fn known_parts(&self, expr: &Expr, bindings: &Bindings) -> Value {
-        if let Some(words) = expr.as_list() {
-            return Value::tuple(words.iter().map(|word| self.known_parts(word, bindings)));
-        }
-        let ExprKind::Template(parts) = expr.kind() else {
-            return self.evaluate(expr, bindings);
-        };
-        let text = |part| {
-            let value = convert(&self.evaluate(part, bindings), &Type::String).ok();
-            value
-                .as_ref()
-                .and_then(Value::as_str)
-                .unwrap_or(" ")
-                .to_owned()
-        };
-        Value::string(parts.iter().map(text).collect::<String>())
-    }
-
     /// Evaluates each file function in `expr` by itself. An unknown value may have kept the
     /// evaluator from reaching a call whose path is known.
     fn visit_calls(&self, expr: &Expr, bindings: &Bindings) {
@@ -216,19 +195,15 @@ impl<'a> ModuleScope<'_, 'a> {
                 has_paths = may_read_files(&String::from_utf8_lossy(&template));
             }
             if has_paths && !values.iter().all(Value::is_wholly_known) {
-                self.add_unknown_path(expr);
+                self.add_unknown_path();
             }
         }
     }
 
     /// While validating, all variables are unknown, and no unknown path is read.
-    fn add_unknown_path(&self, expr: &Expr) {
+    fn add_unknown_path(&self) {
         if self.scanner.inputs.is_some() {
             self.scanner.host.add_unknown_path();
-            // Only strings name files: `var.secrets` does not.
-            for string in expr.span().text().split('"').skip(1).step_by(2) {
-                self.scanner.host.mention(string);
-            }
         }
     }
 

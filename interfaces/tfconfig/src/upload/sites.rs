@@ -6,9 +6,8 @@ use anneal_hcl_syntax::{Block, Body, Expr, ExprKind};
 
 /// Words in the name of an argument whose value a provider or a provisioner reads from disk, as in
 /// `source_dir`. Schemas do not say which strings are paths.
-const INPUT_WORDS: [&str; 15] = [
+const INPUT_WORDS: [&str; 14] = [
     "chart",
-    "command",
     "context",
     "dir",
     "directory",
@@ -153,7 +152,7 @@ impl Sites {
             let name = attribute.name.as_str();
             if name == "excludes" {
                 self.excludes = Some(attribute.expr);
-            } else if is_command_line(name) || (has(&INPUT_WORDS) && !has(&OUTPUT_WORDS)) {
+            } else if has(&INPUT_WORDS) && !has(&OUTPUT_WORDS) {
                 self.paths.push((attribute.name.name, attribute.expr));
             }
         }
@@ -181,11 +180,6 @@ impl Sites {
             }
         });
     }
-}
-
-/// Returns whether the argument `name` is input to a program, so that each word may be a path.
-pub(super) fn is_command_line(name: &str) -> bool {
-    name.split('_').any(|word| word == "command") || matches!(name, "program" | "query")
 }
 
 /// Returns the calls in `expr` that may read files. The template of `templatestring` may call such

@@ -12,23 +12,22 @@ use std::path::{Path, PathBuf};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_proto::v1::inventory_entry::Kind;
 
-use super::git_ignore::GitIgnore;
-use super::ignore::{Rules, names_below};
+use super::git::GitIgnore;
+use super::ignore::{IGNORE_FILE, Rules, names_below};
 
 /// The first bytes of a plan file of any format.
 pub const SAVED_PLAN_MAGIC: &str = "anneal-plan ";
 
 /// Maximum total size of an upload. The files are uploaded again for every plan and every apply.
 const MAX_BYTES: u64 = 256 << 20;
-/// Maximum number of files in an upload. The server accepts 10,000 documents per request, and a few
-/// of those are needed for the plan and the state.
-const MAX_FILES: usize = 9_990;
+/// Maximum number of files in an upload. The server accepts a few more documents per request,
+/// which are needed for the plan and the state.
+const MAX_FILES: usize = 20_000;
 /// Maximum size of the inventory, which must fit into one gRPC message with the variables.
 const MAX_INVENTORY_BYTES: usize = 2 << 20;
 /// The size of an encoded inventory entry, apart from its path.
 const ENTRY_BYTES: usize = 8;
 
-pub(super) const IGNORE_FILE: &str = ".terraformignore";
 const IGNORE_HINT: &str = "To exclude files from the upload, list them in .terraformignore.";
 
 /// The signature that identifies a Terraform plan file, and its byte offset. A plan file is a zip
@@ -47,16 +46,16 @@ pub(super) struct Selection {
     /// The canonical paths of the command's input files: variable files and any Terraform state
     /// file.
     inputs: Vec<PathBuf>,
-    git_rules: GitIgnore,
+    git: Option<GitIgnore>,
     /// The paths in local modules that were passed over because Git ignores them. Such a path can
     /// still be added.
     pub(super) git_ignored: BTreeSet<PathBuf>,
     /// Whether the configuration reads a path that is not known before planning.
     pub(super) has_unknown_path: bool,
-    /// The words of the command lines, and the known parts of unknown paths.
-    pub(super) mentioned: BTreeSet<String>,
-    /// The operands of the command lines that may leave the root module.
-    pub(super) operands: BTreeSet<String>,
+    /// Whether a provider gets a directory, from which it may follow references to other files.
+    pub(super) names_directory: bool,
+    /// The directories of the modules and packages, which are walked first.
+    modules: BTreeSet<PathBuf>,
     /// The directories of the downloaded packages.
     packages: Vec<PathBuf>,
     file_bytes: u64,
@@ -65,6 +64,30 @@ pub(super) struct Selection {
     pub(super) files: BTreeMap<PathBuf, fs::Metadata>,
     /// What is known about other paths. An entry for a selected file is obsolete.
     pub(super) inventory: BTreeMap<PathBuf, Kind>,
+    /// The selected files that only a program may need.
+    pub(super) temporary: BTreeSet<PathBuf>,
+    /// The ignored paths that a program does not get: hidden ones, and links out of the project.
+    pub(super) omitted: BTreeSet<PathBuf>,
+    /// The changes of the running [`Self::attempt`].
+    journal: Vec<Undo>,
+}
+
+/// What a walk does with the paths that Git ignores, and with those that cannot be uploaded.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// Passes over ignored paths, and lists them in `git_ignored`.
+    Module,
+    /// Takes ignored paths, because the configuration names their directory.
+    Named,
+    /// Passes over ignored paths. The run may never open the others, so none is an error.
+    Repository,
+    /// Takes ignored paths as temporary files, except for hidden ones. No path is an error.
+    Temporary,
+}
+
+enum Undo {
+    File(PathBuf),
+    Entry(PathBuf, Option<Kind>),
 }
 
 /// A directory that is being walked.
@@ -81,16 +104,20 @@ impl Selection {
         boundaries: Vec<PathBuf>,
         inputs: Vec<PathBuf>,
     ) -> Self {
+        let repository = repository.and_then(|path| path.strip_prefix(top).ok());
         Self {
             top: top.to_owned(),
-            repository: repository.and_then(|path| Some(path.strip_prefix(top).ok()?.to_owned())),
+            repository: repository.map(Path::to_owned),
             boundaries,
             inputs,
-            git_rules: GitIgnore::default(),
+            git: repository.map(|repository| GitIgnore::new(top, repository)),
             git_ignored: BTreeSet::new(),
             has_unknown_path: false,
-            mentioned: BTreeSet::new(),
-            operands: BTreeSet::new(),
+            names_directory: false,
+            modules: BTreeSet::new(),
+            temporary: BTreeSet::new(),
+            omitted: BTreeSet::new(),
+            journal: Vec::new(),
             packages: Vec::new(),
             file_bytes: 0,
             inventory_bytes: 0,
@@ -108,33 +135,104 @@ impl Selection {
         }
     }
 
-    /// Adds the files below `directory` that are not excluded. In a local module, also passes over
-    /// what Git ignores, unless Git ignores the module itself.
-    pub(super) fn add_tree(&mut self, directory: &Path, is_local: bool) -> Result<(), Diagnostic> {
-        if !is_local {
-            self.packages.push(directory.to_owned());
+    /// Adds the files of the `local` modules and the downloaded `packages` that are not excluded. In a
+    /// local module, also passes over what Git ignores, unless Git ignores the module itself.
+    pub(super) fn add_modules(
+        &mut self,
+        local: Vec<PathBuf>,
+        packages: Vec<PathBuf>,
+    ) -> Result<(), Diagnostic> {
+        self.git.iter_mut().for_each(|git| git.survey(local.iter()));
+        for directory in local.iter().chain(&packages) {
+            let is_whole = packages.contains(directory) || self.is_in_ignored(directory);
+            let scope = if is_whole {
+                Scope::Named
+            } else {
+                Scope::Module
+            };
+            self.walk(directory, &mut Vec::new(), scope)?;
         }
-        let mut ancestors = directory.ancestors();
-        let obeys_git = is_local && !ancestors.any(|name| self.is_git_ignored(name, true));
-        self.walk(directory, &mut Vec::new(), obeys_git)
+        self.modules = local.into_iter().chain(packages.clone()).collect();
+        self.packages = packages;
+        Ok(())
     }
 
-    fn is_git_ignored(&mut self, name: &Path, is_directory: bool) -> bool {
-        self.repository.as_deref().is_some_and(|repository| {
-            (self.git_rules).ignores((&self.top, repository), name, is_directory)
+    /// Adds the repository's tracked and unignored files.
+    pub(super) fn add_repository(&mut self) -> Result<(), Diagnostic> {
+        let Some(repository) = self.repository.clone() else {
+            return Ok(());
+        };
+        if self.modules.contains(&repository) {
+            return Ok(());
+        }
+        (self.git.iter_mut()).for_each(|git| git.survey([&repository].into_iter()));
+        self.walk(&repository, &mut Vec::new(), Scope::Repository)
+    }
+
+    /// Adds the ignored paths that a `!` rule in `.terraformignore` spells out, and that a walk has
+    /// not reached because Git ignores their directory.
+    pub(super) fn add_included(&mut self) -> Result<(), Diagnostic> {
+        let included = self
+            .git
+            .as_mut()
+            .map(|git| std::mem::take(&mut git.included));
+        let mut included = included.unwrap_or_default();
+        included.retain(|name| {
+            let mut ancestors = name.ancestors().skip(1);
+            ancestors.any(|it| self.inventory.get(it) == Some(&Kind::UnreadDirectory))
+                && self.top.join(name).exists()
+        });
+        included.iter().try_for_each(|name| self.add_path(name))
+    }
+
+    /// Calls `add`, and takes back what it has added if it fails.
+    pub(super) fn attempt(
+        &mut self,
+        add: impl FnOnce(&mut Self) -> Result<(), Diagnostic>,
+    ) -> Result<(), Diagnostic> {
+        self.journal.clear();
+        let sizes = (self.file_bytes, self.inventory_bytes);
+        add(self).inspect_err(|_| {
+            (self.file_bytes, self.inventory_bytes) = sizes;
+            while let Some(undo) = self.journal.pop() {
+                match undo {
+                    Undo::File(name) => {
+                        drop((self.files.remove(&name), self.temporary.remove(&name)))
+                    }
+                    Undo::Entry(name, Some(kind)) => drop(self.inventory.insert(name, kind)),
+                    Undo::Entry(name, None) => {
+                        drop((self.inventory.remove(&name), self.omitted.remove(&name)))
+                    }
+                }
+            }
         })
     }
 
-    /// Adds `name` if it was passed over because Git ignores it.
-    pub(super) fn add_ignored(
+    fn is_git_ignored(&mut self, name: &Path, is_directory: bool) -> bool {
+        (self.git.as_mut()).is_some_and(|git| git.ignores(name, is_directory))
+    }
+
+    /// Returns whether Git ignores `directory`, or a directory above it.
+    fn is_in_ignored(&mut self, directory: &Path) -> bool {
+        let mut ancestors = directory.ancestors();
+        ancestors.any(|name| self.is_git_ignored(name, true))
+    }
+
+    /// Adds the path that a string names, if the walk of the modules has left the path out.
+    pub(super) fn add_named(
         &mut self,
         name: &Path,
         may_be_directory: bool,
     ) -> Result<(), Diagnostic> {
-        let mut ancestors = name.ancestors();
-        if ancestors.any(|ancestor| self.git_ignored.contains(ancestor))
-            && (may_be_directory || self.top.join(name).is_file())
-        {
+        let is_ignored = name.ancestors().any(|it| self.git_ignored.contains(it));
+        let is_walked = !is_ignored && name.ancestors().any(|it| self.modules.contains(it));
+        if is_walked || name.is_absolute() || name.starts_with("..") {
+            return Ok(());
+        }
+        let path = self.top.join(name);
+        let is_directory = may_be_directory && path.is_dir();
+        self.names_directory |= is_directory && !is_ignored;
+        if path.is_file() || (is_directory && (is_ignored || self.is_in_ignored(name))) {
             self.add_path(name)?;
         }
         Ok(())
@@ -143,30 +241,6 @@ impl Selection {
     /// Returns whether `name` is a selected file, or a directory that was walked.
     pub(super) fn is_uploaded(&self, name: &Path) -> bool {
         self.files.contains_key(name) || self.inventory.get(name) == Some(&Kind::Directory)
-    }
-
-    /// Lists a directory without recording anything. An unreadable directory has no children.
-    pub(super) fn children(&self, directory: &Path) -> BTreeSet<PathBuf> {
-        let entries = fs::read_dir(self.top.join(directory)).into_iter().flatten();
-        entries
-            .flatten()
-            .map(|entry| directory.join(entry.file_name()))
-            .collect()
-    }
-
-    /// Returns whether `name` is a directory that could be uploaded, but of which no part is.
-    pub(super) fn lacks_directory(&self, name: &Path) -> bool {
-        let next_file = self.files.range(name.to_owned()..).next();
-        !self.is_uploaded(name)
-            && !self.git_ignored.contains(name)
-            && next_file.is_none_or(|(file, _)| !file.starts_with(name))
-            && self.children(name).iter().any(|child| {
-                let found = self.descend(child, &mut Vec::new());
-                matches!(
-                    found,
-                    Ok(Some((_, Kind::UnreadFile | Kind::UnreadDirectory)))
-                )
-            })
     }
 
     pub(super) fn is_downloaded(&self, name: &Path) -> bool {
@@ -189,13 +263,18 @@ impl Selection {
 
     /// Adds the file or the tree at `name`, if the path is in the repository and is not excluded.
     pub(super) fn add_path(&mut self, name: &Path) -> Result<(), Diagnostic> {
+        self.add_tree_in(name, Scope::Named)
+    }
+
+    pub(super) fn add_tree_in(&mut self, name: &Path, scope: Scope) -> Result<(), Diagnostic> {
         if self.known(name).is_some() && !self.has_unread(name) {
             return Ok(());
         }
         let mut levels = Vec::new();
         match self.descend(name, &mut levels)? {
-            Some((found, Kind::UnreadFile)) if found == name => self.add(name),
-            Some((_, Kind::UnreadDirectory)) => self.walk(name, &mut levels, false),
+            Some((found, kind @ (Kind::UnreadFile | Kind::UnreadDirectory))) if found == name => {
+                self.visit(name, kind, &mut levels, scope)
+            }
             _ => Ok(()),
         }
     }
@@ -242,7 +321,7 @@ impl Selection {
     }
 
     /// Returns whether the inventory has a path at or below `directory` that could still be added.
-    pub(super) fn has_unread(&self, directory: &Path) -> bool {
+    fn has_unread(&self, directory: &Path) -> bool {
         let below = self.inventory.range(directory.to_owned()..);
         let mut below = below.take_while(|(name, _)| name.starts_with(directory));
         below.any(|(name, kind)| {
@@ -287,31 +366,69 @@ impl Selection {
         &mut self,
         directory: &Path,
         levels: &mut Vec<Level>,
-        obeys_git: bool,
+        scope: Scope,
     ) -> Result<(), Diagnostic> {
         let path = self.top.join(directory);
         let failed = |error| unreadable(&path, &error);
+        let is_optional = matches!(scope, Scope::Repository | Scope::Temporary);
+        let entries = match fs::read_dir(&path) {
+            Err(_) if is_optional => return self.record(directory, Kind::ExcludedDirectory),
+            entries => entries.map_err(failed)?,
+        };
         levels.push(self.level(directory)?);
-        for entry in fs::read_dir(&path).map_err(failed)? {
+        for entry in entries {
             let name = directory.join(entry.map_err(failed)?.file_name());
-            if !self.files.contains_key(&name) {
-                match self.classify(&name, levels)? {
-                    kind @ (Kind::UnreadDirectory | Kind::UnreadFile)
-                        if obeys_git
-                            && self.is_git_ignored(&name, kind == Kind::UnreadDirectory) =>
-                    {
-                        self.record(&name, kind)?;
-                        self.git_ignored.insert(name);
-                    }
-                    Kind::UnreadDirectory => self.walk(&name, levels, obeys_git)?,
-                    Kind::UnreadFile => self.add(&name)?,
-                    Kind::Absent => {}
-                    kind => self.record(&name, kind)?,
+            if self.files.contains_key(&name) || (is_optional && self.modules.contains(&name)) {
+                continue;
+            }
+            match self.classify(&name, levels) {
+                Ok(kind) => self.visit(&name, kind, levels, scope)?,
+                Err(_) if is_optional => {
+                    self.omitted
+                        .extend((scope == Scope::Temporary).then(|| name.clone()));
+                    self.record(&name, Kind::ExcludedDirectory)?;
                 }
+                Err(_) if scope == Scope::Module && self.is_git_ignored(&name, false) => {
+                    self.record(&name, Kind::ExcludedDirectory)?;
+                }
+                Err(error) => return Err(error),
             }
         }
         levels.pop();
         self.record(directory, Kind::Directory)
+    }
+
+    /// Adds or records a path of a known `kind`.
+    fn visit(
+        &mut self,
+        name: &Path,
+        kind: Kind,
+        levels: &mut Vec<Level>,
+        scope: Scope,
+    ) -> Result<(), Diagnostic> {
+        let is_directory = match kind {
+            Kind::UnreadDirectory => true,
+            Kind::UnreadFile => false,
+            Kind::Absent => return Ok(()),
+            kind => return self.record(name, kind),
+        };
+        let is_passed_over = match scope {
+            Scope::Module | Scope::Repository => self.is_git_ignored(name, is_directory),
+            Scope::Named => false,
+            Scope::Temporary => {
+                (name.file_name()).is_some_and(|it| it.as_encoded_bytes()[0] == b'.')
+            }
+        };
+        if is_passed_over {
+            (self.git_ignored).extend((scope == Scope::Module).then(|| name.to_owned()));
+            (self.omitted).extend((scope == Scope::Temporary).then(|| name.to_owned()));
+            self.record(name, kind)
+        } else if is_directory {
+            self.walk(name, levels, scope)
+        } else {
+            (self.temporary).extend((scope == Scope::Temporary).then(|| name.to_owned()));
+            self.add(name)
+        }
     }
 
     fn level(&self, directory: &Path) -> Result<Level, Diagnostic> {
@@ -334,8 +451,14 @@ impl Selection {
     /// is `UnreadFile` or `UnreadDirectory`.
     fn classify(&self, name: &Path, levels: &[Level]) -> Result<Kind, Diagnostic> {
         let path = self.top.join(name);
-        let found = fs::metadata(&path).and_then(|metadata| Ok((metadata, path.canonicalize()?)));
-        let (metadata, target) = match found {
+        let found =
+            fs::symlink_metadata(&path).and_then(|own| match levels.last().zip(name.file_name()) {
+                Some((parent, name)) if !own.is_symlink() => {
+                    Ok((own, parent.canonical.join(name), false))
+                }
+                _ => Ok((fs::metadata(&path)?, path.canonicalize()?, own.is_symlink())),
+            });
+        let (metadata, target, is_link) = match found {
             Ok(found) => found,
             // This includes dangling symbolic links, which some editors create as lock files.
             Err(error) if is_absent(&error) => return Ok(Kind::Absent),
@@ -353,11 +476,11 @@ impl Selection {
         if is_tool_data(file_name) {
             return Ok(Kind::ToolData);
         }
-        let is_ignored = levels.iter().rev().find_map(|level| {
+        let mut with_rules = levels.iter().rev().filter(|level| !level.rules.is_empty());
+        let is_ignored = with_rules.find_map(|level| {
             let parts = names_below(&level.name, name);
             level.rules.ignores(&parts, is_directory)
         });
-        let is_link = path.is_symlink();
         let may_include =
             is_directory && !is_link && levels.iter().any(|level| level.rules.has_negations());
         let is_excluded = is_private(file_name)
@@ -371,7 +494,7 @@ impl Selection {
         } else if !is_directory && !metadata.is_file() {
             // Patterns do not match sockets and pipes.
             Kind::Absent
-        } else if !is_directory && is_saved_plan(&path) {
+        } else if !is_directory && !may_upload(&path) {
             excluded
         } else {
             included
@@ -400,14 +523,9 @@ impl Selection {
         let bytes = metadata.len();
         if self.files.insert(name.to_owned(), metadata).is_none() {
             self.file_bytes += bytes;
+            self.journal.push(Undo::File(name.to_owned()));
         }
         self.check_limits(name)
-    }
-
-    /// Takes a selected file out of the upload again.
-    pub(super) fn remove(&mut self, name: &Path) -> Result<(), Diagnostic> {
-        self.file_bytes -= self.files.remove(name).map_or(0, |file| file.len());
-        self.record(name, Kind::UnreadFile)
     }
 
     /// Adds an entry to the inventory. Only a complete listing replaces an earlier entry.
@@ -417,7 +535,8 @@ impl Selection {
             self.inventory_bytes += name.as_os_str().len() + ENTRY_BYTES;
         }
         if is_new || kind == Kind::Directory {
-            self.inventory.insert(name.to_owned(), kind);
+            let before = self.inventory.insert(name.to_owned(), kind);
+            self.journal.push(Undo::Entry(name.to_owned(), before));
         }
         self.check_limits(name)
     }
@@ -481,12 +600,16 @@ fn is_private(name: &str) -> bool {
         || suffixes.iter().any(|suffix| name.ends_with(suffix))
 }
 
-fn is_saved_plan(path: &Path) -> bool {
+/// Returns `false` for a saved plan, and for a file that this user cannot read.
+fn may_upload(path: &Path) -> bool {
     let (entry, offset) = TERRAFORM_PLAN_ENTRY;
     let mut start = vec![0; offset + entry.len()];
-    File::open(path).is_ok_and(|mut file| file.read_exact(&mut start).is_ok())
-        && (start.starts_with(SAVED_PLAN_MAGIC.as_bytes())
-            || (start.starts_with(b"PK") && start.ends_with(entry)))
+    File::open(path).is_ok_and(|mut file| {
+        let is_plan = file.read_exact(&mut start).is_ok()
+            && (start.starts_with(SAVED_PLAN_MAGIC.as_bytes())
+                || (start.starts_with(b"PK") && start.ends_with(entry)));
+        !is_plan
+    })
 }
 
 pub(super) fn unreadable(path: &Path, error: &io::Error) -> Diagnostic {

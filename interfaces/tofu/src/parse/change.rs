@@ -23,6 +23,14 @@ fn copy_values(flags: &mut Flags, name: &str, native: &mut Vec<String>) {
     native.extend(values.map(|value| format!("--{name}={value}")));
 }
 
+/// Copies a flag whose value may be left out.
+fn copy_optional(flags: &mut Flags, name: &str, native: &mut Vec<String>) {
+    native.extend(flags.take(&[name]).pop().map(|flag| match flag {
+        (name, Some(value)) => format!("--{name}={value}"),
+        (name, None) => format!("--{name}"),
+    }));
+}
+
 pub(super) fn init(flags: &mut Flags) -> Outcome<Init> {
     flags.accept_lock()?;
     flags.take(&["test-directory"]);
@@ -50,12 +58,16 @@ pub(super) fn init(flags: &mut Flags) -> Outcome<Init> {
     })
 }
 
-/// Reads Anneal's own flags, which select a stack and decide how a new stack starts.
+/// Reads Anneal's own flags, which select a stack, and say how it starts and what its run brings.
 pub(super) fn stack_flags(flags: &mut Flags) -> Outcome<Vec<String>> {
     let mut native = Vec::new();
     copy_value(flags, "stack", &mut native);
     copy_value(flags, "parallelism", &mut native);
     copy_switches(flags, &["start-empty"], &mut native)?;
+    copy_values(flags, "pass-env", &mut native);
+    copy_values(flags, "pass-file", &mut native);
+    copy_optional(flags, "cluster-credentials", &mut native);
+    copy_optional(flags, "clean-workdir", &mut native);
     Ok(native)
 }
 
@@ -77,12 +89,8 @@ fn planning_flags(flags: &mut Flags) -> Outcome<Vec<String>> {
     // OpenTofu reads every object, whereas Anneal's own default trusts a recent drift check.
     let refresh = flags.switch("refresh")?.unwrap_or(true);
     native.push(format!("--refresh={refresh}"));
-    for optional in ["import-state", "publish-state"] {
-        native.extend(flags.take(&[optional]).pop().map(|flag| match flag {
-            (name, Some(value)) => format!("--{name}={value}"),
-            (name, None) => format!("--{name}"),
-        }));
-    }
+    copy_optional(flags, "import-state", &mut native);
+    copy_optional(flags, "publish-state", &mut native);
     Ok(native)
 }
 

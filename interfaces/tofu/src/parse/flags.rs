@@ -23,6 +23,8 @@ const VALUE_FLAGS: &[&str] = &[
     "net-mirror",
     "out",
     "parallelism",
+    "pass-env",
+    "pass-file",
     "plan",
     "platform",
     "plugin-dir",

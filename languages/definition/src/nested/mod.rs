@@ -110,6 +110,7 @@ pub fn is_internal_parameter(name: &str) -> bool {
             IMPORTED_STATE,
             FROZEN_STATES,
             crate::provider::PLAN_CONDITIONS_KEY,
+            crate::provider::RUN_KEY,
         ]
         .contains(&name)
         || [

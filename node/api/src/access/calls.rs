@@ -69,6 +69,8 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             ("DetectDrift", InNamespace(Operator)),
             // Confirms a guess of a file's content, as a plan can.
             ("FindStoredFiles", InNamespace(Planner)),
+            // Returns files that may hold secrets.
+            ("GeneratedFiles", InNamespace(Operator)),
         ],
     ),
     (

@@ -113,6 +113,7 @@ of_namespace! {
     SnapshotRequest by by,
     ApproveRequest,
     FindStoredFilesRequest,
+    GeneratedFilesRequest,
     DecideReviewRequest,
     ApplyReviewRequest,
     MarkHealthRequest,

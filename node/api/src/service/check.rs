@@ -93,6 +93,7 @@ impl Api {
             ..Default::default()
         };
         let stack = self.find_stack(Some(&reference)).await?;
+        self.require_check_credentials(stack)?;
         let observer = self.observer.borrow().clone();
         let Some(observer) = observer else {
             return Err(outage_status(

@@ -3,7 +3,7 @@
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
-    id::{Revision, StackId},
+    id::{Revision, StackId, Text},
     row::StackRow,
     view::RevisionView,
 };
@@ -22,6 +22,18 @@ pub(crate) fn page(
     let Some(view) = state.stack(stack) else {
         return Ok(v1::HistoryReply::default());
     };
+    if let Some(revision) = message.redefined_after {
+        let item = |(revision, name): (Revision, &Text)| v1::Redefinition {
+            revision: revision.0,
+            resource: name.to_string(),
+        };
+        let redefined = state.redefined_after(stack, Revision(revision));
+        let items = redefined.map(|all| all.into_iter().map(item).collect());
+        return Ok(v1::HistoryReply {
+            redefined: items.map(|items| v1::Redefinitions { items }),
+            ..v1::HistoryReply::default()
+        });
+    }
     let row = view.row;
     let mut revisions: Vec<v1::Revision> = state
         .revisions(stack)
@@ -44,6 +56,7 @@ pub(crate) fn page(
     Ok(v1::HistoryReply {
         revisions,
         next_page_token,
+        redefined: None,
     })
 }
 

@@ -39,6 +39,7 @@ mod operations;
 mod outputs;
 mod overview;
 mod page_token;
+mod passed;
 mod provider_types;
 mod reads;
 mod redact;
@@ -110,6 +111,8 @@ pub(crate) struct Api {
     pub(crate) previous_addresses: Arc<[String]>,
     /// The member's advertised `HOST:PORT`.
     pub(crate) address: Arc<str>,
+    /// Whether the member talks to its peers over TLS.
+    pub(crate) has_tls: bool,
     /// Web UI sessions on this member.
     pub(crate) sessions: Sessions,
     /// If set, the gate to open for each stack that a client changes or resumes.
@@ -134,6 +137,8 @@ pub struct Context {
     pub before: Arc<[String]>,
     /// The member's advertised HOST:PORT.
     pub address: String,
+    /// Whether the member talks to its peers over TLS.
+    pub has_tls: bool,
     /// Browser sessions, shared with the listener.
     pub sessions: Sessions,
     /// If set, the gate to open for each stack that a client changes or resumes.
@@ -162,6 +167,7 @@ pub fn mount(
         host: context.host,
         previous_addresses: context.before,
         address: context.address.into(),
+        has_tls: context.has_tls,
         sessions: context.sessions,
         stack_gate: context.stack_gate,
         stop: context.stop.clone(),

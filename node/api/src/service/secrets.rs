@@ -31,9 +31,6 @@ const MAX_VALUE_BYTES: usize = 64 * 1024;
 /// Maximum total size of a namespace's secrets, counting names and values. The secrets must fit
 /// into a process's environment variables.
 const MAX_NAMESPACE_BYTES: usize = 256 * 1024;
-/// Variables that Anneal sets itself, or that control how programs are found and loaded.
-const RESERVED_NAMES: [&str; 6] = ["BASH_ENV", "ENV", "GCONV_PATH", "HOME", "PATH", "TMPDIR"];
-const RESERVED_PREFIXES: [&str; 4] = ["ANNEAL_", "LD_", "PLUGIN_", "TF_PLUGIN_"];
 
 const MAX_SECRETS_PER_REQUEST: usize = 64;
 
@@ -206,8 +203,7 @@ fn secret_key(namespace_name: &str, name: &str) -> Result<RecordKey, Status> {
              do not start with a digit"
         )));
     }
-    let has_prefix = |prefix: &&str| name.starts_with(prefix);
-    if RESERVED_NAMES.contains(&name) || RESERVED_PREFIXES.iter().any(has_prefix) {
+    if anneal_proto::passed::is_reserved_variable(name) {
         return Err(invalid_argument(format!(
             "the environment variable {name} is reserved: choose another name for the secret"
         )));

@@ -86,6 +86,7 @@ pub(crate) fn snapshot_stack(
         out_of_date: Vec::new(),
         verified_ms: view.row.verification.verified_ms,
         unreadable: view.row.verification.unreadable,
+        lacks_check_credentials: view.row.options.lacks_check_credentials,
         publication: None,
         abandoned: false,
         template_location: location(&view.row.options.tags)

@@ -205,6 +205,7 @@ impl Stacks for Api {
         let mut target = with_author(&message.by, target)?;
         target.credentials = credentials;
         self.check_unplanned(&target, Unplanned::Delete).await?;
+        self.refuse_deletion_without_credentials(&target.namespace, &target.name)?;
         let delete = Change::Delete {
             base: target.base,
             is_planned: false,
@@ -261,7 +262,19 @@ impl Stacks for Api {
             return self.start_undo(&target, self.submitter.rollback(&target, to).await);
         }
         let allow_finish = message.lets_finish;
-        let change = Change::Cancel { allow_finish };
+        let can_stop =
+            self.replica.feature_level() >= anneal_statemachine::level::Feature::JobRuns.since();
+        let change = match message.revision.map(anneal_statemachine::id::Revision) {
+            None => Change::Cancel { allow_finish },
+            Some(revision) if allow_finish && can_stop => Change::Stop { revision },
+            Some(_) => {
+                let problem = "stopping a revision needs `lets_finish`, and feature level 4: run \
+                               `anneal cluster upgrade` first";
+                return Err(to_status(anneal_submission::SubmitError::Argument(
+                    problem.to_owned(),
+                )));
+            }
+        };
         let outcome = self.submitter.change(&target, change).await;
         self.start_work(outcome)
     }
@@ -514,6 +527,21 @@ impl Stacks for Api {
         self.detect_drift_on_leader(&message)
             .await
             .map(Response::new)
+    }
+
+    async fn generated_files(
+        &self,
+        request: Request<v1::GeneratedFilesRequest>,
+    ) -> Result<Response<v1::GeneratedFilesReply>, Status> {
+        let message = authorize(request)?;
+        let reference = v1::StackRef {
+            namespace: message.namespace,
+            name: message.name,
+            ..Default::default()
+        };
+        let stack = self.find_stack(Some(&reference)).await?;
+        let reply = self.submitter.generated_files(stack, message.known_digests);
+        reply.await.map(Response::new).map_err(to_status)
     }
 
     async fn find_stored_files(

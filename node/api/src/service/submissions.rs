@@ -221,7 +221,7 @@ impl Api {
         while let Some(chunk) = self.next_chunk(&permit, &mut chunks).await? {
             push(&mut receiver, chunk, &mut stored).await?;
         }
-        assemble(receiver).await.map_err(to_status)
+        self.assemble(receiver).await
     }
 
     /// Like [`Self::receive`], for a submission whose header is already authorized.
@@ -235,7 +235,19 @@ impl Api {
         for chunk in Vec::from_iter(split_into_chunks(whole)) {
             push(&mut receiver, chunk, &mut stored).await?;
         }
-        assemble(receiver).await.map_err(to_status)
+        self.assemble(receiver).await
+    }
+
+    async fn assemble(&self, receiver: SubmissionReceiver) -> Result<ReceivedSubmission, Status> {
+        let received = assemble(receiver).await.map_err(to_status)?;
+        if received.credentials.is_some() {
+            self.require_private_network()?;
+        }
+        let header = &received.header;
+        if header.verb() == v1::Verb::Delete {
+            self.refuse_deletion_without_credentials(&header.namespace, &header.name)?;
+        }
+        Ok(received)
     }
 
     /// Receives the next chunk. A header chunk is authorized before it is returned.
@@ -259,6 +271,9 @@ impl Api {
         header: &mut v1::SubmitHeader,
     ) -> Result<(), Status> {
         permit.check(header)?;
+        if (header.configuration.iter()).any(|settings| settings.passed.is_some()) {
+            self.require_private_network()?;
+        }
         // Only a member that forwards a submission may supply the roles of another caller.
         if !permit.caller.is_member || header.grants.is_empty() {
             header.grants = permit.caller.grants.iter().map(grant_to_proto).collect();

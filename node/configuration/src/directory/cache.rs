@@ -39,6 +39,12 @@ pub(super) struct Marker {
     snapshots: Vec<FileId>,
     /// The digest of a scan of `apply/` that has nothing new to store.
     fingerprint: String,
+    /// If the upload has temporary files, the revision that needs them.
+    #[serde(default)]
+    temporary_until: Option<u64>,
+    /// Whether no member had those files, as after a restore from a backup.
+    #[serde(default)]
+    lacks_temporary: bool,
 }
 
 /// A snapshot that is stored on a quorum, and that the log must now refer to.
@@ -63,6 +69,42 @@ impl Cache<'_> {
         }
         let _lock = self.storage.lock_cache()?;
         self.update_locked(store)
+    }
+
+    /// Fails if an action would run without the temporary files of its upload.
+    pub(super) fn check_complete(&self, store: &DirectoryStore) -> io::Result<()> {
+        let marker = self.marker()?.unwrap_or_default();
+        if marker.lacks_temporary && marker.temporary_until > Some(store.settled_revision) {
+            let text = "the uploaded files that Git ignores are in no backup; apply again";
+            return Err(io::Error::other(text));
+        }
+        Ok(())
+    }
+
+    /// Removes the temporary files of an upload whose revision has converged.
+    pub(super) fn remove_temporary(&self, store: &DirectoryStore) -> io::Result<()> {
+        let is_due = |marker: &Marker| {
+            (marker.temporary_until).is_some_and(|revision| revision <= store.settled_revision)
+        };
+        if !self.marker()?.as_ref().is_some_and(is_due) {
+            return Ok(());
+        }
+        let _cache_lock = self.storage.lock_cache()?;
+        let Some((mut marker, mut manifest)) = self.marker()?.filter(is_due).zip(self.manifest()?)
+        else {
+            return Ok(());
+        };
+        let _files_lock = self.storage.lock_files_for(self.sandbox)?;
+        let apply = self.storage.path(APPLY);
+        for (path, id) in manifest.take_temporary() {
+            tree::remove_if_unchanged(&apply, &path, id.0, self.sandbox)?;
+        }
+        let mut known = self.known()?;
+        known.take_temporary();
+        write_json(&self.storage.path(MANIFEST), &manifest)?;
+        write_json(&self.storage.path(LISTING), &known)?;
+        (marker.temporary_until, marker.lacks_temporary) = (None, false);
+        write_json(&self.storage.path(MARKER), &marker)
     }
 
     /// Updates a copy that no action may ask for, so that it keeps no file that the stack has deleted.
@@ -116,6 +158,14 @@ impl Cache<'_> {
                 Some(upload) if has_snapshot && self.install_staged(&upload)? => upload,
                 upload => self.restore(store, combine(store, home, upload)?, is_restored)?,
             };
+            let Manifest {
+                temporary,
+                files,
+                revision,
+                ..
+            } = &listing.manifest;
+            marker.temporary_until = (!temporary.is_empty()).then_some(*revision);
+            marker.lacks_temporary = temporary.keys().any(|path| !files.contains_key(path));
             marker.fingerprint.clear();
             self.remember(listing)?;
         }
@@ -233,11 +283,18 @@ impl Cache<'_> {
     fn restore(
         &self,
         store: &DirectoryStore,
-        target: Listing,
+        mut target: Listing,
         keeps_copy: bool,
     ) -> io::Result<Listing> {
         let (storage, sandbox, apply) = (self.storage, self.sandbox, self.storage.path(APPLY));
         let mut known = self.known()?;
+        let temporary = Vec::from_iter(target.manifest.temporary.values().copied());
+        if target.manifest.revision <= store.settled_revision {
+            target.take_temporary();
+        } else if tree::if_exists(store.files.fetch(&temporary))?.is_none() {
+            // The manifest keeps the names, which make the next plan upload the files again.
+            target.manifest.temporary = target.take_temporary();
+        }
         let files = target.entries.values().filter_map(Stored::file);
         store
             .files
@@ -316,7 +373,7 @@ impl Cache<'_> {
 }
 
 /// Returns the directory that the stack's `upload` and its snapshot describe together.
-fn combine(
+pub(super) fn combine(
     store: &DirectoryStore,
     home: &StoredHome,
     upload: Option<Listing>,

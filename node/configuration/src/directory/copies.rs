@@ -25,6 +25,12 @@ type Survivors = BTreeMap<PathBuf, (PathBuf, Entry)>;
 
 pub(super) struct Upload<'a> {
     pub(super) stack: StackKey,
+    /// The revision that applying the upload creates.
+    pub(super) revision: u64,
+    /// See [`super::outputs`]. These files stay, whether or not a checkout has them.
+    pub(super) outputs: BTreeSet<PathBuf>,
+    /// Whether the other generated files are left behind.
+    pub(super) is_clean: bool,
     pub(super) layout: Layout,
     pub(super) files: &'a Files,
     pub(super) metadata: &'a [v1::FileMetadata],
@@ -104,10 +110,30 @@ impl<'a> Copies<'a> {
             _lock: lock,
         };
         owner::create(&copies.plan, sandbox)?;
-        owner::run_as(sandbox, || copies.rebuild_plan())?;
+        owner::run_as(sandbox, || {
+            copies.omit_returned_outputs();
+            copies.rebuild_plan()
+        })?;
         (copies.prepared, copies.prepared_stamps) =
             owner::run_as(sandbox, || tree::scan_stamped(&copies.plan))?;
         Ok(copies)
+    }
+
+    /// Takes the outputs out of the upload that the client only has because an apply returned them.
+    fn omit_returned_outputs(&mut self) {
+        let (upload, Some(previous)) = (&self.upload, &self.previous) else {
+            return;
+        };
+        for path in (upload.outputs.iter()).filter(|it| !previous.files.contains_key(*it)) {
+            let name = path.strip_prefix(&upload.layout.prefix).ok();
+            if let Some(content) = name.and_then(|name| upload.files.get(name.to_str()?))
+                && digest(&self.apply.join(path), upload.sandbox).ok()
+                    == Some(blake3::hash(content))
+            {
+                self.manifest.files.remove(path);
+                self.manifest.metadata.remove(path);
+            }
+        }
     }
 
     /// Saves the files that a preview has written, or restores those files for the preview's apply.
@@ -189,7 +215,12 @@ impl<'a> Copies<'a> {
         for (old, entry) in entries {
             let new = relocate(&old, &previous.root, &self.manifest.root);
             let is_implied = entry == Entry::Directory && uploaded.contains(&*old);
-            if !is_implied && previous.files.get(&old) == self.manifest.files.get(&new) {
+            let survives = match self.manifest.files.get(&new) {
+                None if self.upload.outputs.contains(&new) => true,
+                None if self.upload.is_clean => false,
+                uploaded => previous.files.get(&old) == uploaded,
+            };
+            if !is_implied && survives {
                 survivors.insert(new, (old, entry));
             }
         }
@@ -213,7 +244,10 @@ impl<'a> Copies<'a> {
                 let from = self.apply.join(old);
                 tree::if_exists(tree::copy(&from, &self.plan, new, entry, sandbox))?;
             }
-            if old == new {
+            // An output that was last uploaded must be staged, or it would go with that upload.
+            let was_uploaded =
+                (self.previous.iter()).any(|previous| previous.files.contains_key(old));
+            if old == new && was_uploaded == self.manifest.files.contains_key(new) {
                 self.inherited.insert(new.clone(), entry.clone());
             }
         }
@@ -226,7 +260,7 @@ impl<'a> Copies<'a> {
             }
         }
         let names = self.files_to_write(&survivors);
-        self.write_files(names, &survivors)?;
+        self.write_files(names, &survivors, &existing)?;
         tree::create_directory(&self.plan, &self.manifest.root)
     }
 
@@ -238,6 +272,9 @@ impl<'a> Copies<'a> {
         let mut names = Vec::new();
         for (name, content) in self.upload.files {
             let target = self.upload.layout.prefix.join(name);
+            if !self.manifest.files.contains_key(&target) {
+                continue;
+            }
             if let (Some((old, entry)), Some(previous)) = (survivors.get(&target), &self.previous) {
                 let is_modified = !matches!(entry, Entry::File { .. })
                     || digest(&self.plan.join(&target), self.upload.sandbox).ok()
@@ -250,6 +287,7 @@ impl<'a> Copies<'a> {
                     (None, Some(_)) => !is_modified,
                     (_, None) => false,
                 };
+                let is_touched = is_touched || (is_modified && self.upload.is_clean);
                 if !is_touched || (is_modified && self.upload.is_destroy) {
                     self.modified
                         .extend(is_modified.then(|| target.display().to_string()));
@@ -267,7 +305,12 @@ impl<'a> Copies<'a> {
     ///
     /// Another client's apply may have generated files since this client's edit. `make` would take
     /// those files for current, so earlier times are moved past theirs, in the same order.
-    fn write_files(&self, mut names: Vec<&str>, survivors: &Survivors) -> io::Result<()> {
+    fn write_files(
+        &self,
+        mut names: Vec<&str>,
+        survivors: &Survivors,
+        existing: &Tree,
+    ) -> io::Result<()> {
         let target = |name: &str| self.upload.layout.prefix.join(name);
         let metadata = |name: &str| self.manifest.metadata.get(&target(name)).copied();
         let is_generated = |path: &Path| {
@@ -299,7 +342,15 @@ impl<'a> Copies<'a> {
                     .unwrap_or(earliest);
             }
             let (content, modified) = (&self.upload.files[name], modified.max(earliest));
-            tree::write(&self.plan, &target(name), content, mode, modified)?;
+            let path = target(name);
+            // An earlier plan has usually written the same file, and reading is cheaper.
+            let is_written = matches!(existing.get(&path), Some(&Entry::File { modified: time, mode: bits, .. })
+                    if (time, bits & 0o7777) == (modified, mode))
+                && digest(&self.plan.join(&path), self.upload.sandbox).ok()
+                    == Some(blake3::hash(content));
+            if !is_written {
+                tree::write(&self.plan, &path, content, mode, modified)?;
+            }
         }
         Ok(())
     }
@@ -315,16 +366,25 @@ impl<'a> Copies<'a> {
         room: u64,
     ) -> io::Result<Staged> {
         let previous = self.previous.as_ref();
-        let previous = previous.filter(|it| it.root == self.manifest.root);
+        let is_clean = self.upload.is_clean && has_actions;
+        let previous = previous.filter(|it| it.root == self.manifest.root && !is_clean);
         let sandbox = self.upload.sandbox;
         let (mut entries, stamps) = owner::run_as(sandbox, || tree::scan_stamped(&self.plan))?;
         let is_as_prepared = |path: &Path| stamps.get(path) == self.prepared_stamps.get(path);
+        let mut manifest = self.manifest.clone();
+        if !has_actions {
+            for path in manifest.take_temporary().keys() {
+                entries.remove(path);
+            }
+        }
         let (mut whole, mut kept) = (entries.clone(), BTreeSet::new());
-        let mut metadata = self.manifest.metadata.clone();
+        let mut metadata = std::mem::take(&mut manifest.metadata);
         if let Some(previous) = previous {
             let uploaded = self.manifest.paths();
             let applied = owner::run_as(sandbox, || tree::scan(&self.apply))?;
-            let mut is_changed = previous.files != self.manifest.files
+            let has_temporary = !(previous.temporary.is_empty() && manifest.temporary.is_empty());
+            let mut is_changed = !previous.lasting_files().eq(manifest.lasting_files())
+                || (has_actions && has_temporary)
                 || (has_destroy_provisioner && !previous.has_destroy_provisioner);
             // Only an action needs the uploaded version of a modified file.
             for path in self.reverted.iter().filter(|_| !has_actions) {
@@ -349,7 +409,7 @@ impl<'a> Copies<'a> {
                     _ => !self.is_inherited(path, entry, is_as_prepared(path)),
                 };
                 is_changed |= differs;
-                differs || self.touched.contains(path)
+                differs || self.touched.contains(path) || manifest.temporary.contains_key(path)
             });
             is_changed |= has_actions && previous.metadata != self.manifest.metadata;
             if !is_changed && !self.upload.store.map_or(Ok(false), lacks_upload)? {
@@ -369,7 +429,8 @@ impl<'a> Copies<'a> {
                     .is_some_and(|previous| previous.has_destroy_provisioner),
             metadata,
             is_complete: previous.is_none(),
-            ..self.manifest.clone()
+            is_clean,
+            ..manifest
         };
         self.storage.stage(&manifest, &entries, sandbox)?;
         let upload = manifest.id.clone();
@@ -422,6 +483,15 @@ impl<'a> Copies<'a> {
     }
 }
 
+impl Drop for Copies<'_> {
+    fn drop(&mut self) {
+        for (path, id) in &self.manifest.temporary {
+            // The next plan removes whatever remains.
+            let _ = tree::remove_if_unchanged(&self.plan, path, id.0, self.upload.sandbox);
+        }
+    }
+}
+
 /// Returns whether the store needs an upload even if nothing has changed: the stack is from an earlier
 /// release, or its files were lost.
 fn lacks_upload(store: &DirectoryStore) -> io::Result<bool> {
@@ -467,7 +537,17 @@ impl Upload<'_> {
             (prefix.join(&file.name), FileMetadata { mode, modified_ns })
         });
         let directories = self.directories.iter().map(|path| prefix.join(path));
+        let temporary = self.metadata.iter().filter(|file| file.is_temporary);
+        let temporary = temporary.filter_map(|file| {
+            let path = Some(prefix.join(&file.name)).filter(|it| !self.outputs.contains(it))?;
+            Some((
+                path,
+                FileId(blake3::hash(self.files.get(&file.name)?).into()),
+            ))
+        });
         Manifest {
+            temporary: temporary.collect(),
+            revision: self.revision,
             metadata: metadata.collect(),
             directories: directories.collect(),
             root: self.layout.root.clone(),

@@ -196,10 +196,31 @@ impl Listing {
 
     /// Stores the listing and its files on a quorum, and returns the id of their bundle.
     pub(super) fn commit(&self, files: &dyn FileStorage) -> io::Result<FileId> {
-        files.commit(&Bundle {
-            files: self.entries.values().filter_map(Stored::file).collect(),
+        let mut bundle = Bundle {
             data: serde_json::to_vec(self)?,
-        })
+            ..Bundle::default()
+        };
+        for (path, stored) in &self.entries {
+            let Some((id, bytes)) = stored.file() else {
+                continue;
+            };
+            if self.manifest.temporary.get(path) != Some(&id) {
+                bundle.files.insert(id, bytes);
+            } else if self.plan.is_some() {
+                // A snapshot relies on the bundle of the upload.
+                bundle.temporary.insert(id, bytes);
+            }
+        }
+        files.commit(&bundle)
+    }
+
+    /// Removes the temporary files that no action has rewritten, and returns all that were uploaded.
+    pub(super) fn take_temporary(&mut self) -> BTreeMap<PathBuf, FileId> {
+        let temporary = self.manifest.take_temporary();
+        (self.entries).retain(|path, stored| {
+            (stored.file()).is_none_or(|(id, _)| temporary.get(path) != Some(&id))
+        });
+        temporary
     }
 
     /// Records that the files with these `stamps` have their listed content.

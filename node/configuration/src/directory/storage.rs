@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anneal_atomic_file::{Durability, Options};
 use anneal_file_lock::FileLock;
+use anneal_planner::configuration::FileId;
 use anneal_provider_core::Sandbox;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -56,6 +57,14 @@ pub(super) struct Manifest {
     /// Whether the staged files replace all of `apply/`. If `false`, only the differences from the
     /// previous contents of `apply/` were staged.
     pub(super) is_complete: bool,
+    /// Whether the generated files that a complete upload lacks move to `retained/`.
+    #[serde(default)]
+    pub(super) is_clean: bool,
+    /// The content of the `files` that last only until `revision` has converged.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) temporary: BTreeMap<PathBuf, FileId>,
+    #[serde(default)]
+    pub(super) revision: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +83,20 @@ pub(super) struct StackKey {
 }
 
 impl Manifest {
+    /// Returns the uploaded files that are not temporary, with their digests.
+    pub(super) fn lasting_files(&self) -> impl Iterator<Item = (&PathBuf, &String)> {
+        (self.files.iter()).filter(|(path, _)| !self.temporary.contains_key(*path))
+    }
+
+    /// Takes the temporary files out of the upload, and returns them.
+    pub(super) fn take_temporary(&mut self) -> BTreeMap<PathBuf, FileId> {
+        for path in self.temporary.keys() {
+            self.files.remove(path);
+            self.metadata.remove(path);
+        }
+        std::mem::take(&mut self.temporary)
+    }
+
     /// Returns the uploaded files and their directories.
     pub(super) fn paths(&self) -> BTreeSet<&Path> {
         let paths = self
@@ -263,7 +286,7 @@ impl Storage {
             let is_replaced = if next.files.contains_key(path) {
                 staged.contains_key(path)
             } else {
-                previous.files.contains_key(path)
+                previous.files.contains_key(path) || next.is_clean
             };
             // An install that is repeated after a crash finds its own files.
             is_replaced

@@ -234,3 +234,20 @@ pub(super) fn copy(
         }),
     }
 }
+
+/// Removes the file at `path` below `top` if it has the digest `expected`, and is behind no link.
+pub(super) fn remove_if_unchanged(
+    top: &Path,
+    path: &Path,
+    expected: [u8; 32],
+    sandbox: &Sandbox,
+) -> io::Result<()> {
+    super::owner::run_as(sandbox, || {
+        let file = top.join(path);
+        let mut inner = file.ancestors().take_while(|ancestor| *ancestor != top);
+        if inner.any(Path::is_symlink) || !file.is_file() || digest(&file, sandbox)? != expected {
+            return Ok(());
+        }
+        fs::remove_file(file)
+    })
+}

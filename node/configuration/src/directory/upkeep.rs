@@ -142,7 +142,8 @@ impl WorkingDirectories {
         Ok(local_files_warning(host, &local_files))
     }
 
-    /// Updates the directories that this `host` keeps of stacks whose home is elsewhere.
+    /// Updates the directories that this `host` keeps of stacks whose home is elsewhere, and removes
+    /// the temporary files of finished applies.
     ///
     /// # Errors
     ///
@@ -154,7 +155,7 @@ impl WorkingDirectories {
             };
             let is_elsewhere =
                 |it: &DirectoryStore| it.home.as_ref().is_some_and(|it| it.host != host);
-            let Some(store) = stacks.directory(stack.id).filter(is_elsewhere) else {
+            let Some(store) = stacks.directory(stack.id) else {
                 return Ok(());
             };
             // After a restore, the id may belong to another stack.
@@ -163,12 +164,15 @@ impl WorkingDirectories {
             }
             let sandbox = &stacks.sandbox(&stack.namespace);
             let stack = &stack;
-            Cache {
+            let cache = Cache {
                 storage,
                 stack,
                 sandbox,
+            };
+            if is_elsewhere(&store) {
+                cache.follow(&store)?;
             }
-            .follow(&store)
+            cache.remove_temporary(&store)
         };
         let all = self.all_stacks()?.into_iter();
         all.map(|path| follow(&Storage(path)))
@@ -361,7 +365,9 @@ fn install_committed(
             stack: &key(namespace, name, id),
             sandbox: &stacks.sandbox(namespace),
         };
-        return cache.update(&store);
+        return cache
+            .update(&store)
+            .and_then(|()| cache.check_complete(&store));
     }
     if !storage.path(STAGED).exists() {
         return Ok(());

@@ -15,13 +15,14 @@ use serde::{Deserialize, Serialize};
 const STORAGE_LEVELS: usize = 4;
 
 const NOT_UPLOADED: &str = "the path was not uploaded to the cluster, because it is outside the Git \
-    repository, or was unknown before the plan; keep the file in the repository, and if the path \
-    depends on a resource or a data source, match the file with `fileset` in a local value";
+    repository, or because Git ignores it; keep the file in the repository, and if Git ignores the \
+    file, add the rule `!PATH` to .terraformignore";
 const EXCLUDED: &str = "the path is excluded from the upload to the cluster, by .terraformignore or \
     as a state, plan or variable file, a tool's data or a link that leaves the repository; remove \
     the rule, move the file, or narrow the pattern";
 const NOT_ON_HOST: &str = "the path is outside the uploaded files, and does not exist on the \
-    member's host; move the file into the Git repository, and use a relative path";
+    member's host; move the file into the Git repository and use a relative path, or send a file \
+    below `~` with --pass-file";
 const COPY_MISSING: &str = "the stack's uploaded files are not on this member's host; run \
     `anneal apply` again";
 
@@ -169,10 +170,10 @@ impl UploadView {
             })
     }
 
-    /// Returns whether `name` is in another directory than the root module and its ancestors.
+    /// Returns whether `name` is in a directory below the root module.
     pub(crate) fn is_nested(&self, name: &Path) -> bool {
         name.parent()
-            .is_some_and(|parent| !self.root.starts_with(parent))
+            .is_some_and(|parent| parent != self.root && parent.starts_with(&self.root))
     }
 
     /// Returns the name of `path` in the inventory, and its path from the copy's root module.

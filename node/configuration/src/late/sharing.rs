@@ -68,15 +68,7 @@ impl SharedApply<'_> {
         let name = self.variables_name();
         match (self.values).begin(self.apply, (namespace, stack), &name, encoded.into()) {
             Ok(()) | Err(SharingError::NotShared) => Ok(()),
-            Err(_) => Err(SubmitError::Unavailable(Unavailable {
-                reason: "no_quorum",
-                message: "cannot copy the apply's ephemeral values to a majority of the voters; \
-                          check `anneal cluster members`, and apply again"
-                    .to_owned(),
-                leader: 0,
-                leader_address: String::new(),
-                outcome_unknown: false,
-            })),
+            Err(_) => Err(no_quorum("ephemeral values")),
         }
     }
 
@@ -114,6 +106,18 @@ impl SharedApply<'_> {
     fn variables_name(self) -> String {
         format!("variables {}", self.plan)
     }
+}
+
+/// Returns the error for an apply whose `values` could not be shared.
+pub(super) fn no_quorum(values: &str) -> SubmitError {
+    SubmitError::Unavailable(Unavailable {
+        reason: "no_quorum",
+        message: format!(
+            "cannot copy the apply's {values} to a majority of the voters; check `anneal cluster \
+             members`, and apply again"
+        ),
+        ..Unavailable::default()
+    })
 }
 
 /// An ephemeral resource whose arguments change during the apply is opened again, so the name

@@ -1,13 +1,20 @@
 //! The effects of a plan on the stack's working directory.
 
+use anneal_hcl_config::address::ResourceMode;
 use anneal_hcl_config::{Config, ProvisionerWhen};
 use anneal_hcl_plan::Plan;
+use anneal_hcl_syntax::printable;
 use anneal_planner::configuration::{HOME_PLACEMENT, InstanceAction, PlannedHome};
+use anneal_proto::v1::plan_document::Kind;
 use anneal_submission::SubmitError;
+use prost::Message as _;
 
 use super::Run;
 use super::changes::Changes;
 use crate::pin;
+
+/// Maximum number of paths that a note names.
+const MAX_LISTED_PATHS: usize = 20;
 
 impl Run<'_> {
     /// Returns whether the apply runs in the stack's existing working directory, ignoring the
@@ -83,6 +90,57 @@ impl Run<'_> {
              host directory, or use a relative path.",
             self.request.host
         ))
+    }
+
+    /// Returns the archives that the plan has written, if the request asks for them.
+    pub(super) fn planned_files(
+        &self,
+        plan: &Plan,
+    ) -> Result<Option<(Kind, Vec<u8>)>, SubmitError> {
+        if !self
+            .configuration
+            .extra_documents()
+            .any(|it| it == Kind::Files)
+        {
+            return Ok(None);
+        }
+        let objects = plan.prior_state.resources.iter().filter(|(address, _)| {
+            address.resource.mode == ResourceMode::Data
+                && &*address.resource.type_name == "archive_file"
+                && plan.configs.contains_key(*address)
+        });
+        let paths = objects.filter_map(|(_, object)| object.value.get("output_path")?.as_str());
+        let files = self.directory.planned_outputs(paths, &self.files)?;
+        Ok(Some((Kind::Files, files.encode_to_vec())))
+    }
+
+    /// Lists the paths that Git ignores, and what becomes of them.
+    pub(super) fn ignored_files_notes(&self) -> Vec<String> {
+        let note = |paths: &[String], start: &str, advice: &str| {
+            let listed = paths
+                .iter()
+                .take(MAX_LISTED_PATHS)
+                .map(|path| printable(path));
+            let mut listed = Vec::from_iter(listed).join(", ");
+            if let others @ 1.. = paths.len().saturating_sub(MAX_LISTED_PATHS) {
+                listed = format!("{listed} and {others} more");
+            }
+            (!paths.is_empty()).then(|| format!("{start}: {listed}.\n{advice}"))
+        };
+        let notes = self.configuration.inventory.iter().flat_map(|inventory| {
+            let sent = note(
+                &inventory.temporary_paths,
+                "this run also gets paths that Git ignores",
+                "They last only for the run. To leave one out, list it in .terraformignore.",
+            );
+            let omitted = note(
+                &inventory.omitted_paths,
+                "programs do not get these ignored paths",
+                "To send one, add the rule `!PATH` to .terraformignore.",
+            );
+            [sent, omitted]
+        });
+        notes.flatten().collect()
     }
 
     pub(super) fn lost_directory_note(&self) -> Option<String> {

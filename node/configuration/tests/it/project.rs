@@ -144,6 +144,8 @@ impl Project {
         let request = ConfigurationRequest {
             header: &header,
             files: &self.files,
+            credentials: None,
+            changes_credentials: false,
             terraform_state: self.terraform_state.as_deref().map(str::as_bytes),
             purpose: reviewed.map_or(Purpose::Preview, |plan| Purpose::Apply {
                 record: &plan.record,

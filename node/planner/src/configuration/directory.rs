@@ -65,6 +65,8 @@ pub struct DirectoryStore {
     pub home: Option<StoredHome>,
     /// Whether the host directory has the same path on all hosts.
     pub has_equal_paths: bool,
+    /// The stack's last revision that has converged.
+    pub settled_revision: u64,
 }
 
 /// A stack's [`Home`](anneal_statemachine::row::Home).
@@ -97,6 +99,8 @@ impl DirectoryStore {
                     snapshot: home.snapshot.map(FileId::from),
                     version: home.version,
                 }),
+                settled_revision: (stack.and_then(|stack| state.stack(stack)))
+                    .map_or(0, |stack| stack.row.settled_revision.0),
                 has_equal_paths: paths.all(|path| Some(path) == first),
             })
         })

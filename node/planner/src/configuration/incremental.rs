@@ -42,7 +42,12 @@ impl ConfigurationSources<'_> {
         let Some(incremental) = self.recording(&job) else {
             return self.plan_fully(&job, None).map(|(prepared, _)| prepared);
         };
-        let (prepared, stack) = match self.plan_incrementally(&job, incremental) {
+        // A clean working directory keeps the files of all resources, so the plan must read them all.
+        let cleans = (received.header.configuration.iter()).any(|it| it.cleans_workdir())
+            && (job.base.as_ref())
+                .is_some_and(|it| self.replica.read(|state| state.home(it.id).is_some()));
+        let planned = (!cleans).then(|| self.plan_incrementally(&job, incremental));
+        let (prepared, stack) = match planned.flatten() {
             Some(planned) if self.incremental == IncrementalPlans::Verify => {
                 self.verify(&job, incremental, &planned.0)?;
                 planned

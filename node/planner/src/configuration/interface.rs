@@ -36,16 +36,46 @@ pub trait ConfigurationPlanner: Send + Sync {
     fn confirm(&self, request: &ConfigurationRequest<'_>, inputs: &(dyn Any + Send + Sync))
     -> bool;
 
+    /// Copies the `credentials` of `run` to the memory of the voters. `stack` is the namespace and
+    /// the name of the run's stack. This call blocks.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if no majority of the voters has a copy.
+    fn share_credentials(
+        &self,
+        run: &str,
+        stack: (&str, &str),
+        credentials: &v1::PassedCredentials,
+    ) -> Result<(), SubmitError>;
+
+    /// Reads the files that the resources of `stack` have written, without the content of those
+    /// whose digest is `known`. This call blocks.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file store cannot be read.
+    fn generated_files(
+        &self,
+        store: &DirectoryStore,
+        stack: &StoredStack,
+        known: &[Bytes],
+    ) -> std::io::Result<v1::GeneratedFilesReply>;
+
     /// Returns the host that holds the working directory of a stack without a home, or `None` if the
     /// stack needs no such directory. `head` is the stack's stored source, without its resources.
     fn pinned_host(&self, head: &str) -> Option<String>;
 }
 
 /// The inputs of a plan.
+#[derive(Clone)]
 pub struct ConfigurationRequest<'a> {
     /// The header of the submission. Its `configuration` field is always set.
     pub header: &'a v1::SubmitHeader,
     pub files: &'a Files,
+    pub credentials: Option<&'a v1::PassedCredentials>,
+    /// Whether the run passes other variables than the stack's last apply did.
+    pub changes_credentials: bool,
     /// A Terraform state file whose objects are imported.
     pub terraform_state: Option<&'a [u8]>,
     pub purpose: Purpose<'a>,

@@ -8,7 +8,8 @@
 //!
 //! `host` chooses where to plan: a stack with a working directory is planned on its home.
 //! `directory` gives access to that directory's stored files. `incremental` and `omitted` let plans of large stacks skip unchanged modules.
-//! `reuse` lets an apply commit the change that its preview prepared.
+//! `reuse` lets an apply commit the change that its preview prepared. `run` decides about
+//! the credentials that a run passes.
 
 mod actions;
 mod blocks;
@@ -28,6 +29,7 @@ pub mod publication;
 mod refresh;
 mod retained;
 mod reuse;
+mod run;
 mod running;
 mod stacks;
 mod stored;
@@ -45,5 +47,6 @@ pub use interface::{
 };
 pub use omitted::{ModuleShape, OmittedModules, ResourceKind, StoredModule, StoredResource};
 pub(crate) use prepare::{ConfigurationChange, ConfigurationSources};
+pub use run::{RunPhase, RunRecord};
 pub use stacks::StoredStacks;
 pub use stored::current_object;

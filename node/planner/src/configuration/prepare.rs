@@ -25,7 +25,9 @@ use super::{
         check_unfinished_deletions_are_targeted, planned_actions,
     },
     declare::Declarer,
-    edits, identity, planning_host, refresh, retained, running, stored,
+    edits, identity, planning_host, refresh, retained,
+    run::{self, Run},
+    running, stored,
 };
 use super::{
     actions::has_permits,
@@ -72,6 +74,8 @@ pub(crate) struct PreparedConfiguration {
     pub(crate) base: Option<CurrentStack>,
     pub(crate) difference: Difference,
     pub(crate) deletes_stack: bool,
+    /// See [`ConfigurationChange::run`].
+    pub(crate) run: Option<String>,
 }
 
 /// The stack change to commit for a Terraform plan that the user has reviewed.
@@ -85,6 +89,8 @@ pub(crate) struct ConfigurationChange {
     /// Set if the plan counts as the drift check that the stack lacked. See
     /// [`ConfigurationPlan::verified_ms`].
     pub(crate) verified_ms: Option<u64>,
+    /// The id under which the voters must have the request's credentials before the commit.
+    pub(crate) run: Option<String>,
 }
 
 impl PreparedConfiguration {
@@ -98,6 +104,7 @@ impl PreparedConfiguration {
             is_destructive: instances
                 .any(|planned| !matches!(planned.action, Create | Unchanged | Update)),
             verified_ms: self.plan.verified_ms,
+            run: self.run,
         };
         (self.plan, change)
     }
@@ -123,6 +130,14 @@ impl ConfigurationSources<'_> {
                 "{option} requires a higher cluster feature level: run `anneal cluster upgrade` \
                  first"
             )));
+        }
+        let is_clean = settings.is_some_and(|settings| settings.clean_workdir);
+        if (is_clean || received.credentials.is_some())
+            && replica.feature_level() < Feature::JobRuns.since()
+        {
+            let message = "--pass-env, --pass-file and --clean-workdir require a higher cluster \
+                           feature level: run `anneal cluster upgrade` first";
+            return Err(SubmitError::Argument(message.to_owned()));
         }
         let base = resolve_base(header, replica.stack(&header.namespace, &header.name))?;
         Ok(Job {
@@ -157,6 +172,11 @@ impl ConfigurationSources<'_> {
         let options = stack_options(header, job.base.as_ref())?;
         identity::check(header, job.base.as_ref().zip(stack))?;
         let (policy, sandbox) = replica.read(|state| isolation(state, &header.namespace));
+        let run = Run::new(received, job.base.as_ref().zip(stack));
+        run.check(&policy)?;
+        if let Some(stack) = stack {
+            running::check_clean_start(replica, header, job.purpose, stack)?;
+        }
         let deleted_stack = stack
             .is_none()
             .then(|| predecessor(replica, header))
@@ -164,6 +184,8 @@ impl ConfigurationSources<'_> {
         let attempt = self.planner.plan(&ConfigurationRequest {
             header,
             files: &received.files,
+            credentials: received.credentials.as_ref(),
+            changes_credentials: run.changes_credentials(),
             terraform_state: received.exported.terraform_state.as_deref(),
             purpose: job.purpose,
             cluster_id: &replica.addressee().cluster_id,
@@ -207,6 +229,7 @@ impl ConfigurationSources<'_> {
                     base,
                     difference: Difference::default(),
                     deletes_stack: false,
+                    run: None,
                 }),
                 Purpose::Apply { .. } => Err(SubmitError::Internal(
                     "internal error: cannot verify the plan before applying it; create a new \
@@ -244,7 +267,15 @@ impl ConfigurationSources<'_> {
         if let Some((current, _)) = stored {
             check_protection(current, &header.name, &plan, deletes_stack)?;
         }
-        let difference = self.difference(&mut plan, stored, options)?;
+        let run = Run::new(job.received, stored);
+        options.lacks_check_credentials = run.lacks_check_credentials();
+        plan.verified_ms = plan
+            .verified_ms
+            .filter(|_| !options.lacks_check_credentials);
+        let mut difference = self.difference(&mut plan, stored, options)?;
+        let is_unpublished = (base.as_ref())
+            .is_some_and(|base| replica.read(|state| run::is_unpublished(state, base.id)));
+        let run = run.record(is_unpublished, &mut difference)?;
         let settings = header.configuration.as_ref();
         let is_partial = settings.is_some_and(v1::Configuration::is_partial);
         if let Some(stack) = stack.filter(|_| is_partial) {
@@ -257,6 +288,7 @@ impl ConfigurationSources<'_> {
             base,
             difference,
             deletes_stack,
+            run,
         })
     }
 
@@ -290,7 +322,8 @@ impl ConfigurationSources<'_> {
         let is_fresh = |at_ms: &u64| {
             max_age_ms > 0 && now.as_millis() <= u128::from(at_ms.saturating_add(max_age_ms))
         };
-        self.monitor.observed_ms(current.id).filter(is_fresh)
+        let observed_ms = self.monitor.observed_ms(current.id).filter(is_fresh);
+        observed_ms.filter(|_| !current.options.lacks_check_credentials)
     }
 
     fn difference(

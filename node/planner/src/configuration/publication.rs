@@ -87,6 +87,7 @@ pub fn digest(state: &[u8]) -> String {
 }
 
 /// A plan's access to the publication record, which the leader may change during the plan.
+#[derive(Clone)]
 pub struct PublicationRecord {
     replica: Replica,
     stack: StackId,

@@ -62,6 +62,13 @@ impl ConfigurationSources<'_> {
             Err(_) => self.prepare(received, purpose)?.into_parts().1,
         };
         self.compiler.admit(header, &change.difference)?;
+        if let Some((run, credentials)) = change.run.as_ref().zip(received.credentials.as_ref()) {
+            (self.planner).share_credentials(
+                run,
+                (&header.namespace, &header.name),
+                credentials,
+            )?;
+        }
         Ok(change)
     }
 
@@ -81,6 +88,8 @@ impl ConfigurationSources<'_> {
         let request = ConfigurationRequest {
             header,
             files: &received.files,
+            credentials: received.credentials.as_ref(),
+            changes_credentials: false,
             terraform_state: received.exported.terraform_state.as_deref(),
             purpose,
             cluster_id: &replica.addressee().cluster_id,

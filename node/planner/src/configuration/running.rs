@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
     command::Difference,
@@ -13,11 +14,14 @@ use anneal_statemachine::{
     id::{InstanceId, StackId},
     outcome::Rejection,
     row::Action,
+    view::Phase,
 };
 use anneal_store::replica::Replica;
 use anneal_submission::PAGE;
 
-use super::{ConfigurationPlan, InstanceAction, PlannedInstance, StoredInstance, StoredStack};
+use super::{
+    ConfigurationPlan, InstanceAction, PlannedInstance, Purpose, StoredInstance, StoredStack,
+};
 
 /// Checks the resources that `plan` redefines or acts on against the replica's latest state, which
 /// may be newer than `stack`.
@@ -55,6 +59,33 @@ pub(super) fn check(
         }
     }
     Ok(())
+}
+
+/// Makes an apply that cleans the working directory wait for an earlier apply, whose programs may
+/// still use their files.
+pub(super) fn check_clean_start(
+    replica: &Replica,
+    header: &v1::SubmitHeader,
+    purpose: Purpose<'_>,
+    stack: &StoredStack,
+) -> Result<(), Rejection> {
+    let is_apply = matches!(purpose, Purpose::Apply { .. });
+    let cleans = (header.configuration.as_ref())
+        .is_some_and(|it| it.cleans_workdir() && (is_apply || it.is_auto_approved));
+    let busy = replica.read(|state| {
+        let id = StackId(stack.id);
+        let view = state.home(id).and(state.stack(id)).filter(|_| cleans)?;
+        let wanted = match view.running {
+            0 if view.blocker.is_some() || !view.can_progress => return None,
+            0 => Phase::Ready,
+            _ => Phase::InFlight,
+        };
+        let mut resources = state
+            .resources_after(id, None)
+            .filter_map(|it| state.resource(it));
+        Some(resources.find(|it| it.phase == Some(wanted))?.name.clone())
+    });
+    busy.map_or(Ok(()), |name| Err(Rejection::ActionInFlight { name }))
 }
 
 #[derive(Default)]

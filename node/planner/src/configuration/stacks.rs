@@ -12,10 +12,11 @@ use anneal_submission::{
     CurrentStack, StackReader, SubmitError, current_stack, stored_head, stored_parameters,
 };
 
-use super::{DirectoryStore, StoredStack, stored};
+use super::{DirectoryStore, FileId, RunPhase, StoredStack, stored};
 use crate::isolation::isolation;
 
 /// The stacks in a member's replica.
+#[derive(Clone)]
 pub struct StoredStacks(Replica);
 
 impl StoredStacks {
@@ -69,6 +70,34 @@ impl StoredStacks {
     /// Returns the stored files of a stack, or `None` if the cluster has no file store.
     pub fn directory(&self, id: u64) -> Option<DirectoryStore> {
         DirectoryStore::of(&self.0, Some(StackId(id)))
+    }
+
+    pub fn cluster_id(&self) -> &str {
+        &self.0.addressee().cluster_id
+    }
+
+    /// Returns the namespace and the name of a stack, if the stack exists.
+    pub fn name(&self, id: u64) -> Option<(String, String)> {
+        self.0.read(|state| {
+            let row = state.stack(StackId(id))?.row;
+            Some((row.namespace.to_string(), row.name.to_string()))
+        })
+    }
+
+    /// Returns a value that changes whenever [`Self::parameters`] does.
+    pub fn parameters_digest(&self, id: u64) -> Option<FileId> {
+        let digest = self
+            .0
+            .read(|state| state.stack(StackId(id))?.row.parameters);
+        digest.map(FileId::from)
+    }
+
+    pub fn run_phase(&self, id: u64) -> RunPhase {
+        self.0.read(|state| RunPhase::of(state, StackId(id)))
+    }
+
+    pub fn lacks_check_credentials(&self, id: u64) -> bool {
+        (self.current(id)).is_some_and(|stack| stack.options.lacks_check_credentials)
     }
 
     pub fn is_converged(&self, id: u64) -> bool {

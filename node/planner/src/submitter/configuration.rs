@@ -16,7 +16,9 @@ use anneal_submission::{ReceivedSubmission, SubmitError};
 use super::{
     ChangeContext, STATE_BYTES_PER_RESOURCE, SubmitOutcome, Submitter, propose::ChangeKind,
 };
-use crate::configuration::{ConfigurationChange, ConfigurationSources, IncrementalPlans};
+use crate::configuration::{
+    ConfigurationChange, ConfigurationSources, IncrementalPlans, StoredStacks,
+};
 
 impl Submitter {
     /// Sets whether the plans of configurations omit unchanged modules.
@@ -49,6 +51,30 @@ impl Submitter {
             documents,
         };
         Ok(plan.into_items())
+    }
+
+    /// Returns the files that the resources of a stack have written in its working directory.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the stack or its files cannot be read.
+    pub async fn generated_files(
+        &self,
+        stack: StackId,
+        known: Vec<bytes::Bytes>,
+    ) -> Result<v1::GeneratedFilesReply, SubmitError> {
+        let stacks = StoredStacks::new(self.replica.clone());
+        let Some((planner, store)) = self.configurations.clone().zip(stacks.directory(stack.0))
+        else {
+            let message = "returning files requires a higher cluster feature level: run `anneal \
+                           cluster upgrade` first";
+            return Err(SubmitError::Argument(message.to_owned()));
+        };
+        let read = tokio::task::spawn_blocking(move || {
+            let files = planner.generated_files(&store, &stacks.read(stack.0)?.0, &known);
+            files.map_err(SubmitError::storage)
+        });
+        (read.await).map_err(|error| SubmitError::Internal(error.to_string()))?
     }
 
     /// Commits the change of a configuration if the reviewed plan still holds.

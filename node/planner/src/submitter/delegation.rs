@@ -174,5 +174,7 @@ fn decode(mut bytes: Bytes, verified_ms: Option<u64>) -> Option<ConfigurationCha
         deletes_stack,
         is_destructive,
         verified_ms,
+        // The member that planned has shared the credentials.
+        run: None,
     })
 }

@@ -55,6 +55,7 @@ pub struct Context {
     pub replaced_along: CascadeLookup,
     /// The stacks' working directories on this host.
     pub host_files: Arc<dyn HostFiles>,
+    pub runs: Arc<dyn anneal_resource::sandbox::Runs>,
     /// Becomes true when the member stops accepting new work.
     pub draining: watch::Receiver<bool>,
     /// Cancelled when the member shuts down.

@@ -173,6 +173,7 @@ pub(crate) fn start_engine(
         tokens: Arc::default(),
         storage: Arc::clone(&context.storage),
         host_files: Arc::clone(&context.host_files),
+        runs: Arc::clone(&context.runs),
     };
     let executor = execute::start(ExecutorConfig {
         replica: replica.clone(),

@@ -10,8 +10,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use anneal_failpoint::{self as failpoint, Failpoint};
+use anneal_provider_core::sandbox::Run;
 use anneal_provider_core::{BootTime, Progress};
 use anneal_resource::compliance::{ComplianceCache, ComplianceError, PendingCall};
+use anneal_resource::sandbox::RunPurpose;
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{ActionResult, ReportItem, ReportedObject, ReportedScope};
 use anneal_statemachine::id::{InstanceId, Text, Token};
@@ -35,7 +37,7 @@ use super::preflight::{self, ActionSnapshot, ChunkProgress, DeclineReason};
 use super::progress::{CallProgress, WaitTracker};
 use super::request::{PreparedAction, ProviderEnv, ProviderRequest};
 use super::traced::TracedAction;
-use super::{cascade, handover, host_files, outcome, servers, takeover};
+use super::{cascade, handover, host_files, outcome, runs, servers, takeover};
 use crate::lease::Engine;
 use crate::lease::clock::BootTimeExt;
 
@@ -92,7 +94,7 @@ impl Executor {
             if !action.is_inline || !self.engine.holds_lease() {
                 break;
             }
-            let result = match self.prepare(action, chunk) {
+            let result = match self.prepare(action, Run::default(), chunk) {
                 PreparedStep::Dropped => None,
                 PreparedStep::Finished(result) => Some(result),
                 // A delete that waits for signals from servers must check whether the servers still
@@ -131,6 +133,8 @@ impl Executor {
         for action in actions {
             let resource = action.assignment.resource;
             let prepared = host_files::prepare(&self.replica, &self.env, resource).await;
+            let stack = action.assignment.stack;
+            let run = runs::current(&self.replica, &self.env, stack, RunPurpose::Change).await;
             if !self.wait_for_lease(&action).await {
                 return;
             }
@@ -143,7 +147,7 @@ impl Executor {
                 self.report(&action, result, ReportedScope::default());
                 continue;
             }
-            match self.prepare(&action, &chunk) {
+            match self.prepare(&action, run, &chunk) {
                 PreparedStep::Dropped => {}
                 PreparedStep::Finished(result) => {
                     self.report(&action, result, ReportedScope::default())
@@ -344,11 +348,11 @@ impl Executor {
         }
     }
 
-    fn prepare(&self, action: &AssignedAction, chunk: &ChunkProgress) -> PreparedStep {
+    fn prepare(&self, action: &AssignedAction, run: Run, chunk: &ChunkProgress) -> PreparedStep {
         if *self.engine.draining().borrow() && action.assignment.action != Action::Probe {
             return PreparedStep::Finished(outcome::declined(DeclineReason::Draining.to_string()));
         }
-        match self.try_prepare(action, chunk) {
+        match self.try_prepare(action, run, chunk) {
             Ok(Ok(PreparedAction::Call(request))) => PreparedStep::Call(request),
             Ok(Ok(PreparedAction::Finished(result))) => PreparedStep::Finished(result),
             Ok(Err(DeclineReason::AssignmentEnded)) => PreparedStep::Dropped,
@@ -367,6 +371,7 @@ impl Executor {
     fn try_prepare(
         &self,
         action: &AssignedAction,
+        run: Run,
         chunk: &ChunkProgress,
     ) -> std::io::Result<Result<PreparedAction, DeclineReason>> {
         let reader = self.replica.rows();
@@ -398,7 +403,8 @@ impl Executor {
             }
         }
         let finish = |facts: Result<ActionSnapshot, DeclineReason>, rows: &Rows<'_>| match facts {
-            Ok(facts) => {
+            Ok(mut facts) => {
+                facts.sandbox = facts.sandbox.with_run(run);
                 let definition = Arc::clone(&definition);
                 ProviderRequest::prepare(env, rows, definition, facts, chunk).map(Ok)
             }

@@ -29,6 +29,7 @@ mod progress;
 mod removed_command;
 pub(crate) mod request;
 mod run;
+pub(crate) mod runs;
 mod servers;
 mod signals;
 mod takeover;
@@ -41,6 +42,8 @@ use tokio::task::JoinHandle;
 
 pub use self::cascade::CascadeLookup;
 use self::executor::Executor;
+pub use anneal_resource::sandbox::{RunPurpose, Runs};
+
 pub use self::host_files::HostFiles;
 pub use self::request::ProviderEnv;
 use crate::lease::Engine;

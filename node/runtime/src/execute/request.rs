@@ -71,6 +71,7 @@ pub struct ProviderEnv {
     pub tokens: Arc<TokenCache>,
     pub storage: Arc<StorageGate>,
     pub host_files: Arc<dyn super::HostFiles>,
+    pub runs: Arc<dyn anneal_resource::sandbox::Runs>,
 }
 
 /// The reason shown when an object is replaced because its provider configuration now points to a

@@ -9,8 +9,8 @@ use anneal_statemachine::id::StackId;
 use anneal_store::replica::Replica;
 use serde::Deserialize;
 
-use super::LATE_KEY;
 use super::memory::HeldRun;
+use super::{LATE_KEY, LateEvaluator};
 
 /// How long to keep the values of a plan while waiting for the plan to be committed.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
@@ -53,7 +53,17 @@ pub(super) fn current(replica: &Replica, stack: StackId) -> io::Result<Option<Ap
 }
 
 /// Returns whether this member must keep its copy of a run's values.
-pub(super) fn is_needed(replica: &Replica, held: &mut HeldRun) -> bool {
+pub(super) fn is_needed(
+    replica: &Replica,
+    evaluator: &dyn LateEvaluator,
+    held: &mut HeldRun,
+) -> bool {
+    if let Some((namespace, name)) = &held.stack
+        && let Some(is_needed) = evaluator.needs_credentials(&held.run, (namespace, name))
+    {
+        held.is_committed = true;
+        return is_needed;
+    }
     let stack = (held.stack.as_ref())
         .and_then(|(namespace, name)| replica.read(|state| state.stack_named(namespace, name)));
     let Ok(current) = stack.map_or(Ok(None), |stack| current(replica, stack)) else {

@@ -46,8 +46,16 @@ const SPREAD_INTERVAL: Duration = Duration::from_millis(200);
 pub trait LateEvaluator: Send + Sync {
     /// Returns the requested values, or an error message without secrets.
     fn evaluate(&self, request: &LateInputRequest) -> LateInputResponse;
-    /// Renews the ephemeral resources that are still in use, and closes the others.
-    fn sweep(&self);
+    /// Returns whether `run` still needs the credentials that it has passed, or `None` unless `run`
+    /// has passed credentials for the current revision of the stack with this namespace and name.
+    fn needs_credentials(&self, run: &str, stack: (&str, &str)) -> Option<bool>;
+    /// Renews the ephemeral resources that are still in use, and closes the others. Removes the
+    /// files of the runs that have ended.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if such a file remains.
+    fn sweep(&self) -> std::io::Result<()>;
     /// Drops the cached values, and closes the ephemeral resources. The resources of the applies in
     /// `handed_over` stay open, because other members continue these applies.
     fn close(&self, handed_over: &[String]);
@@ -88,8 +96,11 @@ async fn sweep(relay: Relay) {
         relay.probe_unresponsive().await;
         let relay = relay.clone();
         let swept = spawn_blocking(move || {
-            (relay.memory).retain(|held| applies::is_needed(&relay.replica, held));
-            relay.evaluator.sweep();
+            (relay.memory)
+                .retain(|held| applies::is_needed(&relay.replica, &*relay.evaluator, held));
+            let problem = relay.evaluator.sweep().err();
+            let text = problem.map(|error| format!("cannot remove the files of a run: {error}"));
+            relay.replica.alarms().set("credentials_not_removed", text);
         });
         if let Err(error) = swept.await {
             anneal_telemetry::warn!(%error, "failed to discard unused ephemeral and write-only \

@@ -72,6 +72,10 @@ pub(super) fn page(
         ended: true,
         is_partial: false,
     };
+    if (machine.stack(stack)).is_some_and(|it| it.row.options.lacks_check_credentials) {
+        page.is_partial = true;
+        return page;
+    }
     for (examined, id) in machine.resources_after(stack, after).enumerate() {
         if examined >= PAGE_SIZE || parts + PARTS_PER_TOKEN > max_parts {
             page.ended = false;

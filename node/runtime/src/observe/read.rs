@@ -21,6 +21,7 @@ use anneal_resource::{
     ignore::{DriftReadError, ignored_paths, read_drift, remove_ignored},
     mask::{MaskedDifference, masked},
     parameters::stored_parameters,
+    sandbox::RunPurpose,
     secrets::{self, Secrets},
     values::{ChunkValues, ResolvedValues, StoredValue},
 };
@@ -44,8 +45,8 @@ use tokio_util::sync::CancellationToken;
 use super::limits::{READ_TIMEOUT, ReadLimit, ReadLimits};
 use super::read_only::changed_results;
 use crate::execute::duplicates::DuplicateSearch;
-use crate::execute::host_files;
 use crate::execute::request::ProviderEnv;
+use crate::execute::{host_files, runs};
 use crate::lease::Engine;
 
 /// How long a read waits for the lease. The leader's request may arrive before the engine's first
@@ -278,7 +279,13 @@ impl DriftReader {
                 "no provider supports type {type_name}"
             )));
         };
-        let provider = &settled.sandbox.wrap(provider);
+        let run = runs::current(
+            &self.replica,
+            &self.env,
+            settled.stack_id,
+            RunPurpose::Check,
+        );
+        let provider = &settled.sandbox.with_run(run.await).wrap(provider);
         let configured = match self.provider_config(settled).await? {
             Ok(configured) => configured,
             Err(outcome) => return Ok(outcome),

@@ -8,11 +8,13 @@ use anneal_configuration::{LateInputs, SharedValues, SharingError};
 use anneal_definition::Limits;
 use anneal_planner::configuration::StoredStacks;
 use anneal_proto::peer::v1::{LateInputRequest, LateInputResponse};
-use anneal_provider_core::default_host_dir;
+use anneal_provider_core::{default_host_dir, sandbox::Run};
 use anneal_runtime::{
     engine::{self, Part},
+    execute::{RunPurpose, Runs},
     late::{self, LateEvaluator, MemoryError, SharedMemory},
 };
+use anneal_statemachine::id::StackId;
 use anneal_store::replica::Replica;
 use bytes::Bytes;
 use tonic::service::RoutesBuilder;
@@ -26,13 +28,17 @@ impl Late {
     pub(super) fn new(replica: &Replica, limits: Limits) -> Self {
         let memory = SharedMemory::new(replica);
         let stacks = StoredStacks::new(replica.clone());
-        let shared = Box::new(Shared(memory.clone()));
+        let shared = Arc::new(Shared(memory.clone()));
         let inputs = Arc::new(LateInputs::new(stacks, shared, default_host_dir(), limits));
         Self { inputs, memory }
     }
 
     pub(super) fn inputs(&self) -> Arc<LateInputs> {
         Arc::clone(&self.inputs)
+    }
+
+    pub(super) fn runs(&self) -> Arc<dyn Runs> {
+        Arc::new(Evaluator(self.inputs()))
     }
 
     pub(super) fn mount(
@@ -56,12 +62,25 @@ impl LateEvaluator for Evaluator {
         self.0.evaluate(request)
     }
 
-    fn sweep(&self) {
-        self.0.sweep();
+    fn needs_credentials(&self, run: &str, stack: (&str, &str)) -> Option<bool> {
+        self.0.runs().needs_credentials(run, stack)
+    }
+
+    fn sweep(&self) -> std::io::Result<()> {
+        self.0.sweep()
     }
 
     fn close(&self, handed_over: &[String]) {
         self.0.close(handed_over);
+    }
+}
+
+impl Runs for Evaluator {
+    fn current(&self, stack: StackId, purpose: RunPurpose) -> Run {
+        match purpose {
+            RunPurpose::Change => self.0.runs().for_change(stack.0),
+            RunPurpose::Check => self.0.runs().for_check(stack.0),
+        }
     }
 }
 

@@ -40,6 +40,7 @@ pub(super) fn change_stack(change: &ChangeStack) -> proto::ChangeStack {
             allow_finish: false,
         } => To::Cancel(proto::Nothing {}),
         Change::Cancel { allow_finish: true } => To::CancelTheRest(proto::Nothing {}),
+        Change::Stop { revision } => To::StopRevision(revision.0),
         Change::Abandon { base } => To::Abandon(proto::DeleteStack {
             is_planned: false,
             base: base.map(|revision| revision.0),
@@ -99,6 +100,9 @@ pub(super) fn read_change_stack(change: proto::ChangeStack) -> Result<ChangeStac
             allow_finish: false,
         },
         From::CancelTheRest(proto::Nothing {}) => Change::Cancel { allow_finish: true },
+        From::StopRevision(revision) => Change::Stop {
+            revision: Revision(revision),
+        },
         From::Abandon(abandon) => Change::Abandon {
             base: abandon.base.map(Revision),
         },

@@ -313,6 +313,7 @@ pub(super) fn options(options: &StackOptions) -> proto::StackOptions {
         allow_destructive_repair: options.allow_destructive_repair,
         uuid_tag: options.uuid_tag,
         publishes_state: options.publishes_state,
+        lacks_check_credentials: options.lacks_check_credentials,
     }
 }
 
@@ -334,6 +335,7 @@ pub(super) fn read_options(options: proto::StackOptions) -> Result<StackOptions,
         allow_destructive_repair: options.allow_destructive_repair,
         uuid_tag: options.uuid_tag,
         publishes_state: options.publishes_state,
+        lacks_check_credentials: options.lacks_check_credentials,
     })
 }
 

@@ -22,6 +22,9 @@ const PART_BYTES: [usize; 3] = [4 << 10, 16 << 10, 64 << 10];
 pub struct Bundle {
     /// The size of each file, in bytes.
     pub files: BTreeMap<FileId, u64>,
+    /// The files that only a run needs. A commit stores them like the others, but they enter no
+    /// backup, and are collected once the run has ended.
+    pub temporary: BTreeMap<FileId, u64>,
     /// Data that only the bundle's owner interprets, such as the paths of the files.
     pub data: Vec<u8>,
 }
@@ -29,7 +32,7 @@ pub struct Bundle {
 impl Bundle {
     /// Returns the total size of the files, in bytes.
     pub fn bytes(&self) -> u64 {
-        self.files.values().sum()
+        self.files.values().chain(self.temporary.values()).sum()
     }
 
     /// Passes the listing and its parts to `put`. Returns the bundle's id, and the ids of the parts.
@@ -52,12 +55,13 @@ impl Bundle {
     }
 
     fn encode(&self) -> Vec<u8> {
-        let files = self.files.iter().map(|(id, bytes)| BundledFile {
+        let file = |(id, bytes): (&FileId, &u64)| BundledFile {
             id: id.to_bytes(),
             bytes: *bytes,
-        });
+        };
         let stored = StoredBundle {
-            files: files.collect(),
+            files: self.files.iter().map(file).collect(),
+            temporary: self.temporary.iter().map(file).collect(),
             data: Bytes::copy_from_slice(&self.data),
             parts: Vec::new(),
         };
@@ -90,9 +94,13 @@ impl Listing {
             }
             self = Self::decode(content)?;
         }
-        let files = (self.0.files.iter()).map(|file| Ok((decode_id(&file.id)?, file.bytes)));
+        let decode = |files: &[BundledFile]| -> io::Result<_> {
+            let files = files.iter();
+            (files.map(|file| Ok((decode_id(&file.id)?, file.bytes)))).collect()
+        };
         Ok(Bundle {
-            files: files.collect::<io::Result<_>>()?,
+            files: decode(&self.0.files)?,
+            temporary: decode(&self.0.temporary)?,
             data: self.0.data.into(),
         })
     }
@@ -115,6 +123,7 @@ mod tests {
         let bundle = Bundle {
             files: BTreeMap::from([(FileId([7; 32]), 300)]),
             data: b"ab".to_vec(),
+            ..Bundle::default()
         };
         let golden = [
             &b"\x0a\x25\x0a\x20"[..],

@@ -17,6 +17,11 @@ pub(crate) trait Cluster: Send + Sync {
 
     /// Returns the bundles that the applied state refers to, in one or all namespaces.
     fn references(&self, namespace: Option<&str>) -> BTreeSet<FileId>;
+
+    /// Returns the referenced bundles whose temporary files are still needed.
+    fn running(&self) -> BTreeSet<FileId> {
+        self.references(None)
+    }
 }
 
 /// A member of the cluster.

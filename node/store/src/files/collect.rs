@@ -16,15 +16,17 @@ pub(super) const GRACE_PASSES: u32 = 4;
 /// Runs the passes of one member.
 #[derive(Default)]
 pub(crate) struct Collector {
-    /// The references and additions at the last pass, if that pass left no unreferenced file.
-    settled: Option<(BTreeSet<FileId>, u64)>,
+    /// The referenced bundles, the running bundles and the additions at the last pass, if that pass
+    /// left no unreferenced file.
+    settled: Option<([BTreeSet<FileId>; 2], u64)>,
 }
 
 impl Collector {
     /// Returns whether a pass could find an unreferenced file. Reads no file.
     pub(crate) fn is_due(&self, store: &FileStore) -> bool {
+        let cluster = &store.inner.cluster;
         store.local().additions().is_some_and(|additions| {
-            self.settled != Some((store.inner.cluster.references(None), additions))
+            self.settled != Some(([cluster.references(None), cluster.running()], additions))
         })
     }
 
@@ -33,13 +35,16 @@ impl Collector {
     pub(crate) fn collect(&mut self, store: &FileStore) -> io::Result<()> {
         let (local, cluster) = (store.local(), &store.inner.cluster);
         let additions = local.additions().unwrap_or_default();
-        let bundles = cluster.references(None);
+        let (bundles, running) = (cluster.references(None), cluster.running());
         let mut referenced = &bundles | &local.parts(&bundles)?;
         for id in &bundles {
             let Some(bundle) = local.bundle(*id)? else {
                 return Ok(());
             };
             referenced.extend(bundle.files.into_keys());
+            if running.contains(id) {
+                referenced.extend(bundle.temporary.into_keys());
+            }
         }
         // A command on local state starts a member that exits long before its second pass. Without
         // peers, a commit cannot outlive the process that made it.
@@ -49,7 +54,7 @@ impl Collector {
             grace_sweeps: GRACE_PASSES,
             max_leftover_age: is_alone.then_some(COLLECTION_INTERVAL * GRACE_PASSES),
         })?;
-        self.settled = (remaining == 0).then_some((bundles, additions));
+        self.settled = (remaining == 0).then_some(([bundles, running], additions));
         Ok(())
     }
 }

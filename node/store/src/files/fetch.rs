@@ -100,7 +100,13 @@ impl FileStore {
             let mut listings = Vec::new();
             for id in batch {
                 match self.local().bundle(*id)? {
-                    Some(bundle) => listings.push((*id, bundle.files)),
+                    Some(mut bundle) => {
+                        // Only a commit copies temporary files. Later, they may be gone.
+                        if source.peer.is_some() {
+                            bundle.files.append(&mut bundle.temporary);
+                        }
+                        listings.push((*id, bundle.files));
+                    }
                     None => incomplete.extend([*id]),
                 }
             }

@@ -109,7 +109,8 @@ impl FileStore {
     /// A log entry must refer to the bundle within an hour. After that, commit the bundle again.
     pub fn commit(&self, bundle: &Bundle) -> io::Result<FileId> {
         let (id, parts) = bundle.write(|mut content| Ok(self.put(&mut content)?.0))?;
-        let mut ids: Vec<FileId> = bundle.files.keys().copied().collect();
+        let files = bundle.files.keys().chain(bundle.temporary.keys());
+        let mut ids = Vec::from_iter(files.copied());
         self.fetch(&ids)?;
         ids.extend(parts.into_iter().chain([id]));
         let copies = self.inner.peers.start(self.copy_to_quorum(id, bundle));

@@ -45,11 +45,22 @@ impl BundleReference {
 pub(crate) fn bundles(state: &StateMachine, namespace: Option<&str>) -> Vec<FileId> {
     let stacks = state.stored_bundles();
     let stacks = stacks.filter(|(owner, _)| namespace.is_none_or(|wanted| wanted == &***owner));
-    let reviews = state.records(RecordKind::Plan, namespace);
-    let reviews = reviews
-        .filter(|(key, _)| key.name.ends_with(BUNDLE_RECORD_SUFFIX))
-        .filter_map(|(_, record)| Some(BundleReference::decode(&record.value)?.id));
+    let reviews = review_bundles(state, namespace);
     stacks.map(|(_, id)| id.into()).chain(reviews).collect()
+}
+
+/// Returns the bundles of unfinished applies and of open reviews.
+pub(crate) fn running_bundles(state: &StateMachine) -> BTreeSet<FileId> {
+    let uploads = state.running_uploads().map(FileId::from);
+    uploads.chain(review_bundles(state, None)).collect()
+}
+
+fn review_bundles(state: &StateMachine, namespace: Option<&str>) -> Vec<FileId> {
+    let reviews = state.records(RecordKind::Plan, namespace);
+    reviews
+        .filter(|(key, _)| key.name.ends_with(BUNDLE_RECORD_SUFFIX))
+        .filter_map(|(_, record)| Some(BundleReference::decode(&record.value)?.id))
+        .collect()
 }
 
 /// The bundles that any state has referred to since the recording started.

@@ -64,6 +64,10 @@ impl Cluster for ReplicaCluster {
         let shared = &self.shared;
         BTreeSet::from_iter(shared.read(|state| references::bundles(&state.machine, namespace)))
     }
+
+    fn running(&self) -> BTreeSet<FileId> {
+        (self.shared).read(|state| references::running_bundles(&state.machine))
+    }
 }
 
 impl Replica {

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use anneal_proto::v1::{self, text_part::Kind};
 use bytes::Bytes;
+use prost::Message as _;
 
 use super::{Claim, ExportedState, PartialFile, ReceivedSubmission, SubmitError, SubmittedFile};
 
@@ -14,7 +15,7 @@ pub(super) fn assemble(
 ) -> Result<ReceivedSubmission, SubmitError> {
     check_header(&header)?;
     let (mut record, mut terraform_state, mut files) = (None, None, BTreeMap::new());
-    let mut stored_digests = BTreeMap::new();
+    let (mut stored_digests, mut credentials) = (BTreeMap::new(), None);
     for text in texts {
         let (kind, digest) = (text.kind, text.stored_digest.clone());
         let SubmittedFile { name, data } = text.into_file();
@@ -24,12 +25,13 @@ pub(super) fn assemble(
                 files.insert(name, Arc::from(&*data));
             }
             Kind::VersionGuard => check_guard(&header, &name)?,
+            Kind::Environment if credentials.is_none() => credentials = Some(decode(data)?),
             Kind::PlanRecord if record.is_none() => record = Some(data),
             Kind::TerraformState if terraform_state.is_none() => terraform_state = Some(data),
             _ => {
                 return Err(SubmitError::Argument(format!(
                     "unexpected `{name}`: a Terraform submission can contain only the \
-                     configuration's files, one saved plan and one state file"
+                     configuration's files, its credentials, one saved plan and one state file"
                 )));
             }
         }
@@ -44,6 +46,7 @@ pub(super) fn assemble(
         environments: Vec::new(),
         files,
         stored_digests,
+        credentials: credentials.flatten(),
         memory,
         is_export: false,
         exported: ExportedState {
@@ -51,6 +54,17 @@ pub(super) fn assemble(
             ..ExportedState::default()
         },
     })
+}
+
+/// Returns `None` for the empty document with which a client only keeps older members from
+/// ignoring a field. Drops the decoder's error, which may quote a value.
+fn decode(data: Bytes) -> Result<Option<v1::PassedCredentials>, SubmitError> {
+    let credentials = v1::PassedCredentials::decode(data).map_err(|_| {
+        let message = "the environment of a Terraform configuration must be `PassedCredentials`";
+        SubmitError::Argument(message.to_owned())
+    })?;
+    credentials.check().map_err(SubmitError::Argument)?;
+    Ok((credentials != v1::PassedCredentials::default()).then_some(credentials))
 }
 
 /// Rejects a submission that has lost the option that its guard announces. An older member drops

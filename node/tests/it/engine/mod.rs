@@ -416,6 +416,7 @@ pub(crate) async fn try_submit(
         environments: Vec::new(),
         files: BTreeMap::new(),
         stored_digests: Default::default(),
+        credentials: None,
         memory: Claim::unbounded(),
         is_export: false,
         exported: Default::default(),

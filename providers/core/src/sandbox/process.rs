@@ -34,7 +34,7 @@ pub struct ProcessSandbox {
     /// Whether the program starts with a minimal environment instead of inheriting the member's
     /// environment variables.
     pub clears_environment: bool,
-    /// The namespace's secrets, by the name of their environment variable.
+    /// The namespace's secrets and the run's variables, by name.
     pub secrets: BTreeMap<String, String>,
 }
 

@@ -133,7 +133,8 @@ impl Plugin {
     /// process from the pool if possible, and otherwise starts a new process.
     async fn acquire(&self, config: Option<&Value>) -> Result<Arc<Session>, String> {
         let package = self.package().await?;
-        let origin = Origin::new(&package.sha256, &self.options)?;
+        let source = self.requirement.source.to_string();
+        let origin = Origin::new(&package.sha256, &source, &self.options)?;
         let (session, lease) = match self.processes.take(&origin, config) {
             Some((session, lease)) => (session, Some(lease)),
             None => {

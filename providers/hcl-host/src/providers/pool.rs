@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::Value;
-use anneal_terraform::{PluginLease, PluginSandbox};
+use anneal_terraform::{PluginLease, PluginSandbox, runs_programs};
 use futures_util::future::join_all;
 use tokio::runtime::Runtime;
 
@@ -110,7 +110,7 @@ pub(super) struct Origin {
 }
 
 impl Origin {
-    pub(super) fn new(sha256: &str, options: &PluginOptions) -> Result<Self, String> {
+    pub(super) fn new(sha256: &str, source: &str, options: &PluginOptions) -> Result<Self, String> {
         let path = &options.directory;
         let sandbox = options.files.sandbox();
         let directory = sandbox
@@ -121,7 +121,8 @@ impl Origin {
             sha256: sha256.to_owned(),
             directory: (directory.dev(), directory.ino()),
             variables: options.variables.clone(),
-            sandbox: PluginSandbox::of(sandbox).map_err(|failure| failure.message)?,
+            sandbox: PluginSandbox::of(sandbox, runs_programs(source))
+                .map_err(|failure| failure.message)?,
             plan: options.plan.clone(),
         })
     }

@@ -402,6 +402,8 @@ pub struct StackOptions {
     pub uuid_tag: Option<u32>,
     /// Whether the leader writes the stack's state to a Terraform backend.
     pub publishes_state: bool,
+    /// Whether the stack's runs bring their own credentials, and drift checks have none.
+    pub lacks_check_credentials: bool,
 }
 
 impl StackOptions {
@@ -436,6 +438,7 @@ impl Default for StackOptions {
             allow_destructive_repair: false,
             uuid_tag: None,
             publishes_state: false,
+            lacks_check_credentials: false,
         }
     }
 }
@@ -496,6 +499,9 @@ pub enum Change {
         /// Lets running actions finish instead of cancelling them.
         allow_finish: bool,
     },
+    /// Cancels the stack and lets running actions finish, unless the stack has converged or has
+    /// another revision.
+    Stop { revision: Revision },
     /// Removes the stack from the state and leaves its objects in place.
     Abandon {
         /// If set, the request is rejected unless the stack is at this revision.

@@ -129,6 +129,12 @@ impl CommandKind {
         {
             options.publishes_state = false;
         }
+        if level < Feature::JobRuns.since()
+            && let Some(difference) = difference_of(&mut self)
+            && let Some(options) = &mut difference.options
+        {
+            options.lacks_check_credentials = false;
+        }
         if level < Feature::UnprovenLeftovers.since() {
             downgrade_unproven_leftovers(&mut self);
         }

@@ -25,7 +25,8 @@ const DENIED: &[(&str, &str)] = &[
     (
         "anneal.v1.Stacks",
         "Submit Preview Validate Delete Pause Resume Cancel Rollback Check Suspend BeginCheck \
-         Abandon TakeSnapshot RestoreSnapshot DeleteSnapshot Approve DetectDrift FindStoredFiles",
+         Abandon TakeSnapshot RestoreSnapshot DeleteSnapshot Approve DetectDrift FindStoredFiles \
+         GeneratedFiles",
     ),
     (
         "anneal.v1.Resources",

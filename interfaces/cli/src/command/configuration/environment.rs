@@ -1,13 +1,17 @@
 //! Warns about the ways in which the members of a cluster differ from the user's shell.
 
+use anneal_client::v1::PassedNames;
 use anneal_tfconfig::usage::Usage;
 
 use crate::context::CliContext;
 use crate::output;
 
-/// On a cluster, prints the names of the variables that are set here, and that `usage` reads.
-pub(crate) fn warn_about_unused_variables(ctx: &CliContext, usage: &Usage) {
-    let is_set = |name: &&str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+/// On a cluster, prints the names of the variables that are set here but not `passed`, and that
+/// `usage` reads.
+pub(crate) fn warn_about_unused_variables(ctx: &CliContext, usage: &Usage, passed: &PassedNames) {
+    let is_set = |name: &&str| {
+        std::env::var_os(name).is_some_and(|value| !value.is_empty()) && !passed.matches(name)
+    };
     let names = Vec::from_iter(
         usage
             .shell_variables
@@ -18,7 +22,7 @@ pub(crate) fn warn_about_unused_variables(ctx: &CliContext, usage: &Usage) {
     if ctx.has_endpoints() && !names.is_empty() {
         output::warn(&format!(
             "commands run on the cluster's members, where your {} may be empty\n  to pass \
-             a value, set the provisioner's `environment` or the program's `query`\n",
+             a value, use --pass-env, the provisioner's `environment` or the program's `query`\n",
             names.join(", ")
         ));
     }
@@ -26,21 +30,23 @@ pub(crate) fn warn_about_unused_variables(ctx: &CliContext, usage: &Usage) {
     names.retain(is_set);
     if ctx.has_endpoints() && !names.is_empty() {
         output::note(&format!(
-            "warning: providers run on the cluster's members, and do not use your {}\n  to select \
-             an account, a region or a server, set the arguments of the `provider` block\n",
-            names.join(", ")
+            "warning: providers run on the cluster's members, and do not use your {}\n  to run with \
+             your credentials, add --pass-env '{}'\n",
+            names.join(", "),
+            suggested_patterns(&names)
         ));
     }
 }
 
-/// Tells the user of a compatible command, who expects local effects, that they happen elsewhere.
-pub(crate) fn warn_about_local_effects(ctx: &CliContext, usage: &Usage) {
-    if ctx.compatible.is_some() && ctx.has_endpoints() && usage.has_local_effects {
-        output::note(
-            "warning: local files are written, and local-exec commands run, on a member of the \
-             cluster, not in this directory\n  commands see only the uploaded files\n",
-        );
-    }
+/// Returns patterns for `names` and their relatives, because a key is useless without its secret.
+fn suggested_patterns(names: &[&str]) -> String {
+    let pattern = |name: &&str| match name.split_once('_') {
+        Some((start, _)) => format!("{start}_*"),
+        None => (*name).to_owned(),
+    };
+    let mut patterns = Vec::from_iter(names.iter().map(pattern));
+    patterns.dedup();
+    patterns.join(",")
 }
 
 /// Returns a variable whose arguments limit a plan, an apply or a destroy to some resources.

@@ -6,7 +6,9 @@ use anneal_client::v1;
 use anneal_tfconfig::run::{VariableOption, add_ephemeral_variables};
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
+use super::CredentialFlags;
 use crate::cli::Parameters;
+use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
 use crate::output::is_interactive;
 
@@ -199,8 +201,34 @@ pub(crate) struct PlanFlags {
     #[arg(long, requires = "stack", help_heading = HEADING)]
     pub(crate) move_identity: bool,
 
+    /// On a cluster, start from the upload alone, without the files that earlier applies have left
+    #[arg(
+        long,
+        env = "ANNEAL_CLEAN_WORKDIR",
+        hide_env_values = true,
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true",
+        value_parser = parse_switch,
+        help_heading = HEADING
+    )]
+    clean_workdir: Option<bool>,
+
+    #[command(flatten)]
+    pub(crate) credentials: CredentialFlags,
+
     #[command(flatten)]
     pipeline: PipelineFlags,
+}
+
+/// An empty variable, which is how CI systems unset one, counts as `false`.
+fn parse_switch(text: &str) -> Result<bool, &'static str> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "1" | "yes" => Ok(true),
+        "false" | "0" | "no" | "" => Ok(false),
+        _ => Err("expected true or false"),
+    }
 }
 
 impl PlanFlags {
@@ -208,6 +236,11 @@ impl PlanFlags {
     pub(crate) fn color(&self) -> bool {
         let is_disabled = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
         is_interactive() && !is_disabled && !self.pipeline.no_color
+    }
+
+    /// With local state, the working directory is the checkout itself, and has nothing to clean.
+    pub(crate) fn cleans_workdir(&self, ctx: &CliContext) -> bool {
+        ctx.has_endpoints() && self.clean_workdir == Some(true)
     }
 
     /// Returns the addresses of `--target` and `--target-file`.
@@ -246,6 +279,7 @@ impl PlanFlags {
     /// Fails if a flag was given that applies only to `.tf` files. Call this when planning a
     /// template.
     pub(crate) fn reject_for_template(&self) -> Outcome {
+        self.credentials.reject_for_template()?;
         match self.limit() {
             Some(flag) => Err(needs_configuration(flag)),
             None => self.variables.reject_for_template(),

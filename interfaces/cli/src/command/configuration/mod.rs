@@ -3,6 +3,7 @@
 //!
 //! `anneal_tfconfig` reads the directory.
 
+mod credentials;
 mod environment;
 mod flags;
 mod output;
@@ -14,7 +15,8 @@ use anneal_tfconfig::identity::{BackendOptions, StackIdentity};
 use anneal_tfconfig::run::{self, Invocation, Prepared, RequestOptions, Status, Task};
 use clap::Args;
 
-pub(crate) use self::environment::{warn_about_local_effects, warn_about_unused_variables};
+pub(crate) use self::credentials::CredentialFlags;
+pub(crate) use self::environment::warn_about_unused_variables;
 pub(crate) use self::flags::{PipelineFlags, PlanFlags, StateFlags, Variables};
 pub(crate) use self::output::{Output, fetch_outputs, format_outputs, print_outputs};
 pub(crate) use self::stack::{

@@ -6,8 +6,11 @@ use crate::cli::{OutputFormat, WaitMode};
 use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
 use crate::exit::{Failure, Outcome};
-use crate::follow::{CommittedChange, finish_with_goal, wait_quietly, watch_before_delete};
-use crate::output::{self, events::EventColumns};
+use crate::follow::{
+    CommittedChange, await_commit, finish_with_goal, report_interrupted, wait_quietly,
+    watch_before_delete,
+};
+use crate::output::{self, events::EventColumns, own_changes::OwnChanges};
 
 /// Maximum number of attempts to plan and apply with `--yes`. The command plans again if a
 /// concurrent change to the stack makes the plan stale.
@@ -33,6 +36,8 @@ pub(super) struct Commit<'a> {
     pub(super) stack: &'a StackName,
     pub(super) destroys_stack: bool,
     pub(super) columns: EventColumns,
+    /// See [`CommittedChange::own_changes`].
+    pub(super) own_changes: Option<OwnChanges>,
     /// Whether the command applies no further plan.
     pub(super) is_last: bool,
 }
@@ -113,7 +118,9 @@ impl Driver<'_> {
         } else {
             None
         };
-        let reply = match session.unless_interrupted(request).await? {
+        let (reply, is_interrupted) = await_commit(ctx, session, request).await?;
+        let reply = match reply {
+            Err(_) if is_interrupted => return Err(Failure::GaveUp("interrupted".into())),
             Ok(reply) => reply,
             Err(error) => return explain(error),
         };
@@ -127,7 +134,10 @@ impl Driver<'_> {
         // Reading the stack's external objects again could start repairs that were not in the plan.
         change.refresh_external = false;
         change.columns = plan.columns;
-        if plan.is_last || ctx.format() == OutputFormat::Table {
+        change.own_changes = plan.own_changes;
+        if is_interrupted {
+            report_interrupted(ctx, session, &change, goal).await?;
+        } else if plan.is_last || ctx.format() == OutputFormat::Table {
             finish_with_goal(ctx, session, change, goal, wait_mode).await?;
         } else {
             // Scripts expect a single JSON object, which describes the last plan's result.

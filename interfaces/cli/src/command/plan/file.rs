@@ -7,6 +7,7 @@
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::path::Path;
+use std::time::UNIX_EPOCH;
 
 use anneal_atomic_file::{Durability, Options};
 use anneal_client::{
@@ -71,10 +72,16 @@ pub(super) struct SavedPlan {
     #[prost(string, repeated, tag = "20")]
     pub(super) providers: Vec<String>,
     #[prost(bool, tag = "21")]
-    pub(super) has_local_effects: bool,
+    pub(super) writes_files: bool,
     /// The names of a new stack, in case another stack takes the planned name.
     #[prost(string, repeated, tag = "22")]
     pub(super) other_names: Vec<String>,
+    /// When the plan was saved, in milliseconds since the Unix epoch.
+    #[prost(uint64, tag = "23")]
+    pub(super) saved_ms: u64,
+    /// The name and the action of each planned change.
+    #[prost(message, repeated, tag = "24")]
+    resources: Vec<v1::PreviewResource>,
     /// The resources that take over an existing object. The plan's id does not cover the search.
     #[prost(string, repeated, tag = "30")]
     adopted: Vec<String>,
@@ -284,6 +291,15 @@ impl SavedPlan {
             summary: Some(plan.summary.clone()),
             text: plan.document.clone(),
             record: plan.record.clone(),
+            saved_ms: (UNIX_EPOCH.elapsed().ok())
+                .and_then(|time| (time.as_millis() + 1).try_into().ok())
+                .unwrap_or_default(),
+            resources: Vec::from_iter(plan.resources.iter().map(|it| v1::PreviewResource {
+                name: it.name.clone(),
+                action: it.action.clone(),
+                delete_replaced: it.delete_replaced,
+                ..Default::default()
+            })),
             ..Self::default()
         }
     }
@@ -293,11 +309,15 @@ impl SavedPlan {
         std::mem::take(&mut self.summary.get_or_insert_default().deferred)
     }
 
-    pub(super) fn review_request(&self) -> v1::CreateReviewRequest {
+    pub(super) fn review_request(
+        &self,
+        credentials: Option<v1::PassedCredentials>,
+    ) -> v1::CreateReviewRequest {
         match self.template_request() {
             Some(request) => request.submission.review_request(&request.options),
             None => {
                 let mut request = self.configuration().0;
+                request.credentials = credentials;
                 BackendPrecondition::attach_to_review(
                     &self.backend_precondition,
                     &mut request.header,
@@ -318,6 +338,7 @@ impl SavedPlan {
         let mut plan = ConfigurationPlan::default();
         plan.summary = self.summary.clone().unwrap_or_default();
         (plan.document, plan.record) = (self.text.clone(), self.record.clone());
+        plan.resources.clone_from(&self.resources);
         (request, plan)
     }
 }

@@ -281,6 +281,7 @@ impl PlanRequest {
         let (stack, mut submission) = (self.stack(), self.submission.clone());
         submission.plan_id = Some(plan_id);
         let commit = Commit {
+            own_changes: None,
             stack,
             destroys_stack: self.destroys_stack(),
             columns: match resources {

@@ -13,7 +13,7 @@ use super::directory::{check_request, check_review, refuse_duplicates, rejection
 use super::file;
 use crate::cli::{OutputChoice, OutputFormat, RequestTimeout, WaitLimitArgs};
 use crate::client_error::failure;
-use crate::command::configuration::Variables;
+use crate::command::configuration::{CredentialFlags, Variables};
 use crate::command::stack::StackArgs;
 use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
@@ -22,6 +22,7 @@ use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
 use crate::output::listing::Listing;
+use crate::output::own_changes::OwnChanges;
 use crate::output::{self, Out, review};
 
 /// The size of the largest review that a member accepts, in bytes. A larger request would fail with
@@ -40,6 +41,8 @@ pub(crate) enum Review {
         expiry: Expiry,
         #[command(flatten)]
         variables: Variables,
+        #[command(flatten)]
+        credentials: CredentialFlags,
     },
     /// Request a review of a stack's rollback
     Rollback {
@@ -95,6 +98,8 @@ pub(crate) enum Review {
         wait: WaitLimitArgs,
         #[command(flatten)]
         variables: Variables,
+        #[command(flatten)]
+        credentials: CredentialFlags,
     },
 }
 
@@ -153,8 +158,9 @@ impl Review {
                 plan,
                 expiry,
                 variables,
+                credentials,
             } => {
-                let message = read_saved(session, &plan, &variables).await?;
+                let message = read_saved(ctx, session, &plan, (&variables, &credentials)).await?;
                 check_request(ctx, client, &message).await?;
                 request(ctx, session, message, expiry, rejection)
                     .await
@@ -225,7 +231,8 @@ impl Review {
                 target,
                 wait,
                 variables,
-            } => apply(ctx, session, target, &variables, &wait).await,
+                credentials,
+            } => apply(ctx, session, target, (&variables, &credentials), &wait).await,
         }
     }
 }
@@ -260,14 +267,19 @@ impl Decision {
 }
 
 async fn read_saved(
+    ctx: &CliContext,
     session: &Session,
     path: &Path,
-    variables: &Variables,
+    (variables, credentials): (&Variables, &CredentialFlags),
 ) -> Outcome<v1::CreateReviewRequest> {
-    let saved = file::read(path)?;
+    let mut saved = file::read(path)?;
+    if saved.header.configuration.is_none() {
+        credentials.reject_for_template()?;
+    }
+    let credentials = credentials.complete(ctx, saved.header.configuration.as_mut())?;
     check_cluster(session, &saved.cluster_id, path).await?;
     refuse_duplicates(saved.unused_state.as_deref())?;
-    let mut message = saved.review_request();
+    let mut message = saved.review_request(credentials);
     variables.add_ephemeral(&mut message.unstored_variables, &saved.ephemeral_variables)?;
     Ok(message)
 }
@@ -308,7 +320,7 @@ async fn apply(
     ctx: &CliContext,
     session: &Session,
     target: Target,
-    variables: &Variables,
+    (variables, credentials): (&Variables, &CredentialFlags),
     wait: &WaitLimitArgs,
 ) -> Outcome {
     let details = target.fetch(ctx, session, false).await?;
@@ -317,6 +329,8 @@ async fn apply(
     let mut message = v1::ApplyReviewRequest {
         namespace: reviewed.namespace,
         id: reviewed.id,
+        credentials: credentials.complete(ctx, None)?,
+        cluster_credentials: credentials.choice().into(),
         ..Default::default()
     };
     let mut watch = None;
@@ -344,6 +358,9 @@ async fn apply(
     // stack uses but does not manage. Skip that step here, because finding drift could start
     // repairs that were not in the plan.
     change.refresh_external = false;
+    // Only the plan of a Terraform configuration has a text.
+    let configuration = (details.plan.as_ref()).filter(|plan| !plan.text.is_empty());
+    change.own_changes = configuration.map(|plan| OwnChanges::of(&plan.resources));
     finish_with_goal(ctx, session, change, goal, wait.mode()).await?;
     let summary = details.plan.and_then(|it| it.summary);
     if summary.is_some_and(|it| !it.deferred.is_empty()) {

@@ -413,6 +413,7 @@ impl Check {
             refresh_external: false,
             deletion_watch: None,
             columns: Default::default(),
+            own_changes: None,
         };
         crate::follow::wait_quietly(ctx, session, change, REPAIRED, self.wait.mode()).await
     }

@@ -148,6 +148,7 @@ fn received(bundle: &TemplateBundle, stack: &str, namespace: &str) -> ReceivedSu
             .map(|file| (file.name.clone(), file.data.as_ref().into()))
             .collect(),
         stored_digests: Default::default(),
+        credentials: None,
         memory: Pool::of(MemoryMonitor::local(None)).claim(),
         is_export: false,
         exported: Default::default(),

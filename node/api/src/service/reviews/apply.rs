@@ -11,6 +11,7 @@ use tonic::{Code, Status};
 use super::{
     bundle::Parts,
     create::add_variables,
+    invalid_argument,
     plan::{has_backend_precondition, is_stale},
     store::Entry,
     wrong_state,
@@ -42,6 +43,8 @@ impl Api {
         if has_backend_precondition(&received.header) && !message.is_backend_precondition_checked {
             return Err(unchecked_precondition(&entry.review));
         }
+        let choice = message.cluster_credentials();
+        add_credentials(&mut received, message.credentials, choice)?;
         add_variables(&mut received.header, message.variables);
         entry.stored.last_request_id = message.request_id;
         entry.review.set_state(ReviewState::Applying);
@@ -88,6 +91,25 @@ impl Api {
             .clone_from(&entry.stored.apply_request_id);
         Ok(received)
     }
+}
+
+fn add_credentials(
+    received: &mut ReceivedSubmission,
+    credentials: Option<v1::PassedCredentials>,
+    choice: v1::ClusterCredentials,
+) -> Result<(), Status> {
+    let checked = credentials
+        .iter()
+        .try_for_each(v1::PassedCredentials::check);
+    checked.map_err(|problem| invalid_argument(&problem))?;
+    if let Some(settings) = &mut received.header.configuration {
+        settings.choose_credentials(credentials.as_ref(), choice);
+    } else if credentials.is_some() || choice != v1::ClusterCredentials::Unspecified {
+        let problem = "only the plan of a Terraform configuration takes passed credentials";
+        return Err(invalid_argument(problem));
+    }
+    received.credentials = credentials;
+    Ok(())
 }
 
 fn unchecked_precondition(review: &v1::Review) -> Status {

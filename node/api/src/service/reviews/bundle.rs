@@ -4,7 +4,7 @@
 //! changed. The bundle's data is a sequence of file ids: first that of the `StoredReviewContent`,
 //! whose documents are left empty, and then that of each document.
 
-use std::io;
+use std::{collections::BTreeSet, io, iter::zip};
 
 use anneal_proto::v1;
 use anneal_store::files::{Bundle, FileId, FileStore, references::BundleReference};
@@ -24,11 +24,17 @@ pub(super) fn write(
     files: &FileStore,
     mut content: v1::StoredReviewContent,
 ) -> io::Result<BundleReference> {
+    let is_temporary = temporary_documents(&content);
     let documents: Vec<Bytes> = documents(&mut content).map(std::mem::take).collect();
+    let first = (Bytes::from(content.encode_to_vec()), false);
     let mut bundle = Bundle::default();
-    for file in std::iter::once(Bytes::from(content.encode_to_vec())).chain(documents) {
+    for (file, is_temporary) in std::iter::once(first).chain(zip(documents, is_temporary)) {
         let (id, bytes) = files.put(&mut &*file)?;
-        bundle.files.insert(id, bytes);
+        if is_temporary {
+            bundle.temporary.insert(id, bytes);
+        } else {
+            bundle.files.insert(id, bytes);
+        }
         bundle.data.extend(id.0);
     }
     Ok(BundleReference {
@@ -58,6 +64,20 @@ pub(super) fn read(
         }
     }
     Ok(content)
+}
+
+/// Returns, for each document, whether it is a file that must stay out of backups.
+fn temporary_documents(content: &v1::StoredReviewContent) -> Vec<bool> {
+    let Some(submission) = &content.submission else {
+        return Vec::new();
+    };
+    let settings = submission.header.iter().flat_map(|it| &it.configuration);
+    let files = settings.flat_map(|settings| &settings.file_metadata);
+    let names = BTreeSet::from_iter(files.filter(|it| it.is_temporary).map(|it| &it.name));
+    let is_temporary = |text: &v1::TextPart| {
+        text.kind() == v1::text_part::Kind::File && names.contains(&text.name)
+    };
+    submission.texts.iter().map(is_temporary).collect()
 }
 
 fn documents(content: &mut v1::StoredReviewContent) -> impl Iterator<Item = &mut Bytes> {

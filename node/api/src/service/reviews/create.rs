@@ -51,6 +51,7 @@ impl Api {
         let mut submission = normalize(message.submission.unwrap_or_default());
         let mut received = self.receive_whole(submission.clone()).await?;
         restore_omitted_files(&mut submission, &received);
+        omit_credentials(&mut submission, &received);
         let header = received.header.clone();
         request_id(&header.request_id).map_err(to_status)?;
         let entries = self
@@ -187,6 +188,15 @@ fn normalize(mut submission: v1::SubmitWhole) -> v1::SubmitWhole {
         configuration.extra_documents.clear();
     }
     submission
+}
+
+/// Keeps only the names of the passed credentials, which the apply must pass again.
+fn omit_credentials(submission: &mut v1::SubmitWhole, received: &ReceivedSubmission) {
+    if let Some(settings) = (submission.header.as_mut()).and_then(|it| it.configuration.as_mut()) {
+        submission.texts.retain(|it| it.kind() != Kind::Environment);
+        let choice = v1::ClusterCredentials::Unspecified;
+        settings.choose_credentials(received.credentials.as_ref(), choice);
+    }
 }
 
 /// Makes a review independent of the stack's stored files, which the next apply replaces.

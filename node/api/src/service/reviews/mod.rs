@@ -165,6 +165,9 @@ impl Reviews for Api {
         &self,
         request: Request<v1::ApplyReviewRequest>,
     ) -> Result<Response<v1::SubmitReply>, Status> {
+        if request.get_ref().credentials.is_some() {
+            self.require_private_network()?;
+        }
         let message = on_leader!(self, request, ReviewsClient, apply, forward_without_timeout);
         self.apply_review(message).await.map(Response::new)
     }

@@ -133,6 +133,17 @@ pub(super) fn settings(header: &v1::SubmitHeader) -> Vec<String> {
             header.adopt.then(|| true.to_string()),
         ),
         (
+            "passed variables",
+            (header.configuration.as_ref())
+                .and_then(|it| Some(it.passed.as_ref()?.patterns.join(", ")))
+                .filter(|patterns| !patterns.is_empty()),
+        ),
+        (
+            "cluster credentials",
+            (header.configuration.as_ref())
+                .and_then(|it| variant(it.cluster_credentials().as_str_name())),
+        ),
+        (
             "refresh only",
             (header.configuration.as_ref())
                 .and_then(|it| it.refresh_only.then(|| true.to_string())),

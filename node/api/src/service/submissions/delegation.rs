@@ -258,6 +258,10 @@ fn chunks(received: &ReceivedSubmission) -> ForwardedChunks {
     let guard = settings.and_then(v1::Configuration::version_guard);
     let mut documents: Vec<(Kind, &str, Bytes)> = Vec::new();
     documents.extend((guard.as_deref()).map(|name| (Kind::VersionGuard, name, Bytes::new())));
+    if let Some(credentials) = &received.credentials {
+        let data = credentials.encode_to_vec().into();
+        documents.push((Kind::Environment, anneal_proto::passed::DOCUMENT, data));
+    }
     for (name, data) in &received.files {
         documents.push((Kind::File, name, Bytes::from_owner(Arc::clone(data))));
     }

@@ -79,6 +79,7 @@ impl Cluster {
                 files: memory.clone(),
                 cluster_id: "c".to_owned(),
                 home: None,
+                settled_revision: 0,
                 has_equal_paths: true,
             }),
             memory,

@@ -97,6 +97,7 @@ fn received(template: &str) -> ReceivedSubmission {
         environments: Vec::new(),
         files: BTreeMap::new(),
         stored_digests: Default::default(),
+        credentials: None,
         memory: Claim::unbounded(),
         is_export: false,
         exported: Default::default(),

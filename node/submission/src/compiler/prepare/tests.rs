@@ -211,6 +211,7 @@ fn plan(shelf: &FakeStore, source: &str) -> Result<Difference, SubmitError> {
         environments: Vec::new(),
         files: Files::new(),
         stored_digests: Default::default(),
+        credentials: None,
         memory: Claim::unbounded(),
         is_export: false,
         exported: Exported::default(),

@@ -5,6 +5,7 @@
 
 use std::cell::Cell;
 use std::path::Path;
+use std::time::{Duration, UNIX_EPOCH};
 
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, Error, RequestId, StackName};
 use anneal_tfconfig::origin::{
@@ -15,6 +16,7 @@ use anneal_tofu::text::Applied;
 
 use super::change::{Change, has_setting};
 use super::guard::{self, Source};
+use super::returned::ReturnedFiles;
 use super::{compatible, print, running};
 use crate::cli::{OutputFormat, WaitMode};
 use crate::command::configuration::{self, PlanFlags, Variables, refused};
@@ -28,6 +30,7 @@ use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
 use crate::output::events::EventColumns;
+use crate::output::own_changes::OwnChanges;
 use crate::output::{self, Out};
 
 /// Maximum number of follow-up plans for deferred blocks. A deferred block may depend on another
@@ -41,6 +44,7 @@ struct Applier<'a> {
     session: &'a Session,
     driver: Driver<'a>,
     has_color: bool,
+    files: ReturnedFiles,
     /// The changes of the plans that have been applied so far.
     total: Cell<Applied>,
 }
@@ -57,7 +61,7 @@ pub(in crate::command::plan) async fn apply(
     if let Some(settings) = &mut change.request.header.configuration {
         settings.is_auto_approved = execution.confirmation.yes;
     }
-    configuration::warn_about_local_effects(ctx, &change.usage);
+    change.files.request_with_plans(&mut change.request);
     if !ctx.has_endpoints() && !Embedded::exists() {
         change.consult_backend(None).await?;
         if compatible::has_nothing_to_destroy(ctx, &change)? {
@@ -70,7 +74,13 @@ pub(in crate::command::plan) async fn apply(
         change.refuse_duplicates()?;
     }
     let session = ctx.open_or_create(Purpose::ChangeThenExecute).await?;
-    let applier = Applier::new(ctx, &session, flags, execution);
+    let applier = Applier::new(
+        ctx,
+        &session,
+        flags,
+        execution,
+        std::mem::take(&mut change.files),
+    );
     let outcome = async {
         let attempt = async || applier.plan_and_apply(&mut change).await;
         let Some(plan) = applier.driver.until_current(attempt).await? else {
@@ -130,11 +140,16 @@ pub(in crate::command::plan) async fn apply_saved(
     check_workspace(settings.map_or("", |settings| &settings.workspace), path)?;
     let usage = anneal_tfconfig::usage::Usage {
         providers: saved.providers.clone(),
-        has_local_effects: saved.has_local_effects,
+        writes_files: saved.writes_files,
         shell_variables: Default::default(),
     };
-    configuration::warn_about_unused_variables(ctx, &usage);
-    configuration::warn_about_local_effects(ctx, &usage);
+    if flags.cleans_workdir(ctx) && settings.is_some_and(|it| !it.clean_workdir && !it.destroy) {
+        let problem = "a saved plan contains its options; pass --clean-workdir to the plan too";
+        return Err(Failure::Usage(problem.into()));
+    }
+    request.credentials =
+        (flags.credentials).complete(ctx, request.header.configuration.as_mut())?;
+    configuration::warn_about_unused_variables(ctx, &usage, &flags.credentials.names());
     let mut precondition =
         BackendPrecondition::from_json(&saved.backend_precondition).map_err(Failure::new)?;
     if args.state.start_empty && precondition.imported.is_none() {
@@ -151,7 +166,12 @@ pub(in crate::command::plan) async fn apply_saved(
         configuration::enter(ctx, &Path::new(&local.local_directory).join(&local.root))?;
     }
     let session = ctx.open(Purpose::ChangeThenExecute).await?;
-    let applier = Applier::new(ctx, &session, flags, execution);
+    let checkout = origin
+        .as_ref()
+        .filter(|_| ctx.has_endpoints() && saved.writes_files);
+    let saved_at = UNIX_EPOCH + Duration::from_millis(saved.saved_ms);
+    let files = checkout.map(|origin| ReturnedFiles::new(origin.location.directory(), saved_at));
+    let applier = Applier::new(ctx, &session, flags, execution, files.unwrap_or_default());
     let outcome = async {
         check_cluster(&session, &saved.cluster_id, path).await?;
         let source = origin.as_ref().map(|origin| (origin, &precondition));
@@ -277,12 +297,14 @@ impl<'a> Applier<'a> {
         session: &'a Session,
         flags: &PlanFlags,
         execution: &Execution,
+        files: ReturnedFiles,
     ) -> Self {
         Self {
             ctx,
             session,
             driver: execution.driver(ctx, session),
             has_color: flags.color(),
+            files,
             total: Cell::default(),
         }
     }
@@ -383,6 +405,7 @@ impl<'a> Applier<'a> {
         request.header.replace.clear();
         if let Some(settings) = &mut request.header.configuration {
             (settings.accept_changes, settings.terraform_json) = (false, false);
+            settings.clean_workdir = false;
             settings.color = self.has_color && self.ctx.format() == OutputFormat::Table;
         }
         let mut source = source.map(|(origin, precondition)| (origin, precondition.clone()));
@@ -450,6 +473,7 @@ impl<'a> Applier<'a> {
     /// Shows `plan`, and asks for confirmation unless the plan changes nothing.
     async fn review(&self, request: &ConfigurationRequest, plan: &ConfigurationPlan) -> Outcome {
         print::require_applicable(plan)?;
+        self.files.write(request, plan.files.clone())?;
         let stack = request.stack();
         self.show(plan)?;
         print::creation(self.ctx, request, plan.summary.base_revision);
@@ -514,6 +538,9 @@ impl<'a> Applier<'a> {
             stack,
             destroys_stack: destroys_stack(request),
             columns: EventColumns::for_plan(&stack.name, &plan.resources),
+            // A plan that an earlier release has saved does not list its changes.
+            own_changes: (!plan.resources.is_empty() && plan.summary.deferred.is_empty())
+                .then(|| OwnChanges::of(&plan.resources)),
             is_last: destroys_stack(request) || plan.summary.deferred.is_empty(),
         };
         let send = async {
@@ -526,7 +553,17 @@ impl<'a> Applier<'a> {
             let stale = staleness(&error, stack).map(Submitted::Stale);
             stale.ok_or_else(|| print::rejection(error))
         };
-        if let stale @ Submitted::Stale(_) = self.driver.commit(commit, send, explain).await? {
+        let committed = self.driver.commit(commit, send, explain).await;
+        // As with OpenTofu, a failed apply leaves the files that it has written.
+        if matches!(
+            committed,
+            Ok(Submitted::Applied(())) | Err(Failure::StackFailed(_))
+        ) && self.driver.wait_mode != WaitMode::UntilCommitted
+        {
+            let fetched = self.files.fetch(client, request).await;
+            committed.as_ref().map_or(Ok(()), |_| fetched)?;
+        }
+        if let stale @ Submitted::Stale(_) = committed? {
             return Ok(stale);
         }
         match source {

@@ -4,6 +4,7 @@
 mod start;
 
 use std::path::Path;
+use std::time::SystemTime;
 
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, StackName, Text, v1};
 use anneal_tfconfig::identity::{
@@ -15,6 +16,7 @@ use anneal_tfconfig::publishing;
 use anneal_tfconfig::run::{RequestOptions, StorableVariables};
 
 use self::start::Start;
+use super::returned::ReturnedFiles;
 use super::{absolute, refuse_duplicates, running};
 use crate::cli::OutputChoice;
 use crate::command::change::Imports;
@@ -51,6 +53,7 @@ pub(super) struct Change {
     creation_refusal: Option<Failure>,
     pub(super) stack_exists: bool,
     pub(super) usage: anneal_tfconfig::usage::Usage,
+    pub(super) files: ReturnedFiles,
     /// The setting that rules out a plan file, which Anneal cannot encrypt.
     pub(super) encryption: Option<&'static str>,
     /// If the stack does not exist, another stack that was applied from this directory.
@@ -73,12 +76,16 @@ impl Change {
         let (state_file, limits) = (args.state.file(), ctx.template_limits());
         let state = state_file.map(|path| read_document(path, &limits));
         let (targets, excludes) = (flags.targets()?, flags.excludes()?);
+        let (passed, started) = (flags.credentials.collect(ctx)?, SystemTime::now());
+        let (credentials, paths) = passed.map(|it| (it.credentials, it.paths)).unzip();
+        let mut private_files = paths.unwrap_or_default();
+        private_files.extend(state_file.map(absolute).transpose()?);
         let options = RequestOptions {
             is_upload: ctx.has_endpoints(),
             is_destroy: args.destroy,
             targets: &targets,
             replace: &args.replace,
-            state_file: state_file.map(absolute).transpose()?,
+            private_files,
         };
         let state = state.transpose()?;
         let prepared = configuration::prepare(ctx, directory, &flags.variables, &options)?;
@@ -89,6 +96,9 @@ impl Change {
             refresh_only: args.refresh_only,
             skip_refresh: args.refresh == Some(false),
             hides_sensitive_output: ctx.compatible.is_some(),
+            passed: credentials.as_ref().map(v1::PassedCredentials::given_names),
+            cluster_credentials: flags.credentials.choice().into(),
+            clean_workdir: flags.cleans_workdir(ctx),
             accept_changes: args.state.accept_changes,
             color: flags.color() && ctx.output_choice() == OutputChoice::Table,
             terraform_json: ctx.output_choice() == OutputChoice::TerraformJson,
@@ -109,7 +119,16 @@ impl Change {
                 "select a cluster with --endpoints",
             ));
         }
-        configuration::warn_about_unused_variables(ctx, &prepared.usage);
+        configuration::warn_about_unused_variables(
+            ctx,
+            &prepared.usage,
+            &flags.credentials.names(),
+        );
+        let files = if ctx.has_endpoints() && prepared.usage.writes_files {
+            ReturnedFiles::new(prepared.state_location.directory(), started)
+        } else {
+            ReturnedFiles::default()
+        };
         let identity = prepared.stack;
         let (location, is_compatible) = (prepared.state_location, ctx.compatible.is_some());
         let origin = Origin::new(&identity, location, ctx.endpoints(), is_compatible);
@@ -137,8 +156,9 @@ impl Change {
                 .map_or(identity.default_name(), String::as_str),
         );
         let mut request = ConfigurationRequest::new(&stack, settings);
-        let files = prepared.files.into_iter();
-        request.files = files.map(|(name, data)| Text::new(name, data)).collect();
+        let upload = prepared.files.into_iter();
+        request.files = upload.map(|(name, data)| Text::new(name, data)).collect();
+        request.credentials = credentials;
         request.terraform_state = state;
         request.header.options = Some(args.options.clone().into());
         request.header.replace.clone_from(&args.replace);
@@ -179,6 +199,7 @@ impl Change {
             creation_refusal,
             stack_exists: false,
             usage: prepared.usage,
+            files,
             encryption: prepared.encryption,
             related: None,
             other_names: Vec::new(),
@@ -327,7 +348,7 @@ impl Change {
         saved.other_names.clone_from(&self.other_names);
         saved.backend_precondition = self.precondition.to_json();
         saved.providers.clone_from(&self.usage.providers);
-        saved.has_local_effects = self.usage.has_local_effects;
+        saved.writes_files = self.usage.writes_files;
         // A plan in Terraform's JSON format contains secrets, and `anneal apply FILE` would print
         // them. Save a one-line summary as the plan's text instead.
         if has_setting(&self.request, |it| it.terraform_json) {

@@ -6,6 +6,7 @@ mod compatible;
 mod edit;
 mod guard;
 mod print;
+mod returned;
 mod reviewed;
 mod running;
 #[cfg(feature = "server")]
@@ -56,7 +57,7 @@ impl Plan {
                 change.check_empty_import(&session.client, &plan).await?;
             }
             let saved = change.saved(String::new(), &ConfigurationPlan::default());
-            let mut message = saved.review_request();
+            let mut message = saved.review_request(change.request.credentials.clone());
             let base_revision = change.stack_exists.into();
             print::creation(ctx, &change.request, base_revision);
             if !saved.ephemeral_variables.is_empty() {
@@ -95,6 +96,7 @@ impl Plan {
         {
             settings.extra_documents = vec![Kind::ShowJson.into(), Kind::Messages.into()];
         }
+        change.files.request_with_plans(&mut change.request);
         let plan = if ctx.has_endpoints() || Embedded::exists() || destination.is_some() {
             plan_on_member(ctx, &mut change, destination.as_deref()).await?
         } else {
@@ -130,6 +132,7 @@ async fn plan_on_member(
         change.select_stack(&session, destination.is_some()).await?;
         destination.map_or(Ok(()), |_| change.refuse_other_place())?;
         let plan = change.plan(&session).await?;
+        change.files.write(&change.request, plan.files.clone())?;
         if let Some(path) = destination {
             print::require_applicable(&plan)?;
             change.check_empty_import(&session.client, &plan).await?;

@@ -104,6 +104,7 @@ impl Stack {
             environments: Vec::from_iter(environment),
             files: files.into(),
             stored_digests: Default::default(),
+            credentials: None,
             memory: Claim::unbounded(),
             is_export: false,
             exported: Default::default(),

@@ -189,6 +189,7 @@ impl Template {
             environments: vec![file("environment", self.environment.to_string())],
             files: Files::from([("f".to_owned(), self.file.as_bytes().into())]),
             stored_digests: Default::default(),
+            credentials: None,
             memory: Claim::unbounded(),
             is_export: false,
             exported: Default::default(),

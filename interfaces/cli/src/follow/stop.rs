@@ -1,0 +1,100 @@
+//! Stops the change of a compatible command on a signal, as OpenTofu does: running actions finish,
+//! and no others start. A command that merely loses its connection stops nothing.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use anneal_client::{Error, Goal, RequestId};
+use tokio::time::timeout;
+
+use super::{ChangeTracker, CommittedChange, WaitResult, wait_for_goal};
+use crate::cli::WaitMode;
+use crate::context::{CliContext, Session};
+use crate::exit::{Failure, Outcome};
+use crate::interrupt::Interrupts;
+use crate::output;
+
+/// How long a command still waits for its commit after a signal. Dropping the request cancels a plan
+/// that is being checked, but would leave a change running that is being committed.
+const COMMIT_GRACE: Duration = Duration::from_secs(5);
+
+/// Returns whether a signal stops the change. With local state, work ends with the command anyway.
+pub(super) fn stops_on_signal(ctx: &CliContext, session: &Session) -> bool {
+    ctx.compatible.is_some() && !session.is_embedded()
+}
+
+/// Awaits the `request` that commits a change. Also returns whether a signal has arrived meanwhile.
+pub(crate) async fn await_commit<T>(
+    ctx: &CliContext,
+    session: &Session,
+    request: impl Future<Output = T>,
+) -> Outcome<(T, bool)> {
+    if !stops_on_signal(ctx, session) {
+        return Ok((session.unless_interrupted(request).await?, false));
+    }
+    let (mut request, mut interrupts) = (pin!(request), Interrupts::listen()?);
+    tokio::select! {
+        reply = &mut request => return Ok((reply, false)),
+        () = interrupts.next() => {}
+    }
+    let reply = timeout(COMMIT_GRACE, request).await.map_err(|_| {
+        Failure::GaveUp("interrupted before the cluster had accepted the plan".into())
+    })?;
+    Ok((reply, true))
+}
+
+/// Stops `change`, and waits for its running actions. Returns the message with which the command
+/// fails, or `None` if the change goes on.
+pub(super) async fn stop(
+    ctx: &CliContext,
+    session: &Session,
+    change: &CommittedChange<'_>,
+    tracker: &ChangeTracker,
+) -> Outcome<Option<String>> {
+    let stack = change.stack;
+    // An unchanged submission has joined the revision of another command.
+    if !change.changed && change.deletion_watch.is_none() {
+        return Ok(None);
+    }
+    let id = RequestId::fresh();
+    let reply = match session
+        .client
+        .stop_revision(&id, stack, change.revision)
+        .await
+    {
+        Ok(reply) if reply.revision == change.revision => reply,
+        Ok(_) => {
+            return Ok(Some(format!(
+                "{stack}: interrupted\n  a later apply has taken over the remaining changes, and goes on"
+            )));
+        }
+        Err(Error::NotFound(_)) => {
+            return Ok(Some(format!("{stack}: interrupted; the stack is gone")));
+        }
+        Err(error) => {
+            output::warn(&format!("cannot stop the change: {error}"));
+            return Ok(None);
+        }
+    };
+    output::note("Interrupted. Waiting for the running actions; to exit at once, interrupt again.");
+    let mut tracker =
+        ChangeTracker::after(tracker.cursor().index.max(change.index) + 1, 0, Goal::Quiet);
+    let mut stopped = CommittedChange::from_reply(stack, reply, "stopped");
+    stopped.columns = change.columns;
+    let progress = super::progress(ctx, change.columns);
+    let wait = wait_for_goal(
+        session,
+        &mut stopped,
+        Goal::Quiet,
+        WaitMode::Unlimited,
+        progress,
+        &mut tracker,
+    );
+    let running = match Box::pin(wait).await? {
+        WaitResult::Interrupted => "; the running actions finish on the cluster",
+        _ => "",
+    };
+    Ok(Some(format!(
+        "{stack}: interrupted, and no further action starts{running}\n  to continue, run the command again"
+    )))
+}

@@ -1,0 +1,99 @@
+//! Completes an upload after the scan: the paths that strings name, the rest of the repository, and
+//! the files that Git ignores but a program may open.
+
+use std::path::Path;
+
+use anneal_hcl_config::Config;
+use anneal_hcl_syntax::{Diagnostic, Diagnostics, printable};
+use anneal_proto::v1::VariableSource;
+
+use super::normalized;
+use super::walk::{Scope, Selection};
+
+/// Maximum length of a string that is checked for being a path, in bytes.
+const MAX_PATH_BYTES: usize = 1024;
+
+/// Adds the remaining files to `selection`. `root` is the name of the root module. Returns warnings
+/// about the files that exceed a limit.
+pub(super) fn complete(
+    selection: &mut Selection,
+    root: &Path,
+    config: &Config,
+    variables: &[VariableSource],
+) -> Result<Diagnostics, Diagnostic> {
+    for node in config.modules() {
+        selection.add_named(&normalized(&root.join(&*node.directory)), true)?;
+        for source in &node.module.sources {
+            add_strings(selection, root, source.text(), &node.directory)?;
+        }
+    }
+    for source in variables {
+        add_strings(selection, root, &source.text, ".")?;
+    }
+    let may_open_any = selection.has_unknown_path || runs_programs(config);
+    let mut warnings = Diagnostics::new();
+    // Otherwise, nothing could open the rest of the repository, and sending it would only take time.
+    if (may_open_any || selection.names_directory)
+        && let Err(reason) = selection.attempt(Selection::add_repository)
+    {
+        let summary = "the repository is over the limit of an upload, so the run gets only its \
+                       modules and the paths that they name";
+        warnings.push(Diagnostic::warning(summary).with_detail(advice(&reason)));
+    }
+    selection.add_included()?;
+    for name in Vec::from_iter(
+        selection
+            .git_ignored
+            .clone()
+            .into_iter()
+            .filter(|_| may_open_any),
+    ) {
+        if let Err(reason) = selection.attempt(|it| it.add_tree_in(&name, Scope::Temporary)) {
+            let name = printable(&name.to_string_lossy());
+            let summary =
+                format!("the upload omits {name}, which Git ignores, and which is over the limit");
+            warnings.push(Diagnostic::warning(summary).with_detail(advice(&reason)));
+        }
+    }
+    Ok(warnings)
+}
+
+fn advice(reason: &Diagnostic) -> String {
+    format!("{}. {}", reason.summary, reason.detail)
+}
+
+/// Adds the paths that the strings in `text` spell out. Any argument may be a path to a provider. A
+/// plain word that matches a directory does not count, because it is more likely a name.
+fn add_strings(
+    selection: &mut Selection,
+    root: &Path,
+    text: &str,
+    module: &str,
+) -> Result<(), Diagnostic> {
+    let is_path = |string: &&str| string.len() <= MAX_PATH_BYTES && !string.contains('\n');
+    for string in text.split('"').filter(is_path) {
+        let string = string.replace("${path.module}", module);
+        let string = string.replace("${path.root}", ".");
+        // A command can name a script outside the modules, which even a large repository must send.
+        let words = string
+            .split([' ', '\'', ';'])
+            .filter(|word| word.contains("../"));
+        for path in words.chain([&*string]) {
+            let may_be_directory = path.contains('/') || path == "..";
+            selection.add_named(&normalized(&root.join(path)), may_be_directory)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether the configuration runs a program, which may open any file.
+pub(super) fn runs_programs(config: &Config) -> bool {
+    config.modules().any(|node| {
+        let mut removed = node.module.removed.iter();
+        removed.any(|block| !block.provisioners.is_empty())
+            || node.module.resources.values().any(|resource| {
+                !resource.provisioners.is_empty()
+                    || anneal_terraform::runs_programs(resource.address.implied_provider())
+            })
+    })
+}

@@ -1,0 +1,251 @@
+//! Decides with which credentials a run may work, and records the run in its revision.
+//!
+//! A *run* is a plan, or the apply of a plan. The log holds only the names of what a run passes, and
+//! an id under which the voters keep the values in memory.
+
+use anneal_definition::provider::RUN_KEY;
+use anneal_definition::{ParameterValues, source_stack::hidden};
+use anneal_policy::Policy;
+use anneal_proto::v1::{self, ClusterCredentials, PassedNames};
+use anneal_statemachine::{StateMachine, command::Difference, id::StackId, view::Status};
+use anneal_submission::{
+    CurrentStack, ReceivedSubmission, SubmitError, encode_parameters, read_parameters,
+};
+use serde_json::{Value, json};
+
+use super::{StoredStack, publication};
+
+/// The run that made a revision. **This format is persisted.**
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct RunRecord {
+    /// Empty unless the run has passed credentials.
+    pub id: String,
+    pub passed: PassedNames,
+    pub commit: String,
+    pub branch: String,
+}
+
+/// How far the run of a stack's current revision has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunPhase {
+    Working,
+    /// No action runs, but the state is yet to be written to a backend.
+    Publishing,
+    /// No action runs, because the stack is paused or has failed.
+    Stopped,
+    Finished,
+}
+
+impl RunRecord {
+    /// Returns `None` if the stack has no record. An unreadable record names a pattern that no run
+    /// passes, so that the stack does not fall back to the cluster's credentials.
+    pub fn load(values: &ParameterValues) -> Option<Self> {
+        let text = values.get(RUN_KEY)?.value.as_str().unwrap_or_default();
+        let stored: Value = serde_json::from_str(text).unwrap_or_default();
+        let text = |name: &str| stored[name].as_str().unwrap_or_default().to_owned();
+        let list = |name: &str| serde_json::from_value(stored[name].clone());
+        Some(Self {
+            id: text("id"),
+            passed: PassedNames {
+                patterns: list("patterns").unwrap_or_else(|_| vec!["*".to_owned()]),
+                files: list("files").unwrap_or_default(),
+            },
+            commit: text("commit"),
+            branch: text("branch"),
+        })
+    }
+
+    /// The value is a single string, because every string in a hidden parameter counts as a secret.
+    fn store(&self, values: &mut ParameterValues) {
+        if *self == Self::default() {
+            values.remove(RUN_KEY);
+            return;
+        }
+        let stored = json!({
+            "branch": self.branch,
+            "commit": self.commit,
+            "files": self.passed.files,
+            "id": self.id,
+            "patterns": self.passed.patterns,
+        });
+        values.insert(RUN_KEY.to_owned(), hidden(stored.to_string().into()));
+    }
+}
+
+impl RunPhase {
+    pub(super) fn of(state: &StateMachine, id: StackId) -> Self {
+        let Some(stack) = state.stack(id) else {
+            return Self::Finished;
+        };
+        let is_stuck = stack.status == Status::Failed || !stack.can_progress;
+        let has_failed = stack.counts.failed + stack.counts.on_hold > 0 || stack.held > 0;
+        let is_idle = stack.running == 0 && (stack.row.paused || (is_stuck && has_failed));
+        if state.is_applying(id) && !is_idle {
+            Self::Working
+        } else if is_unpublished(state, id) {
+            Self::Publishing
+        } else if state.is_applying(id) {
+            Self::Stopped
+        } else {
+            Self::Finished
+        }
+    }
+}
+
+pub(super) fn is_unpublished(state: &StateMachine, id: StackId) -> bool {
+    publication::describe(state, id).is_some_and(|publication| publication.status != "published")
+}
+
+/// A request, and the stack for which it is planned.
+pub(super) struct Run<'a> {
+    received: &'a ReceivedSubmission,
+    base: Option<(&'a CurrentStack, &'a StoredStack)>,
+    stored: RunRecord,
+}
+
+impl<'a> Run<'a> {
+    pub(super) fn new(
+        received: &'a ReceivedSubmission,
+        base: Option<(&'a CurrentStack, &'a StoredStack)>,
+    ) -> Self {
+        let stored = base.and_then(|(_, stack)| RunRecord::load(&stack.parameters));
+        Self {
+            received,
+            base,
+            stored: stored.unwrap_or_default(),
+        }
+    }
+
+    fn settings(&self) -> Option<&v1::Configuration> {
+        self.received.header.configuration.as_ref()
+    }
+
+    fn choice(&self) -> ClusterCredentials {
+        (self.settings().map(v1::Configuration::cluster_credentials)).unwrap_or_default()
+    }
+
+    fn passed(&self) -> PassedNames {
+        let credentials = self.received.credentials.as_ref();
+        (credentials.map(v1::PassedCredentials::given_names)).unwrap_or_default()
+    }
+
+    /// Returns whether the run only edits the state, and so needs no credentials.
+    fn keeps_record(&self) -> bool {
+        let edits = self.settings().map_or(&[][..], |it| &it.state_edits);
+        let is_import = |edit: &v1::StateEdit| edit.kind() == v1::state_edit::Kind::Import;
+        !edits.is_empty()
+            && !edits.iter().any(is_import)
+            && (self.base).is_some_and(|(current, _)| !current.options.publishes_state)
+    }
+
+    /// Fails unless the run passes what the stack or the stored plan needs, and may pass it.
+    pub(super) fn check(&self, policy: &Policy) -> Result<(), SubmitError> {
+        let passed = self.passed();
+        if self.received.credentials.is_some() {
+            policy.check_provisioner("local-exec").map_err(|mut it| {
+                "passed credentials, which can start programs as `local-exec` does"
+                    .clone_into(&mut it.subject);
+                it
+            })?;
+        }
+        let planned = self.settings().and_then(|it| it.passed.as_ref());
+        let mut missing = planned.and_then(|names| passed.missing_flag(names));
+        let mut subject = "the plan was made".to_owned();
+        if missing.is_none() && self.choice() != ClusterCredentials::Run && !self.keeps_record() {
+            missing = passed.missing_flag(&self.stored.passed);
+            subject = format!("stack {} was applied", self.received.header.name);
+        }
+        if let Some(flag) = missing {
+            return Err(SubmitError::Argument(format!(
+                "{subject} with credentials that this run does not pass; nothing was changed\n\
+                 to pass them, add {flag}\n\
+                 to use the cluster's credentials instead, add --cluster-credentials"
+            )));
+        }
+        if self.received.credentials.is_some() && passed.is_empty() {
+            let message = "the passed credentials have no names: set `PassedCredentials.names`";
+            return Err(SubmitError::Argument(message.to_owned()));
+        }
+        if self.choice() == ClusterCredentials::Never && passed.is_empty() {
+            let message = "--cluster-credentials=never needs --pass-env or --pass-file";
+            return Err(SubmitError::Argument(message.to_owned()));
+        }
+        Ok(())
+    }
+
+    /// Returns whether the stack's drift checks may have read other accounts than this run does.
+    pub(super) fn changes_credentials(&self) -> bool {
+        self.passed().patterns != self.stored.passed.patterns
+            || self.passed().is_empty() != self.stored.passed.is_empty()
+    }
+
+    /// Returns whether drift checks have no credentials once the run is applied.
+    pub(super) fn lacks_check_credentials(&self) -> bool {
+        let lacked = (self.base).is_some_and(|(it, _)| it.options.lacks_check_credentials);
+        if self.keeps_record() {
+            return lacked;
+        }
+        !self.passed().is_empty()
+            && match self.choice() {
+                ClusterCredentials::Checks => false,
+                ClusterCredentials::Never => true,
+                _ => lacked || self.stored.passed.is_empty(),
+            }
+    }
+
+    /// Adds the run to the parameters in `difference`, and returns the id for its credentials.
+    ///
+    /// A run without work keeps the earlier record. A new revision would make saved plans stale.
+    pub(super) fn record(
+        &self,
+        is_unpublished: bool,
+        difference: &mut Difference,
+    ) -> Result<Option<String>, SubmitError> {
+        let mut next = self.next();
+        if next == RunRecord::default() && self.stored == next {
+            return Ok(None);
+        }
+        let stored = self.base.map(|(_, stack)| &stack.parameters);
+        let mut values = match difference.parameters.take() {
+            Some(blob) => read_parameters(&blob.bytes)?,
+            None => stored.cloned().unwrap_or_default(),
+        };
+        self.stored.store(&mut values);
+        let is_idle = self.base.is_some_and(|(_, stack)| stack.is_converged)
+            && stored == Some(&values)
+            && !(is_unpublished || self.settings().is_some_and(|it| it.destroy))
+            && is_empty(difference);
+        let has_same_names = next.passed.patterns == self.stored.passed.patterns
+            && next.passed.is_empty() == self.stored.passed.is_empty();
+        if self.keeps_record() || (is_idle && has_same_names) {
+            next.clone_from(&self.stored);
+        }
+        next.store(&mut values);
+        difference.parameters = (stored != Some(&values)).then(|| encode_parameters(&values));
+        Ok(Some(next.id).filter(|id| !id.is_empty() && *id != self.stored.id))
+    }
+
+    fn next(&self) -> RunRecord {
+        let (header, passed) = (&self.received.header, self.passed());
+        // A client chooses the request's id, and must not be able to name another stack's run.
+        let request = format!("{}/{}/{}", header.namespace, header.name, header.request_id);
+        let id = blake3::derive_key("anneal run id", request.as_bytes());
+        let id = blake3::Hash::from(id).to_hex();
+        RunRecord {
+            id: if passed.is_empty() { "" } else { &id[..32] }.to_owned(),
+            passed,
+            commit: self.settings().map_or("", |it| &it.commit).to_owned(),
+            branch: self.settings().map_or("", |it| &it.branch).to_owned(),
+        }
+    }
+}
+
+fn is_empty(difference: &Difference) -> bool {
+    difference.set.is_empty()
+        && difference.remove.is_empty()
+        && difference.imports.is_empty()
+        && difference.head.is_none()
+        && difference.options.is_none()
+        && difference.consent.plan_items().is_empty()
+        && (difference.consent.actions()).is_none_or(|actions| actions.count() == 0)
+}
