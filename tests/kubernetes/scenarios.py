@@ -10,6 +10,7 @@ import time
 from pathlib import Path
 
 from container import give_to_group
+from control_plane import Object
 from kubelet import PODS, service_endpoints
 from release import CHART, HELM, KUBECTL, MEMBERS, Release, guide
 from support import eventually, refused, run
@@ -49,6 +50,9 @@ def bad_values_are_refused(_: Release) -> None:
         "resources.limits.memory=1GB",
         "env.ANNEAL_JOIN=a:1",
         "env.N=1",
+        "serviceAccount.nmae=cloud",
+        "podLabels.enabled=true",
+        r"podLabels.app\.kubernetes\.io/name=other",
     ):
         refused(value.split("=")[0].split(".")[-1], "helm", "template", CHART, *valid, "--set", value)
     others = (
@@ -59,6 +63,28 @@ def bad_values_are_refused(_: Release) -> None:
     run(*KUBECTL, "apply", "--dry-run=server", "--warnings-as-errors", "-f", "-", stdin=manifests)
     # The namespace does enforce the profile that admitted the members.
     refused("violates PodSecurity", *KUBECTL, "run", "root", "--image=anneal:test")
+
+
+def pods_can_have_a_workload_identity(_: Release) -> None:
+    template = (*HELM, "template", "other", CHART, "--set", "image=anneal:test,tlsSecret=tls", "--set")
+
+    def admitted(values: str) -> tuple[Object, Object | None]:
+        """Returns the pods' template and the chart's service account, as the API server would store them."""
+        stored = run(*KUBECTL, "apply", "--dry-run=server", "-o", "json", "-f", "-", stdin=run(*template, values))
+        objects = {item["kind"]: item for item in json.loads(stored)["items"]}
+        return objects["StatefulSet"]["spec"]["template"], objects.get("ServiceAccount")
+
+    pod, account = admitted("")
+    assert not account and "serviceAccountName" not in pod["spec"] and "annotations" not in pod["metadata"]
+    pod, account = admitted("serviceAccount.name=existing")
+    assert not account and pod["spec"]["serviceAccountName"] == "existing"
+    pod, account = admitted(
+        "serviceAccount.create=true,serviceAccount.annotations.role=reader,podAnnotations.a=b,podLabels.c=d"
+    )
+    assert account and account["metadata"]["annotations"]["role"] == "reader"
+    assert pod["spec"]["serviceAccountName"] == account["metadata"]["name"] == "other"
+    assert (pod["metadata"]["annotations"], pod["metadata"]["labels"]["c"]) == ({"a": "b"}, "d")
+    refused("serviceAccount.create", *template, "serviceAccount.annotations.role=reader")
 
 
 def cluster_forms_in_every_order(release: Release) -> None:
@@ -244,6 +270,7 @@ def cluster_recovers_from_one_volume(release: Release) -> None:
 
 SCENARIOS = [
     bad_values_are_refused,
+    pods_can_have_a_workload_identity,
     cluster_forms_in_every_order,
     stack_survives_rolling_upgrade,
     members_stay_ready_under_load,

@@ -12,6 +12,17 @@ encryptionKeySecret: ""
 # A Secret whose keys become environment variables, such as AWS_SECRET_ACCESS_KEY.
 credentialsSecret: ""
 
+# The pods' service account, for a cloud's workload identity. The pods get no token for the
+# Kubernetes API.
+serviceAccount:
+  create: false
+  # Empty selects the release's name with `create`, and otherwise the namespace's default account.
+  name: ""
+  # Needs `create`.
+  annotations: {}
+podAnnotations: {}
+podLabels: {}
+
 # Further environment variables. Each flag of `anneal serve` has a variable, such as
 # ANNEAL_SIGNAL_URL.
 env: {}

@@ -14,3 +14,9 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- define "anneal.domain" -}}
 {{ .Release.Name }}-members.{{ .Release.Namespace }}.svc
 {{- end }}
+
+{{/* Empty for the namespace's default account. `helm upgrade --reuse-values` may omit the key. */}}
+{{- define "anneal.serviceAccount" -}}
+{{- $account := .Values.serviceAccount | default dict -}}
+{{- if $account.name }}{{ $account.name }}{{ else if $account.create }}{{ .Release.Name }}{{ end }}
+{{- end }}

@@ -26,7 +26,17 @@ spec:
     metadata:
       labels:
         {{- include "anneal.selector" . | nindent 8 }}
+        {{- with .Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with .Values.podAnnotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
+      {{- with include "anneal.serviceAccount" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       automountServiceAccountToken: false
       # Variables such as ANNEAL_PORT would share their prefix with the member's settings.
       enableServiceLinks: false
