@@ -369,6 +369,15 @@ compare/wrappers: debug-binary ## Run Terragrunt, Ansible, tftest and conftest o
 	@python=$$(scripts/venv.sh wrappers) && PYTHONPATH=tests/hcl "$$python" -B tests/hcl/wrappers --anneal "$(DEBUG_BINARY)" \
 		--tools "$(TOFU_TOOLS)" $(MOTO_FLAG) --only "$$ONLY" $(if $(ENGINE),--engine "$(ENGINE)")
 
+PIPELINE_TOOLS = $(CARGO_TARGET_DIR)/pipeline-tools
+
+compare/pipeline: debug-binary ## Run a month of CI jobs with tofu and with three members, on a Kubernetes API server (needs micromamba; ONLY=pattern)
+	@scripts/setup.sh openssl
+	@scripts/conda.sh "$(PIPELINE_TOOLS)" kubernetes-server=1.34 etcd bubblewrap opentofu \
+		$(addprefix terraform-provider-,archive external kubernetes local random)
+	@PYTHONPATH=tests/hcl:tests/kubernetes python3 -B tests/hcl/pipeline --anneal "$(DEBUG_BINARY)" \
+		--tools "$(PIPELINE_TOOLS)" $(MOTO_FLAG) --only "$$ONLY"
+
 # The recipes of `make bench NAME=x`.
 
 release-binary: setup

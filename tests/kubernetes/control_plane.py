@@ -11,7 +11,6 @@ from typing import Any
 
 from support import eventually, run
 
-SERVER = "https://127.0.0.1:6443"
 # The address of the pods' router and DNS server.
 GATEWAY = "10.244.0.1"
 CONTROLLERS = "statefulset,endpoint,endpointslice,disruption,serviceaccount,pvc-protection,garbagecollector"
@@ -19,18 +18,15 @@ CONTROLLERS = "statefulset,endpoint,endpointslice,disruption,serviceaccount,pvc-
 Object = dict[str, Any]
 
 
-class ControlPlane:
-    """A Kubernetes cluster whose three nodes have no kubelet."""
+class ApiServer:
+    """An API server on loopback, with its etcd. The caller must end both processes."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, port: int) -> None:
         self.directory = directory
+        self.port = port
+        self.url = f"https://127.0.0.1:{port}"
         self.token = secrets.token_hex(16)
-        self.config = directory / "kubeconfig"
-        self.hosts = directory / "hosts"
-        self.start_network()
-        self.start_api_server()
-        self.start_controllers()
-        self.start_dns()
+        self.certificate = directory / "api.crt"
 
     def spawn(self, program: str, *arguments: str) -> None:
         with (self.directory / f"{program}.log").open("w") as log:
@@ -40,9 +36,53 @@ class ControlPlane:
         kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": kind}
         data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(SERVER + path, data, headers, method=method)
+        request = urllib.request.Request(self.url + path, data, headers, method=method)
         with urllib.request.urlopen(request, context=self.trust, timeout=60) as response:
             return json.load(response)
+
+    def start_api_server(self, etcd: str, etcd_peer: str, *flags: str) -> None:
+        """Starts etcd at the two addresses, and the API server with further `flags`."""
+        files = ["-keyout", self.directory / "api.key", "-out", self.certificate]
+        subject = ["-subj", "/CN=api", "-addext", "subjectAltName=IP:127.0.0.1"]
+        run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", *subject, *files)
+        self.trust = ssl.create_default_context(cafile=self.certificate)
+        (self.directory / "tokens").write_text(f"{self.token},admin,admin,system:masters\n")
+        self.spawn(
+            "etcd",
+            f"--listen-client-urls=http://{etcd}",
+            f"--advertise-client-urls=http://{etcd}",
+            f"--listen-peer-urls=http://{etcd_peer}",
+        )
+        self.spawn(
+            "kube-apiserver",
+            f"--etcd-servers=http://{etcd}",
+            "--bind-address=127.0.0.1",
+            f"--secure-port={self.port}",
+            "--service-cluster-ip-range=10.96.0.0/24",
+            "--token-auth-file=tokens",
+            "--tls-cert-file=api.crt",
+            "--tls-private-key-file=api.key",
+            "--service-account-issuer=test",
+            "--service-account-key-file=api.key",
+            "--service-account-signing-key-file=api.key",
+            *flags,
+        )
+        eventually("the API server is ready", lambda: self.request("/api/v1/namespaces/default"))
+
+
+class ControlPlane(ApiServer):
+    """A Kubernetes cluster whose three nodes have no kubelet."""
+
+    def __init__(self, directory: Path) -> None:
+        super().__init__(directory, 6443)
+        self.config = directory / "kubeconfig"
+        self.hosts = directory / "hosts"
+        self.start_network()
+        flags = [f"--advertise-address={GATEWAY}", "--disable-admission-plugins=TaintNodesByCondition"]
+        self.start_api_server("127.0.0.1:2379", "127.0.0.1:2380", *flags)
+        self.write_config()
+        self.start_controllers()
+        self.start_dns()
 
     def start_network(self) -> None:
         run("mount", "-t", "tmpfs", "run", "/run")
@@ -52,35 +92,13 @@ class ControlPlane:
         run("ip", "route", "add", "blackhole", "10.244.0.0/16")
         Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
 
-    def start_api_server(self) -> None:
-        key, certificate = self.directory / "api.key", self.directory / "api.crt"
-        subject = ["-subj", "/CN=api", "-addext", "subjectAltName=IP:127.0.0.1"]
-        run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", *subject, "-keyout", key, "-out", certificate)
-        self.trust = ssl.create_default_context(cafile=certificate)
-        (self.directory / "tokens").write_text(f"{self.token},admin,admin,system:masters\n")
-        self.spawn(
-            "etcd", "--listen-client-urls=http://127.0.0.1:2379", "--advertise-client-urls=http://127.0.0.1:2379"
-        )
-        self.spawn(
-            "kube-apiserver",
-            "--etcd-servers=http://127.0.0.1:2379",
-            "--bind-address=127.0.0.1",
-            f"--advertise-address={GATEWAY}",
-            "--service-cluster-ip-range=10.96.0.0/24",
-            "--token-auth-file=tokens",
-            "--tls-cert-file=api.crt",
-            "--tls-private-key-file=api.key",
-            "--service-account-issuer=test",
-            "--service-account-key-file=api.key",
-            "--service-account-signing-key-file=api.key",
-            "--disable-admission-plugins=TaintNodesByCondition",
-        )
+    def write_config(self) -> None:
         os.environ["KUBECONFIG"] = str(self.config)
-        run("kubectl", "config", "set-cluster", "test", f"--server={SERVER}", f"--certificate-authority={certificate}")
+        cluster = [f"--server={self.url}", f"--certificate-authority={self.certificate}"]
+        run("kubectl", "config", "set-cluster", "test", *cluster)
         run("kubectl", "config", "set-credentials", "test", f"--token={self.token}")
         run("kubectl", "config", "set-context", "test", "--cluster=test", "--user=test")
         run("kubectl", "config", "use-context", "test")
-        eventually("the API server is ready", lambda: self.request("/api/v1/namespaces/default"))
 
     def start_controllers(self) -> None:
         for name in ("a", "b", "c"):

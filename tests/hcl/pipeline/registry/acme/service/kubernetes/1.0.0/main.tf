@@ -1,0 +1,15 @@
+terraform {
+  required_providers {
+    kubernetes = { source = "registry.terraform.io/hashicorp/kubernetes" }
+  }
+}
+
+variable "namespace" {}
+
+resource "kubernetes_config_map_v1" "this" {
+  metadata {
+    name      = "web"
+    namespace = var.namespace
+  }
+  data = { port = 80 }
+}

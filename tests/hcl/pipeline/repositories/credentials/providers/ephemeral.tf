@@ -1,0 +1,7 @@
+variable "token" {
+  ephemeral = true
+}
+
+provider "kubernetes" {
+  token = var.token
+}

@@ -1,0 +1,5 @@
+variable "token_file" {}
+
+provider "kubernetes" {
+  token = file(var.token_file)
+}

@@ -1,0 +1,3 @@
+set -eu
+commit=$(git rev-parse HEAD)
+printf '{"commit": "%s"}' "$commit"

@@ -1,0 +1,3 @@
+set -eu
+version=$(cat "$(dirname "$0")/../VERSION")
+printf '{"version": "%s"}' "$version"

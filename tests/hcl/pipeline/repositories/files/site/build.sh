@@ -1,0 +1,4 @@
+set -eu
+out=$1
+mkdir -p "$out"
+cp src/* "$out"

@@ -1,0 +1,14 @@
+terraform {
+  backend "s3" {
+    bucket         = "states"
+    key            = "reviews/app"
+    use_lockfile   = true
+    use_path_style = true
+  }
+  required_providers {
+    kubernetes = { source = "registry.terraform.io/hashicorp/kubernetes" }
+    random     = { source = "registry.terraform.io/hashicorp/random" }
+  }
+}
+
+variable "namespace" {}
