@@ -24,6 +24,9 @@ ANNEAL_SETTINGS = {
     "ANNEAL_CLEAN_WORKDIR": "true",
 }
 PUBLIC_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGRlcGxveS1rZXktb2YtdGhlLXBpcGVsaW5lLTAx deploy\n"
+# Anneal returns the files of `local_file`, `local_sensitive_file` and `archive_file`, but not a build's scratch
+# directory. That difference counts once, in the step whose job reads a file from there.
+UNCOMPARED_DIRECTORIES = (".terraform/", "build/")
 MAX_SHOWN_CHARACTERS = 1500
 
 
@@ -141,7 +144,8 @@ class Job:
 
     def changed_files(self) -> dict[str, object]:
         """Describes the files in which the checkout differs from its commit."""
-        listed = run("git", "-C", self.checkout, "ls-files", "-z", "--others", "--modified", "--exclude=.terraform")
+        excluded = [f"--exclude={name}" for name in UNCOMPARED_DIRECTORIES]
+        listed = run("git", "-C", self.checkout, "ls-files", "-z", "--others", "--modified", *excluded)
         return {name: describe(self.checkout / name) for name in listed.split("\0") if name}
 
 

@@ -56,11 +56,14 @@ def save_answers(members: Members, directory: Path) -> None:
     lines = list(CLUSTER_READS)
     for stack in (it["name"] for it in members.query("stack", "list")):
         lines += [line.format(stack) for line in STACK_READS]
-        for resource in (it["name"] for it in members.query("stack", "resources", stack)):
-            lines += [f"resource show {stack} {resource} --show-secrets", f"resource logs {stack} {resource}"]
+        for resource in members.query("stack", "resources", stack):
+            lines.append(f"resource show {stack} {resource['name']} --show-secrets")
+            # Only provisioners write logs. A request for a log on the lost host lasts until its timeout.
+            if resource["type"] == "terraform_data":
+                lines.append(f"resource logs {stack} {resource['name']} --timeout=3s")
     directory.mkdir()
     for number, line in enumerate(lines):
-        # Most resources have no log, and an error message is an answer too.
+        # An error message is an answer too.
         done = members.run(*line.split(), "-o", "json", check=False)
         (directory / f"{number}.txt").write_text(f"{line}: {done.returncode}\n{done.stdout}{done.stderr}")
 

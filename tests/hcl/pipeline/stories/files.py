@@ -38,6 +38,13 @@ def build_omits_a_deleted_source_file(team: Team) -> None:
     team.apply(root="site")
 
 
+def job_reads_a_file_that_a_provisioner_wrote(team: Team) -> None:
+    team.edit("site/src/index.html", "Welcome", "Hello")
+    with team.job("site") as job:
+        job.apply()
+        job.read("cat build/index.html")
+
+
 def provisioner_reads_a_ci_variable(team: Team) -> None:
     team.apply(root="hooks")
 
