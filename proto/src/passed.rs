@@ -117,7 +117,9 @@ impl PassedCredentials {
         let variables = self.variables.iter();
         let variables: usize = variables.map(|it| it.name.len() + it.value.len()).sum();
         let files = self.files.iter();
-        let files: usize = files.map(|it| it.path.len() + it.data.len()).sum();
+        let files: usize = files
+            .map(|it| it.path.len() + it.origin.len() + it.data.len())
+            .sum();
         if variables > MAX_VARIABLE_BYTES || variables + files > MAX_BYTES {
             return Err(format!(
                 "the passed credentials exceed {} KiB of variables, or {} KiB in all: pass fewer",

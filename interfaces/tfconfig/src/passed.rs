@@ -105,6 +105,7 @@ impl Machine {
         (file.take(MAX_BYTES as u64 + 1).read_to_end(&mut data)).map_err(failed)?;
         let file = PassedFile {
             path: self.place(path),
+            origin: path.display().to_string(),
             data: data.into(),
             is_executable: metadata.permissions().mode() & 0o111 != 0,
         };

@@ -184,13 +184,18 @@ impl<'a> Layout<'a> {
         });
         let read = |(name, metadata): (PathBuf, fs::Metadata)| {
             let path = top.join(&name);
-            let data = fs::read(&path).map_err(|error| unreadable(&path, &error))?;
+            let data = match fs::read(&path) {
+                Ok(data) => data,
+                // Other tools may be working elsewhere in the repository.
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => return None,
+                Err(error) => return Some(Err(unreadable(&path, &error))),
+            };
             let is_temporary = temporary.contains(&name);
             let name = below(parents, &uploaded(&name)).display().to_string();
             describe(configuration, &name, &metadata, is_temporary);
-            Ok((name, data))
+            Some(Ok((name, data)))
         };
-        files.into_iter().map(read).collect()
+        files.into_iter().filter_map(read).collect()
     }
 
     /// Returns the path from the root module to the uploaded copy of `path`, if `path` is absolute

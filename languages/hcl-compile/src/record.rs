@@ -99,15 +99,24 @@ impl InstanceRecord {
 }
 
 /// Returns the paths of all sensitive values in `object`, in the format of
-/// [`InstanceRecord::sensitive`].
-pub(crate) fn sensitive_steps(object: &Value) -> Vec<Vec<Json>> {
-    let paths = object
-        .marked_paths()
-        .into_iter()
-        .filter(|(_, marks)| marks.sensitive);
-    paths
-        .map(|(path, _)| path.0.iter().map(encode_step).collect())
-        .collect()
+/// [`InstanceRecord::sensitive`]. Where a provider has planned a whole collection as unknown, the
+/// marks of its elements come from the instance's `config`.
+pub(crate) fn sensitive_steps(object: &Value, config: Option<&Value>) -> Vec<Vec<Json>> {
+    let is_inside_unknown = |path: &Path| {
+        let parents = path.0.split_last().map_or(&[][..], |(_, parents)| parents);
+        let mut values = parents.iter().scan(object, |value, step| {
+            *value = value.child(step)?;
+            Some(*value)
+        });
+        values.any(Value::is_unknown)
+    };
+    let mut paths = object.marked_paths();
+    let configured = config.into_iter().flat_map(Value::marked_paths);
+    paths.extend(configured.filter(|(path, marks)| !marks.ephemeral && is_inside_unknown(path)));
+    paths.retain(|(_, marks)| marks.sensitive);
+    paths.sort_by(|a, b| a.0.cmp(&b.0));
+    let steps = |(path, _): (Path, _)| path.0.iter().map(encode_step).collect();
+    paths.into_iter().map(steps).collect()
 }
 
 fn encode_step(step: &Step) -> Json {
@@ -124,4 +133,22 @@ fn decode_step(step: &Json) -> Option<Step> {
         Json::Array(key) => Step::Key(key.first()?.as_str()?.into()),
         index => Step::Index(index.as_u64()?.try_into().ok()?),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use anneal_hcl_value::Type;
+
+    use super::*;
+
+    #[test]
+    fn sensitive_element_of_an_unknown_map_is_recorded_as_after_the_apply() {
+        let secret = Value::string("hunter2").with_marks(Marks::SENSITIVE);
+        let data = Value::map(Type::String, [("password", secret.clone())]);
+        let object = |data: Value| Value::object([("data", data), ("token", secret.clone())]);
+        let (planned, config) = (object(Value::unknown(data.ty().clone())), object(data));
+        let recorded = sensitive_steps(&planned, Some(&config));
+        assert_eq!(json!(recorded), json!([["data", ["password"]], ["token"]]));
+        assert_eq!(recorded, sensitive_steps(&config, Some(&config)));
+    }
 }

@@ -20,6 +20,11 @@ pub trait Host {
         Ok(self.file_kind(path)? == Some(FileKind::Directory))
     }
 
+    /// Returns whether the file at `path` is a credential that lasts only for one run.
+    fn is_passed(&self, _path: &str) -> bool {
+        false
+    }
+
     /// Returns the names of the entries in a directory, in any order.
     fn list_directory(&self, path: &str) -> Result<Vec<String>, FileError>;
 

@@ -77,6 +77,10 @@ impl TrackingHost {
 }
 
 impl Host for TrackingHost {
+    fn is_passed(&self, path: &str) -> bool {
+        self.inner.is_passed(path)
+    }
+
     fn read_file(&self, path: &str) -> Result<Option<Vec<u8>>, FileError> {
         let contents = match &self.upload {
             Some(upload) => upload.read_file(&self.inner, path),

@@ -51,6 +51,7 @@ async fn store(member: &Member, mut content: &[u8]) -> FileId {
         let bundle = Bundle {
             files: [files.put(&mut content).unwrap()].into(),
             data: (0..50_000_u32).flat_map(u32::to_le_bytes).collect(),
+            ..Bundle::default()
         };
         files.commit(&bundle).unwrap()
     });

@@ -72,17 +72,16 @@ impl LocalHost {
         self
     }
 
-    /// Returns whether `path` is in the home directory of a run that has passed credentials.
-    pub fn is_passed(&self, path: &str) -> bool {
-        self.files.is_passed(Path::new(path))
-    }
-
     fn locate(&self, path: &str) -> PathBuf {
         self.directory.join(path)
     }
 }
 
 impl Host for LocalHost {
+    fn is_passed(&self, path: &str) -> bool {
+        self.files.is_passed(Path::new(path))
+    }
+
     fn read_file(&self, path: &str) -> Result<Option<Vec<u8>>, FileError> {
         // Check that the path is a regular file before opening it, because opening a named pipe
         // would block.

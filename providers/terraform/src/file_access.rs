@@ -94,7 +94,7 @@ impl FileAccess {
         user.map(|it| it.home.clone()).or_else(std::env::home_dir)
     }
 
-    /// Returns whether `path` is in the home directory of a run that has passed credentials.
+    /// Returns whether `path` names a file that the run has passed, or lies in that run's home.
     pub fn is_passed(&self, path: &Path) -> bool {
         matches!(self.locate(path), Cow::Owned(_))
     }

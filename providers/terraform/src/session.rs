@@ -415,7 +415,7 @@ async fn expire_when_idle(
     }
 }
 
-/// Translates the paths that `pathexpand` has returned for the run's home directory.
+/// Translates the paths of passed files, such as those that `pathexpand` has returned.
 fn locate_in_home(run: &RunCredentials, value: &mut Json) {
     match value {
         Json::String(text) => {

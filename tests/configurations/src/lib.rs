@@ -42,6 +42,8 @@ impl Project {
         let settings =
             format!("provider_installation {{\n filesystem_mirror {{ path = {mirror:?} }}\n}}\n");
         project.write("../tofurc", &settings);
+        // Some tests make the temporary directory a repository.
+        project.write("../.terraformignore", "/host*\n/member*\n");
         project.install_provider("1.0.0", "");
         project
     }

@@ -266,8 +266,7 @@ pub(crate) fn schemas(protocol: u32, extra_types: usize) -> ProviderSchema {
         plans_deletions: false,
     };
     if std::env::var_os("REHEARSAL_ARCHIVE").is_some() {
-        let schema = flat_schema([("source_dir", text(ValueSource::Required))]);
-        schemas.data_sources.insert(ARCHIVE.to_owned(), schema);
+        (schemas.data_sources).insert(ARCHIVE.to_owned(), archive_schema());
     }
     if offers_login() {
         (schemas.data_sources).insert(LOGIN.to_owned(), login_schema());
@@ -305,4 +304,11 @@ pub(crate) fn listings() -> BTreeMap<String, Schema> {
 /// Returns whether the provider offers [`LOGIN`].
 fn offers_login() -> bool {
     std::env::var_os("REHEARSAL_LOGIN").is_some()
+}
+
+pub(crate) fn archive_schema() -> Schema {
+    flat_schema([
+        ("output_path", text(ValueSource::Optional)),
+        ("source_dir", text(ValueSource::Required)),
+    ])
 }

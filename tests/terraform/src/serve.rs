@@ -150,7 +150,7 @@ async fn handle(
                 }
             } else if message.type_name == ARCHIVE {
                 ReadDataSourceResponse {
-                    state: message.config,
+                    state: crate::archive::write(message.config.as_ref()).and(message.config),
                     ..ReadDataSourceResponse::default()
                 }
             } else {

@@ -39,7 +39,7 @@ use crate::output::tracker::{ChangeTracker, RevisionEffect};
 pub(crate) use notes::{inspect_stack, note_held_actions};
 pub(crate) use other_stacks::{note_other_stacks, note_unfinished_stacks, resume_hint};
 use overtaken::Overtaken;
-use provisioners::ProvisionerOutput;
+use provisioners::{PrintedOutput, ProvisionerOutput};
 use recovery::Recovery;
 use refresh::refresh_and_fetch;
 pub(crate) use refresh::{RefreshResult, refresh_stack};
@@ -82,6 +82,7 @@ pub(crate) struct CommittedChange<'a> {
     /// The planned changes, if the command succeeds once they are made although a later apply has
     /// overtaken it.
     pub(crate) own_changes: Option<OwnChanges>,
+    pub(crate) printed: PrintedOutput,
 }
 
 impl<'a> CommittedChange<'a> {
@@ -99,6 +100,7 @@ impl<'a> CommittedChange<'a> {
             deletion_watch: None,
             columns: EventColumns::default(),
             own_changes: None,
+            printed: PrintedOutput::default(),
         }
     }
 
@@ -115,6 +117,7 @@ impl<'a> CommittedChange<'a> {
             deletion_watch: None,
             columns: EventColumns::default(),
             own_changes: None,
+            printed: PrintedOutput::default(),
         }
     }
 
@@ -385,7 +388,8 @@ async fn wait_for_goal(
     let start_index = tracker.cursor().index.max(change.index);
     let mut follow = client.follow(change.stack, goal, start_index);
     let (mut was_paused, mut lock_notice) = (false, publication::LockNotice::default());
-    let mut printer = ProvisionerOutput::new(client, change.stack);
+    let printed = std::mem::take(&mut change.printed);
+    let mut printer = ProvisionerOutput::new(client, change.stack, printed);
     let (mut recovery, mut overtaken) = (Recovery::default(), Overtaken::default());
     let mut polls = interval_at(Instant::now() + POLL_INTERVAL, POLL_INTERVAL);
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -509,6 +513,7 @@ async fn wait_for_goal(
         }
     };
     progress.finish();
+    change.printed = printer.printed;
     Ok(end)
 }
 

@@ -26,12 +26,18 @@ const REMEMBERED_BYTES: usize = 8 * 1024;
 pub(super) struct ProvisionerOutput<'a> {
     client: &'a Client,
     stack: &'a StackName,
+    pub(super) printed: PrintedOutput,
+}
+
+/// What the waits of a command have printed so far.
+#[derive(Clone, Default)]
+pub(crate) struct PrintedOutput {
     /// The time of the change's first event. Older logs belong to earlier changes.
     started_ms: Option<u64>,
     logs: HashMap<String, FollowedLog>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct FollowedLog {
     cursor: String,
     /// The end of the output that has been printed.
@@ -39,12 +45,11 @@ struct FollowedLog {
 }
 
 impl<'a> ProvisionerOutput<'a> {
-    pub(super) fn new(client: &'a Client, stack: &'a StackName) -> Self {
+    pub(super) fn new(client: &'a Client, stack: &'a StackName, printed: PrintedOutput) -> Self {
         Self {
             client,
             stack,
-            started_ms: None,
-            logs: HashMap::new(),
+            printed,
         }
     }
 
@@ -68,7 +73,7 @@ impl<'a> ProvisionerOutput<'a> {
     /// Prints the remaining output of the event's resource, and then the event without the lines
     /// that were printed as output.
     pub(super) async fn event(&mut self, event: &v1::Event, progress: &mut Progress) -> Outcome {
-        self.started_ms.get_or_insert(event.time_ms);
+        self.printed.started_ms.get_or_insert(event.time_ms);
         let is_new = event.kind == "created";
         let is_failure = matches!(event.kind.as_str(), "unknown" | "failed");
         // The output of a provisioner starts on the second line of a remark or an error.
@@ -77,12 +82,12 @@ impl<'a> ProvisionerOutput<'a> {
             self.read(&event.resource, is_new, deadline, progress)
                 .await?;
         }
-        let Some(log) = self.logs.get(&event.resource) else {
+        let Some(log) = self.printed.logs.get(&event.resource) else {
             return progress.event(event);
         };
         let text = without_printed_lines(&event.text, &log.printed);
         if is_new {
-            self.logs.remove(&event.resource);
+            self.printed.logs.remove(&event.resource);
         }
         progress.event(&v1::Event {
             text,
@@ -104,19 +109,20 @@ impl<'a> ProvisionerOutput<'a> {
         }
         let resource = ResourceName::new(self.stack.clone(), name);
         loop {
-            let cursor = self.logs.get(name).map_or("", |log| &log.cursor);
+            let cursor = self.printed.logs.get(name).map_or("", |log| &log.cursor);
             let reply = (self.client).resource_logs(&resource, Read::default(), cursor, true);
             let Ok(Ok(reply)) = timeout_at(deadline, reply).await else {
                 return Ok(());
             };
-            let is_recent = (self.started_ms).is_some_and(|started| reply.changed_ms >= started);
+            let is_recent =
+                (self.printed.started_ms).is_some_and(|started| reply.changed_ms >= started);
             if reply.text.is_empty() || !(is_new || is_recent) {
                 return Ok(());
             }
             let mut text = reply.text;
             text.retain(|c| !c.is_control() || matches!(c, '\n' | '\t'));
             progress.output(name, &text)?;
-            let log = self.logs.entry(name.to_owned()).or_default();
+            let log = self.printed.logs.entry(name.to_owned()).or_default();
             log.cursor = reply.end;
             log.printed.push_str(&text);
             log.printed = truncate::tail(&log.printed, REMEMBERED_BYTES);

@@ -81,6 +81,7 @@ pub(super) async fn stop(
         ChangeTracker::after(tracker.cursor().index.max(change.index) + 1, 0, Goal::Quiet);
     let mut stopped = CommittedChange::from_reply(stack, reply, "stopped");
     stopped.columns = change.columns;
+    stopped.printed = change.printed.clone();
     let progress = super::progress(ctx, change.columns);
     let wait = wait_for_goal(
         session,

@@ -74,13 +74,11 @@ fn add_strings(
     for string in text.split('"').filter(is_path) {
         let string = string.replace("${path.module}", module);
         let string = string.replace("${path.root}", ".");
-        // A command can name a script outside the modules, which even a large repository must send.
-        let words = string
-            .split([' ', '\'', ';'])
-            .filter(|word| word.contains("../"));
-        for path in words.chain([&*string]) {
-            let may_be_directory = path.contains('/') || path == "..";
-            selection.add_named(&normalized(&root.join(path)), may_be_directory)?;
+        let may_be_directory = string.contains('/') || string == "..";
+        selection.add_named(&normalized(&root.join(&string)), may_be_directory)?;
+        // A command can name a hidden file, or a script that even a large repository must send.
+        for word in string.split([' ', '\'', ';']).filter(|it| it.contains('/')) {
+            selection.add_named(&normalized(&root.join(word)), word.contains("../"))?;
         }
     }
     Ok(())

@@ -14,7 +14,7 @@ struct Upload {
 
 impl Upload {
     /// Uploads `repo/envs/app`, whose `main.tf` is `main` and whose module `./child` is `child`.
-    /// `files` are relative to `repo`, and contain their own names.
+    /// `files` are relative to `repo`, and contain their own names. A file named `huge` has 1 GiB.
     fn of(main: &str, child: &str, files: &str) -> Self {
         Self::try_of(main, child, files).unwrap()
     }
@@ -34,7 +34,10 @@ impl Upload {
         let write = |name: &str, text: &str| {
             let path = repository.join(name);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, text).unwrap();
+            fs::write(&path, text).unwrap();
+            if name.ends_with("huge") {
+                fs::File::create(path).unwrap().set_len(1 << 30).unwrap();
+            }
         };
         files.split_whitespace().for_each(|name| write(name, name));
         write("envs/app/main.tf", main);
@@ -62,6 +65,14 @@ impl Upload {
             warnings: errors.iter().map(|warning| &*warning.summary).collect(),
             configuration,
         })
+    }
+
+    fn temporary(&self) -> Vec<&str> {
+        let files = self.configuration.file_metadata.iter();
+        files
+            .filter(|it| it.is_temporary)
+            .map(|it| &*it.name)
+            .collect()
     }
 
     fn kind(&self, path: &str) -> Option<Kind> {
@@ -230,13 +241,12 @@ fn unknown_path_uploads_the_files_that_git_ignores() {
         let files = "envs/app/cache/a.zip envs/app/plain envs/app/file(name)";
         let upload = Upload::of(&main, "", files);
         let has_file = upload.names.iter().any(|name| name.ends_with("a.zip"));
-        let has_warning = upload.warnings.contains("Git ignores");
-        assert_eq!([has_file, has_warning], [is_uploaded; 2], "{argument}");
+        assert_eq!(has_file, is_uploaded, "{argument}");
     }
 }
 
 #[test]
-fn files_that_git_ignores_are_uploaded_only_if_they_may_be_read() {
+fn ignored_file_is_uploaded_if_the_configuration_names_it() {
     let main = r#"
         variable "env" { default = "cache" }
         resource "a_b" "a" {
@@ -258,65 +268,60 @@ fn files_that_git_ignores_are_uploaded_only_if_they_may_be_read() {
         ["app/cache/read", "app/kept.key", "app/named.key"]
     );
     assert_eq!(upload.kind("envs/app/.env"), Some(Kind::UnreadFile));
-    assert_eq!(upload.warnings, "");
+    assert_eq!(upload.temporary(), [""; 0]);
 
-    let main = format!(r#"{main} data "external" "a" {{ program = ["true"] }}"#);
-    let upload = Upload::of(&main, "", &files);
-    assert_eq!(upload.names.len(), 4);
+    let main = r#"data "external" "a" { command = ". ./.env; true" }"#;
     assert!(
-        upload
-            .warnings
-            .ends_with("omits paths that Git ignores: envs/app/.env")
+        Upload::of(main, "", &files)
+            .names
+            .contains(&"envs/app/.env".to_owned())
     );
 }
 
-#[test]
-fn ignored_credentials_are_uploaded_only_if_they_are_named() {
-    // Each file contains its own path, so `run.sh` mentions `a.key`.
-    let files = "envs/app/.env envs/app/a.key a.key/run.sh";
-    for (argument, uploaded) in [
-        (r#"command = "true""#, ""),
-        ("source = a_b.other.env", ""),
-        (r#"source = "${a_b.other.id}/.env""#, ".env"),
-        (r#"command = ". ./.env; true""#, ".env"),
-        (
-            r#"command = "sh run.sh ${filemd5("../../a.key/run.sh")}""#,
-            "a.key",
-        ),
-    ] {
-        let main = format!(r#"data "external" "a" {{ {argument} }}"#);
-        let names = Upload::of(&main, "", files).names;
-        let own = names.iter().filter_map(|name| name.split("app/").nth(1));
-        assert_eq!(String::from_iter(own), uploaded, "{argument}");
-    }
-}
+const PROGRAM: &str = r#"data "external" "a" { program = ["true"] }"#;
 
 #[test]
-fn credentials_inside_an_ignored_directory_are_uploaded_only_if_they_are_named() {
-    let files = [".env", "a/AGE-SECRET-KEY-1", "token.js", "vendor/test.key"];
-    let files = files.map(|name| format!("envs/app/cache/{name}")).join(" ");
-    for (command, count) in [("deploy app", 2), ("zip -r cache", 4)] {
-        let main = format!(r#"data "external" "a" {{ command = "{command}" }}"#);
-        let upload = Upload::of(&main, "", &files);
-        assert_eq!(upload.names.len(), count, "{:?}", upload.names);
-        assert_eq!(upload.warnings.contains("omits"), count < 4, "{command}");
-    }
-}
-
-#[test]
-fn directory_that_only_a_script_mentions_is_reported() {
-    let program = r#"data "external" "a" { program = ["../../bin/run.sh"] }"#;
-    // Each file contains the path by which it was written, so `run.sh` mentions `..` and `sql`.
-    let files = "sql/1.sql docs/a.md sql/../bin/run.sh";
-    let warnings = Upload::of(program, "", files).warnings;
-    assert!(warnings.ends_with("not uploaded: ../../sql"), "{warnings}");
-    let inline = r#"data "external" "a" { command = "cd ../..; echo docs; /bin/ls sql # docs" }"#;
-    assert_eq!(Upload::of(inline, "", files).warnings, warnings);
-    let silenced = format!("{program}\nlocals {{ a = fileset(\"../../sql\", \"*.none\") }}");
-    assert_eq!(Upload::of(&silenced, "", files).warnings, "");
-
-    let local = r#"locals { sql = fileset("../../sql", "**") }"#;
-    let upload = Upload::of(&format!("{program}\n{local}"), "", files);
-    assert_eq!(upload.names, ["bin/run.sh", "sql/1.sql"]);
+fn program_gets_the_repository_without_its_ignored_and_private_files() {
+    let left_out = "a.key cache/a sql/a.log sql/a.tfvars sql/terraform.tfstate";
+    let upload = Upload::of(PROGRAM, "", &format!("id_rsa sql/1.sql {left_out}"));
+    assert_eq!(
+        upload.names.join(" "),
+        ".gitignore .terraformignore id_rsa sql/1.sql"
+    );
     assert_eq!(upload.warnings, "");
+}
+
+#[test]
+fn program_gets_the_ignored_files_of_its_module_unless_they_are_hidden() {
+    let files = [".env", "a.key", "cache/.npmrc", "cache/token.js"];
+    let files = files.map(|name| format!("envs/app/{name}")).join(" ");
+    let upload = Upload::of(PROGRAM, "", &files);
+    assert_eq!(
+        upload.temporary(),
+        ["envs/app/a.key", "envs/app/cache/token.js"]
+    );
+    let inventory = upload.configuration.inventory.unwrap();
+    assert_eq!(inventory.temporary_paths, ["a.key", "cache"]);
+    assert_eq!(inventory.omitted_paths, [".env", "cache/.npmrc"]);
+}
+
+#[test]
+fn files_past_the_limit_are_dropped_with_a_warning_unless_a_module_needs_them() {
+    let main = r#"data "external" "a" { program = ["../../run.sh"] }"#;
+    let upload = Upload::of(main, "", "run.sh other huge envs/app/a.key");
+    assert_eq!(upload.names, ["envs/app/a.key", "run.sh"]);
+    assert!(upload.warnings.contains("the repository is over the limit"));
+
+    let upload = Upload::of(
+        main,
+        "",
+        "run.sh envs/app/cache/a envs/app/cache/huge envs/app/a.key",
+    );
+    assert_eq!(upload.temporary(), ["envs/app/a.key"]);
+    assert!(upload.warnings.contains("omits envs/app/cache"));
+
+    let error = Upload::try_of(main, "", "run.sh envs/app/huge")
+        .err()
+        .unwrap();
+    assert!(error.summary.contains("larger than 256 MiB"), "{error}");
 }

@@ -5,8 +5,8 @@
 //! data sources. Change detection ignores the hidden part, so rotating a token changes no resource
 //! definition.
 //!
-//! Ephemeral values are never stored. Only their paths are recorded, so that they can be evaluated
-//! just before a provider call.
+//! Ephemeral values, and arguments that come from a file that the run has passed, are never stored.
+//! Only their paths are recorded, so that they can be evaluated just before a provider call.
 
 use std::collections::BTreeMap;
 
@@ -55,7 +55,8 @@ impl<'a> ProviderConfigs<'a> {
             context,
             plan,
             options,
-            constants: Symbolic::new(context, plan, BTreeMap::new(), effects),
+            constants: Symbolic::new(context, plan, BTreeMap::new(), effects)
+                .without_passed_files(),
             encoded: BTreeMap::new(),
             parameters: ParameterValues::new(),
             has_late_inputs: false,
@@ -68,6 +69,10 @@ impl<'a> ProviderConfigs<'a> {
     pub(super) fn encode(&mut self, provider: &'a ProviderInstance) -> Result<String, Obstacle> {
         if let Some(encoded) = self.encoded.get(provider) {
             return Ok(encoded.clone());
+        }
+        // The evaluator caches local values, and so would not ask for the same file again.
+        if self.constants.has_withheld_file() {
+            self.constants = self.constants.without_passed_files();
         }
         let (public, mut hidden) = self.split(provider)?;
         self.has_late_inputs |= hidden.contains_key(LATE_KEY);
@@ -134,6 +139,10 @@ impl<'a> ProviderConfigs<'a> {
                 // Prefer `constant` to `planned`. The plan leaves the results of `timestamp`,
                 // `uuid` and `bcrypt` unknown, whereas the compiler has evaluated them.
                 Some(constant) => constant.clone(),
+                None if self.constants.has_withheld_file() => {
+                    late.required.push(vec![name.to_string()]);
+                    continue;
+                }
                 None => {
                     let mut parts = LateParts {
                         found: &mut late,

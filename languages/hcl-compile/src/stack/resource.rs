@@ -221,7 +221,7 @@ impl<'a> Compiler<'a> {
         InstanceRecord {
             provider: provider.to_string(),
             dependencies: dependencies.map(ToString::to_string).collect(),
-            sensitive: sensitive_steps(planned),
+            sensitive: sensitive_steps(planned, self.plan.configs.get(address)),
             create_before_destroy: self.plan.create_before_destroy.contains(&block),
             file: span.source().name().to_owned(),
             line: span.start().line,

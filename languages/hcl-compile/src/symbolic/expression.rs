@@ -33,7 +33,10 @@ impl Scope for Constants<'_, '_> {
     }
 
     fn host(&self) -> &dyn Host {
-        self.symbolic.context.host
+        match &self.symbolic.without_passed {
+            Some(host) => host,
+            None => self.symbolic.context.host,
+        }
     }
 
     fn collects_secrets(&self) -> bool {

@@ -7,6 +7,7 @@ mod expression;
 mod iteration;
 mod names;
 mod omitted;
+mod passed;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +22,7 @@ use anneal_hcl_value::{Name, Value};
 pub(crate) use self::effects::Effects;
 use self::names::Symbol;
 use self::omitted::OmittedBlocks;
+use self::passed::WithoutPassed;
 use crate::term::Term;
 
 /// Maximum depth of the expression tree (`Term`) for a variable, local or other named value.
@@ -130,6 +132,8 @@ pub(crate) struct Symbolic<'a> {
     /// false, an expression that uses an ephemeral value cannot be stored, and yields an
     /// `Obstacle`.
     has_late_inputs: bool,
+    /// If set, replaces the context's host.
+    without_passed: Option<WithoutPassed<'a>>,
 }
 
 impl<'a> Symbolic<'a> {
@@ -153,7 +157,25 @@ impl<'a> Symbolic<'a> {
             random_calls: Cell::new(0),
             uncatchable_failures: Cell::new(0),
             has_late_inputs: false,
+            without_passed: None,
         }
+    }
+
+    /// Returns a new evaluator for which a value that comes from a passed file is not a constant.
+    pub(crate) fn without_passed_files(&self) -> Self {
+        let (instances, effects) = (self.instances.clone(), self.effects.clone());
+        Self {
+            without_passed: Some(WithoutPassed {
+                host: self.context.host,
+                has_withheld: Cell::new(false),
+            }),
+            ..Self::new(self.context, self.plan, instances, effects)
+        }
+    }
+
+    /// Returns whether an expression has asked this evaluator for a passed file in vain.
+    pub(crate) fn has_withheld_file(&self) -> bool {
+        (self.without_passed.as_ref()).is_some_and(|host| host.has_withheld.get())
     }
 
     /// Returns a new evaluator for compiling provisioners that use ephemeral values. The evaluator

@@ -217,7 +217,9 @@ impl<'a> Copies<'a> {
             let is_implied = entry == Entry::Directory && uploaded.contains(&*old);
             let survives = match self.manifest.files.get(&new) {
                 None if self.upload.outputs.contains(&new) => true,
-                None if self.upload.is_clean => false,
+                // Only the directories of outputs stay.
+                None if self.upload.is_clean => (self.upload.outputs.range(new.clone()..).next())
+                    .is_some_and(|output| output.starts_with(&new)),
                 uploaded => previous.files.get(&old) == uploaded,
             };
             if !is_implied && survives {

@@ -73,7 +73,7 @@ mod tests {
     fn apply(parents: Option<&str>, root: &str, head: Option<&str>) -> (String, String) {
         let inventory = parents.map(|parents| v1::Inventory {
             parents: parents.to_owned(),
-            entries: Vec::new(),
+            ..Default::default()
         });
         let layout = Layout::new(Some(root), inventory.as_ref(), head);
         let mut head = "{}".to_owned();

@@ -183,7 +183,7 @@ mod tests {
         [PassedFile {
             path: ".kube/config".to_owned(),
             data: "token".into(),
-            is_executable: false,
+            ..PassedFile::default()
         }]
     }
 

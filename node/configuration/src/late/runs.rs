@@ -4,7 +4,7 @@
 //! share, and a member fetches them for its first call.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -229,6 +229,8 @@ fn install(id: &str, passed: &PassedCredentials, home: Home, shown: &Path) -> Ar
     let variables = passed.variables.iter();
     let variables = variables.map(|it| (it.name.clone(), value_in(&home.path, it)));
     let names = passed.given_names();
+    let files = passed.files.iter().filter(|it| it.origin.starts_with('/'));
+    let origins = files.map(|it| (PathBuf::from(&it.origin), home.path.join(&it.path)));
     Arc::new(RunCredentials {
         id: id.to_owned(),
         variables: variables.collect(),
@@ -236,6 +238,7 @@ fn install(id: &str, passed: &PassedCredentials, home: Home, shown: &Path) -> Ar
         is_passed: Box::new(move |name| names.matches(name)),
         home: home.path.clone(),
         shown_home: shown.to_owned(),
+        origins: origins.collect(),
         guard: Box::new(home),
     })
 }
@@ -254,7 +257,9 @@ fn value_in(home: &Path, variable: &PassedVariable) -> String {
 /// Returns the values of the variables, and the files with their long words, any of which may be a
 /// key.
 fn masked_texts(passed: &PassedCredentials) -> Vec<String> {
-    let is_public = |it: &PassedVariable| it.is_path || REGION_VARIABLES.contains(&&*it.name);
+    let is_public = |it: &PassedVariable| {
+        it.is_path || it.value.parse::<bool>().is_ok() || REGION_VARIABLES.contains(&&*it.name)
+    };
     let variables = passed.variables.iter().filter(|it| !is_public(it));
     let mut texts = Vec::from_iter(variables.map(|it| it.value.clone()));
     for text in (passed.files.iter()).filter_map(|file| str::from_utf8(&file.data).ok()) {
@@ -303,10 +308,11 @@ mod tests {
     }
 
     #[test]
-    fn key_inside_a_file_is_masked_but_a_region_is_not() {
+    fn key_inside_a_file_is_masked_but_no_region_or_switch() {
         let passed = PassedCredentials {
             names: None,
             variables: vec![
+                variable("ARM_USE_OIDC", "true", false),
                 variable("AWS_REGION", "eu-west-1", false),
                 variable("AWS_SESSION_TOKEN", "hunter2", false),
             ],
@@ -316,7 +322,7 @@ mod tests {
             }],
         };
         let secrets = anneal_mask::SecretSet::from_iter(&masked_texts(&passed));
-        let masked = secrets.mask("eu-west-1 refused hunter2 and 0123456789abcdef");
-        assert_eq!(masked, "eu-west-1 refused ****** and ******");
+        let masked = secrets.mask("true: eu-west-1 refused hunter2 and 0123456789abcdef");
+        assert_eq!(masked, "true: eu-west-1 refused ****** and ******");
     }
 }

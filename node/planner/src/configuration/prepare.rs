@@ -169,7 +169,7 @@ impl ConfigurationSources<'_> {
         if let Some(stack) = stack {
             edits::check_idle(replica, header, stack)?;
         }
-        let options = stack_options(header, job.base.as_ref())?;
+        let options = stack_options(job.received, job.base.as_ref())?;
         identity::check(header, job.base.as_ref().zip(stack))?;
         let (policy, sandbox) = replica.read(|state| isolation(state, &header.namespace));
         let run = Run::new(received, job.base.as_ref().zip(stack));
@@ -383,9 +383,10 @@ impl ConfigurationSources<'_> {
 
 /// Returns the options after the change. Like Terraform, a new stack repairs drift only on apply.
 fn stack_options(
-    header: &v1::SubmitHeader,
+    received: &ReceivedSubmission,
     base: Option<&CurrentStack>,
 ) -> Result<StackOptions, SubmitError> {
+    let header = &received.header;
     let defaults = || StackOptions {
         drift: DriftPolicy::Report,
         ..StackOptions::default()
@@ -396,6 +397,17 @@ fn stack_options(
         let message = "a Terraform configuration cannot be rolled back on failure, because the \
             rollback would make changes without a reviewed plan: use --on-failure halt or continue";
         return Err(SubmitError::Argument(message.to_owned()));
+    }
+    if received.credentials.is_some() {
+        if header
+            .options
+            .is_some_and(|it| it.drift() == v1::DriftPolicy::Heal)
+        {
+            let message = "passed credentials end with their run, so nothing could repair drift \
+                           later: use --drift report";
+            return Err(SubmitError::Argument(message.to_owned()));
+        }
+        options.drift = DriftPolicy::Report;
     }
     options.tags = merge_tags(header.tags.as_ref(), options.tags)?;
     if let Some(current) =

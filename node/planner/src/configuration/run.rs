@@ -156,10 +156,15 @@ impl<'a> Run<'a> {
             subject = format!("stack {} was applied", self.received.header.name);
         }
         if let Some(flag) = missing {
+            let other = if passed.is_empty() {
+                "use the cluster's credentials instead"
+            } else {
+                "go on without them"
+            };
             return Err(SubmitError::Argument(format!(
-                "{subject} with credentials that this run does not pass; nothing was changed\n\
-                 to pass them, add {flag}\n\
-                 to use the cluster's credentials instead, add --cluster-credentials"
+                "{subject} with credentials that this run does not pass; nothing was changed\n  \
+                 to pass them, add {flag}\n  \
+                 to {other}, add --cluster-credentials"
             )));
         }
         if self.received.credentials.is_some() && passed.is_empty() {

@@ -1,10 +1,10 @@
-//! Sample commands and rows for the golden tests. The samples cover takeovers and homes at feature
-//! level 4.
+//! Sample commands and rows for the golden tests. The samples cover takeovers, homes and runs at
+//! feature level 4.
 
 use anneal_statemachine::{
     command::{
         ActionResult, Change, CommandKind, ConfigurationSteps, Consent, Difference, HostCommand,
-        Plan, PlannedHome, ProbeResult,
+        Plan, PlannedHome, ProbeResult, StackOptions,
     },
     id::{InstanceId, ResourceId, Revision, StackId, Token},
     row::{
@@ -62,6 +62,16 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
         base: Revision(4),
         difference: Difference::new(Consent::Permits(Box::new(plan))),
     });
+    let unchecked = change(Change::Update {
+        base: Revision(4),
+        difference: Difference {
+            options: Some(StackOptions {
+                lacks_check_credentials: true,
+                ..StackOptions::default()
+            }),
+            ..Difference::new(Consent::Submission)
+        },
+    });
     let candidates = ProbeResult::Inconclusive {
         message: "no identity".into(),
         candidates: vec!["i-1".into()],
@@ -89,6 +99,16 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
             report(ActionResult::Probed(candidates)),
         ),
         ("resolve_tainted", resolve),
+        (
+            "change_stop",
+            CommandKind::ChangeStack(change(Change::Stop {
+                revision: Revision(4),
+            })),
+        ),
+        (
+            "change_without_check_credentials",
+            CommandKind::ChangeStack(unchecked),
+        ),
     ]
 }
 

@@ -97,10 +97,12 @@ pub async fn run(
     command: GuardedCommand,
 ) -> Result<CommandExit, Failure> {
     ensure_active(ctx)?;
-    let (log, log_key, secrets) = match command.log {
+    let (log, log_key, mut secrets) = match command.log {
         Some(LogTarget { path, key, secrets }) => (Some(path), key, secrets),
         None => Default::default(),
     };
+    // The sandbox's variables also include public ones, such as `PATH` and the run's branch.
+    secrets.extend(Sandbox::current().secret_set().iter().cloned());
     let request = GuardRequest {
         lock: command
             .exclusive

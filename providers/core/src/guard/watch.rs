@@ -173,8 +173,7 @@ fn run_guarded(
     }
     let group = Pid::from_child(&command);
     let (output, errors) = (Tail::default(), Tail::default());
-    let secrets = request.sandbox.secrets.values().chain(&request.secrets);
-    let mask = StreamMask::new(SecretSet::from_iter(secrets));
+    let mask = StreamMask::new(SecretSet::from_iter(&request.secrets));
     let log_writer = request
         .log
         .as_deref()

@@ -62,13 +62,18 @@ pub struct RunCredentials {
     /// The path at which expressions see `home`. Values that contain this path are stored, so the
     /// path is the same for all runs of a stack.
     pub shown_home: PathBuf,
+    /// The passed files in `home`, by their absolute paths on the client.
+    pub origins: BTreeMap<PathBuf, PathBuf>,
     /// Removes `home` when it is dropped.
     pub guard: Box<dyn Any + Send + Sync>,
 }
 
 impl RunCredentials {
-    /// Translates a path below the shown home directory of any host.
+    /// Translates the client's path of a passed file, or a path below the shown home of any host.
     pub fn locate(&self, path: &Path) -> Option<PathBuf> {
+        if let Some(copy) = self.origins.get(path) {
+            return Some(copy.clone());
+        }
         let name = self.shown_home.file_name().filter(|_| path.is_absolute())?;
         let mut parts = path.iter();
         parts.find(|part| *part == name)?;
@@ -117,6 +122,7 @@ mod tests {
             is_passed: Box::new(|name| name.starts_with("AWS_")),
             home: "/host/runs/7".into(),
             shown_home: "/host/runs/home-app".into(),
+            origins: BTreeMap::from([("/job/token".into(), "/host/runs/7/token".into())]),
             guard: Box::new(()),
         }))))
     }
@@ -151,6 +157,10 @@ mod tests {
         let locate = |path: &str| sandbox.run_credentials().unwrap().locate(Path::new(path));
         let found = locate("/other/runs/home-app/.kube/config").unwrap();
         assert_eq!(found, Path::new("/host/runs/7/.kube/config"));
+        assert_eq!(
+            locate("/job/token").unwrap(),
+            Path::new("/host/runs/7/token")
+        );
         assert_eq!(locate("/host/runs/home-other/.kube/config"), None);
     }
 }

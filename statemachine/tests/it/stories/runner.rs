@@ -176,6 +176,9 @@ impl ScenarioRunner {
                 name: "s".into(),
                 has_data: false,
             }),
+            "stop" => self.change(Change::Stop {
+                revision: Revision(words[1].parse().expect("the revision should be a number")),
+            }),
             "pause" => self.change(Change::Pause),
             "resume" => self.change(Change::Resume),
             "assign" => self.assign(words[1], &words[2..]),

@@ -2,6 +2,7 @@
 
 mod access;
 mod crashes;
+mod credentials;
 mod directories;
 mod plugins;
 mod publishing;

@@ -132,15 +132,23 @@ fn cluster_reads_the_repository_and_never_takes_a_missing_upload_for_an_absent_f
         (r#"can(file("a.log"))"#, "is excluded"),
         (r#"fileset("../..", "*.json")"#, "was not uploaded"),
         (r#"fileexists("~/anneal-absent")"#, "on the member's host"),
-        (
-            r#"try(file("../teams/${terraform_data.team["a.json"].input == "" ? "" : "b.md"}"), "")"#,
-            "was not uploaded",
-        ),
     ] {
         project.write("a.tf", &format!("output \"a\" {{ value = {expression} }}"));
         let error = project.fails(&["plan"]);
         assert!(error.contains(reason), "{expression}: {error}");
     }
+
+    let computed = r#"file("../teams/${terraform_data.team["a.json"].input == "" ? "" : "b.md"}")"#;
+    project.write(
+        "a.tf",
+        &format!("output \"a\" {{ value = try({computed}, 0) }}"),
+    );
+    assert_eq!(
+        project.plan_json(&[])["output_changes"]["a"]["after"],
+        "text"
+    );
+    project.write("../.gitignore", "b.md");
+    assert!(project.fails(&["plan"]).contains("was not uploaded"));
 }
 
 #[test]
@@ -155,14 +163,13 @@ fn archive_with_a_computed_directory_does_not_silently_lack_a_file() {
     let project = Project::new(main).with_provider().served();
     project.install_provider("1.0.0", "REHEARSAL_ARCHIVE=1");
     project.write("../.git/HEAD", "");
-    project.write(".gitignore", "deploy");
+    project.write(".gitignore", ".deploy");
     project.write("src/main.py", "");
-    // Only its contents keep this file out of the upload.
-    project.write("src/deploy", "-----BEGIN OPENSSH PRIVATE KEY-----");
+    project.write("src/.deploy", "");
     let error = project.fails(&["apply", "--yes"]);
-    assert!(error.contains("src/deploy was not uploaded"), "{error}");
+    assert!(error.contains("src/.deploy was not uploaded"), "{error}");
 
-    project.write(".terraformignore", "!src/deploy");
+    project.write(".terraformignore", "!src/.deploy");
     project.apply();
 }
 

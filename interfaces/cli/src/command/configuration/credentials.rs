@@ -6,6 +6,7 @@ use clap::{Args, ValueEnum};
 
 use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
+use crate::output;
 
 const HEADING: &str = "Credentials on a cluster";
 
@@ -90,6 +91,12 @@ impl CredentialFlags {
         let names = self.names();
         if !ctx.has_endpoints() || names.is_empty() {
             return Ok(None);
+        }
+        if matches!(self.cluster_credentials, Some(Use::Run)) {
+            output::warn(
+                "this run passes credentials, so it gets none of the members' own in spite of \
+                 --cluster-credentials\n  to use those, pass no variable and no file",
+            );
         }
         let machine = Machine {
             variables: std::env::vars_os().collect(),

@@ -414,6 +414,7 @@ impl Check {
             deletion_watch: None,
             columns: Default::default(),
             own_changes: None,
+            printed: Default::default(),
         };
         crate::follow::wait_quietly(ctx, session, change, REPAIRED, self.wait.mode()).await
     }

@@ -302,6 +302,7 @@ impl Stacks for Canned {
             _ => (revisions()[2..].to_vec(), String::new()),
         };
         Ok(Response::new(v1::HistoryReply {
+            redefined: None,
             revisions,
             next_page_token,
         }))

@@ -132,6 +132,9 @@ impl Cluster {
         let store = self.log.borrow().clone();
         let upload = Upload {
             stack: self.stack.clone(),
+            revision: 1,
+            outputs: BTreeSet::new(),
+            is_clean: false,
             layout: Layout::new(None, None, None),
             files: &files,
             metadata,
@@ -228,6 +231,7 @@ fn upload_with_the_same_size_and_time_is_stored() {
         name: "x".to_owned(),
         mode: 0o644,
         modified_ns: 1_000_000_000,
+        is_temporary: false,
     }];
     for content in ["1", "2"] {
         let bundle = cluster.plan_with("a", &[("x", content)], &metadata);

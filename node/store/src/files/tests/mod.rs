@@ -163,6 +163,7 @@ fn bundle_of(store: &FileStore, contents: &[&[u8]]) -> Bundle {
     Bundle {
         files: contents.iter().copied().map(put).collect(),
         data: b"paths".to_vec(),
+        ..Bundle::default()
     }
 }
 

@@ -56,7 +56,7 @@ async fn namespace_gets_its_own_process_and_finds_calls_from_before_its_isolatio
     for namespace in ["red", "blue", "red"] {
         let mut settings = SandboxSettings::default();
         settings.namespace = namespace.to_owned();
-        let sandbox = PluginSandbox::of(&Sandbox::new(settings)).unwrap();
+        let sandbox = PluginSandbox::of(&Sandbox::new(settings), false).unwrap();
         clients.push(
             fixture
                 .connect(&fixture.host().in_sandbox(sandbox), &provider)

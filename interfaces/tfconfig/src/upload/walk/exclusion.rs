@@ -1,0 +1,154 @@
+//! Decides which paths no upload contains: those in `.terraformignore`, states, plans, variable
+//! files, the data of tools, and links that leave the project.
+
+use std::fs::{self, File};
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+
+use anneal_hcl_syntax::Diagnostic;
+use anneal_proto::v1::inventory_entry::Kind;
+
+use super::{Selection, is_absent, unreadable};
+use crate::upload::ignore::{IGNORE_FILE, Rules, names_below};
+
+/// The first bytes of a plan file of any format.
+pub const SAVED_PLAN_MAGIC: &str = "anneal-plan ";
+
+/// The signature that identifies a Terraform plan file, and its byte offset. A plan file is a zip
+/// archive whose first entry is named `tfplan`.
+const TERRAFORM_PLAN_ENTRY: (&[u8], usize) = (b"tfplan", 30);
+
+/// A directory that is being walked.
+pub(super) struct Level {
+    name: PathBuf,
+    canonical: PathBuf,
+    rules: Rules,
+}
+
+impl Selection {
+    pub(super) fn level(&self, directory: &Path) -> Result<Level, Diagnostic> {
+        let path = self.top.join(directory);
+        let rules = match fs::read_to_string(path.join(IGNORE_FILE)) {
+            Ok(text) => Rules::parse(&text),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Rules::default(),
+            Err(error) => return Err(unreadable(&path.join(IGNORE_FILE), &error)),
+        };
+        Ok(Level {
+            name: directory.to_owned(),
+            canonical: path
+                .canonicalize()
+                .map_err(|error| unreadable(&path, &error))?,
+            rules,
+        })
+    }
+
+    /// Decides whether `name`, a child of the last of `levels`, may be uploaded. If so, the result
+    /// is `UnreadFile` or `UnreadDirectory`.
+    pub(super) fn classify(&self, name: &Path, levels: &[Level]) -> Result<Kind, Diagnostic> {
+        let path = self.top.join(name);
+        let found =
+            fs::symlink_metadata(&path).and_then(|own| match levels.last().zip(name.file_name()) {
+                Some((parent, name)) if !own.is_symlink() => {
+                    Ok((own, parent.canonical.join(name), false))
+                }
+                _ => Ok((fs::metadata(&path)?, path.canonicalize()?, own.is_symlink())),
+            });
+        let (metadata, target, is_link) = match found {
+            Ok(found) => found,
+            // This includes dangling symbolic links, which some editors create as lock files.
+            Err(error) if is_absent(&error) => return Ok(Kind::Absent),
+            Err(_) => return Ok(Kind::ExcludedDirectory),
+        };
+        let is_directory = metadata.is_dir();
+        let (included, excluded) = if is_directory {
+            (Kind::UnreadDirectory, Kind::ExcludedDirectory)
+        } else {
+            (Kind::UnreadFile, Kind::ExcludedFile)
+        };
+        let Some(file_name) = name.file_name().and_then(|name| name.to_str()) else {
+            return Ok(excluded);
+        };
+        if is_tool_data(file_name) {
+            return Ok(Kind::ToolData);
+        }
+        let mut with_rules = levels.iter().rev().filter(|level| !level.rules.is_empty());
+        let is_ignored = with_rules.find_map(|level| {
+            let parts = names_below(&level.name, name);
+            level.rules.ignores(&parts, is_directory)
+        });
+        let may_include =
+            is_directory && !is_link && levels.iter().any(|level| level.rules.has_negations());
+        let is_excluded = is_private(file_name)
+            || (is_ignored == Some(true) && !may_include)
+            || (is_link && !self.may_follow(&path, &target)?)
+            // A symbolic link leads back to a directory that is being walked.
+            || levels.iter().any(|level| level.canonical == target)
+            || self.inputs.contains(&target);
+        Ok(if is_excluded {
+            excluded
+        } else if !is_directory && !metadata.is_file() {
+            // Patterns do not match sockets and pipes.
+            Kind::Absent
+        } else if !is_directory && !may_upload(&path) {
+            excluded
+        } else {
+            included
+        })
+    }
+
+    /// Returns whether to upload a link's target. Fails if the target is not part of the project.
+    fn may_follow(&self, link: &Path, target: &Path) -> Result<bool, Diagnostic> {
+        let boundaries = self.boundaries.iter();
+        let within = boundaries.filter_map(|it| target.strip_prefix(it).ok());
+        let Some(within) = within.min_by_key(|it| it.as_os_str().len()) else {
+            let (link, target) = (link.display(), target.display());
+            let summary = format!(
+                "the symbolic link {link} points to {target}, which is outside \
+                the configuration"
+            );
+            let detail = "Replace the link with a copy, or list the link in .terraformignore.";
+            return Err(Diagnostic::error(summary).with_detail(detail));
+        };
+        Ok(!within.iter().any(|it| is_private(&it.to_string_lossy())))
+    }
+}
+
+fn is_tool_data(name: &str) -> bool {
+    matches!(
+        name,
+        ".git"
+            | ".anneal"
+            | ".terraform"
+            | ".terraform.tfstate.lock.info"
+            | crate::identity::RECORD_FILE
+            | crate::identity::RECORDS
+            | crate::identity::TEMPLATE_RECORDS
+    )
+}
+
+/// Returns whether `name` should be left out of an upload: a state, plan or variable file, or a
+/// tool's data directory such as `.git`.
+fn is_private(name: &str) -> bool {
+    let suffixes = [
+        ".tfvars",
+        ".tfvars.json",
+        ".tfstate",
+        ".tfstate.backup",
+        ".tfplan",
+    ];
+    is_tool_data(name)
+        || name.starts_with("terraform.tfstate")
+        || suffixes.iter().any(|suffix| name.ends_with(suffix))
+}
+
+/// Returns `false` for a saved plan, and for a file that this user cannot read.
+fn may_upload(path: &Path) -> bool {
+    let (entry, offset) = TERRAFORM_PLAN_ENTRY;
+    let mut start = vec![0; offset + entry.len()];
+    File::open(path).is_ok_and(|mut file| {
+        let is_plan = file.read_exact(&mut start).is_ok()
+            && (start.starts_with(SAVED_PLAN_MAGIC.as_bytes())
+                || (start.starts_with(b"PK") && start.ends_with(entry)));
+        !is_plan
+    })
+}
