@@ -19,7 +19,7 @@ use crate::cli::{GlobalArgs, OutputChoice, OutputFormat, TlsArgs, WaitArgs};
 use crate::client_error::{failure, no_cluster};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
-use crate::interrupt::Interrupts;
+use crate::interrupt::LastingInterrupts;
 use crate::limits::TemplateLimits;
 use crate::output::{self, Out};
 use crate::place;
@@ -70,6 +70,8 @@ pub(crate) struct Session {
     /// Set once the command has checked whether other stacks in the local state have unfinished
     /// work, so that the note is printed only once.
     pub(crate) other_stacks_checked: OnceLock<()>,
+    /// Set for a compatible command on a cluster, which must not apply a plan after a signal.
+    pub(crate) signals: Option<LastingInterrupts>,
 }
 
 impl CliContext {
@@ -378,6 +380,7 @@ impl CliContext {
             client,
             embedded: None,
             other_stacks_checked: OnceLock::new(),
+            signals: self.compatible.is_some().then(LastingInterrupts::default),
         })
     }
 
@@ -397,6 +400,7 @@ impl CliContext {
                 .map_err(usage_error)?,
             embedded: Some(embedded),
             other_stacks_checked: OnceLock::new(),
+            signals: None,
         };
         if has_engine && let Err(failure) = self.wait_for_engine(&session.client).await {
             session.close().await;
@@ -486,15 +490,17 @@ impl Session {
         &self,
         response: impl Future<Output = T>,
     ) -> Outcome<T> {
-        if !self.is_embedded() {
+        let own = LastingInterrupts::default();
+        let Some(signals) = (self.signals.as_ref()).or(self.is_embedded().then_some(&own)) else {
             return Ok(response.await);
-        }
-        let mut interrupts = Interrupts::listen()?;
+        };
         tokio::select! {
-            response = response => Ok(response),
-            () = interrupts.next() => {
+            biased;
+            signal = signals.next() => {
+                signal?;
                 Err(Failure::GaveUp("interrupted while waiting for a response".into()))
             }
+            response = response => Ok(response),
         }
     }
 

@@ -3,6 +3,7 @@
 use std::io::IsTerminal;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::Mutex;
 
 use crate::exit::{Failure, Outcome};
 
@@ -45,6 +46,31 @@ impl Interrupts {
             Some(()) = hang_up => {}
             _ = self.interrupt.recv() => {}
             _ = self.terminate.recv() => {}
+        }
+    }
+}
+
+/// Listens from its first use on, so that a signal between two waits is not lost.
+#[derive(Default)]
+pub(crate) struct LastingInterrupts(Mutex<Option<Interrupts>>);
+
+impl LastingInterrupts {
+    /// Waits for a signal that no earlier call has returned.
+    pub(crate) async fn next(&self) -> Outcome {
+        let mut listener = self.0.lock().await;
+        match &mut *listener {
+            Some(interrupts) => interrupts.next().await,
+            None => listener.insert(Interrupts::listen()?).next().await,
+        }
+        Ok(())
+    }
+
+    /// Returns whether such a signal has already arrived.
+    pub(crate) async fn take(&self) -> Outcome<bool> {
+        tokio::select! {
+            biased;
+            signal = self.next() => signal.map(|()| true),
+            () = std::future::ready(()) => Ok(false),
         }
     }
 }

@@ -4,7 +4,7 @@
 //! the repository, into Git's or Anneal's own data, or through a symbolic link.
 
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs::{File, Permissions};
 use std::io::{self, Read as _, Write as _};
 use std::os::fd::OwnedFd;
@@ -22,6 +22,8 @@ use crate::upload::normalized;
 
 /// The directories that no returned file may enter. Some file systems ignore the case.
 const PROTECTED_NAMES: [&str; 2] = [".anneal", ".git"];
+
+const OUTSIDE: &str = "it lies outside the repository";
 
 /// The directory from which a configuration was uploaded.
 #[derive(Debug)]
@@ -77,6 +79,7 @@ impl Checkout {
         };
         let too_large = reply.unavailable.iter();
         let mut warnings = Vec::from_iter(too_large.map(|path| warning(path, "it is too large")));
+        warnings.extend(reply.outside.iter().map(|path| warning(path, OUTSIDE)));
         for mut file in reply.files {
             if let Some(known) = self.returned.values().find(|it| it.digest == file.digest) {
                 file.data = known.data.clone();
@@ -92,15 +95,40 @@ impl Checkout {
         Ok(warnings)
     }
 
-    fn write_file(&self, file: &GeneratedFile, uploaded: Option<&[u8]>) -> Result<(), Problem> {
-        if *blake3::hash(&file.data).as_bytes() != *file.digest {
-            return Err(io::Error::other("the content does not match its digest").into());
+    /// Removes the copy of a `file` whose resource was deleted, unless the copy has other content.
+    ///
+    /// # Errors
+    ///
+    /// Returns a message if the copy cannot be removed.
+    pub fn remove(&self, file: &GeneratedFile) -> Result<(), String> {
+        let remove = || {
+            let (directory, name) = self.enter_parent(&file.path, false)?;
+            if let Some(existing) = open_existing(&directory, &name)?
+                && *blake3::Hasher::new()
+                    .update_reader(existing)?
+                    .finalize()
+                    .as_bytes()
+                    == *file.digest
+            {
+                unlinkat(&directory, &name, AtFlags::empty())?;
+            }
+            Ok(())
+        };
+        match remove() {
+            Ok(()) | Err(Problem::Skipped(_)) => Ok(()),
+            Err(Problem::Failed(error)) => {
+                Err(format!("cannot remove {}: {error}", printable(&file.path)))
+            }
         }
+    }
+
+    /// Opens the directory of the file at `path`, and also returns the file's name.
+    fn enter_parent(&self, path: &str, creates: bool) -> Result<(OwnedFd, OsString), Problem> {
         let top = repository_root(&self.root).unwrap_or(&self.root);
-        let path = normalized(&self.root.join(&file.path));
+        let path = normalized(&self.root.join(path));
         let inner = path.strip_prefix(top).ok();
         let (parents, name) = (inner.and_then(|inner| inner.parent().zip(inner.file_name())))
-            .ok_or(Problem::Skipped("it lies outside the repository"))?;
+            .ok_or(Problem::Skipped(OUTSIDE))?;
         let is_protected = |part: &OsStr| {
             PROTECTED_NAMES
                 .iter()
@@ -109,7 +137,17 @@ impl Checkout {
         if parents.iter().chain([name]).any(is_protected) {
             return Err(Problem::Skipped("it lies in .git or .anneal"));
         }
+        let enter = |parent, name| enter(parent, name, creates);
         let directory = parents.iter().try_fold(File::open(top)?.into(), enter)?;
+        Ok((directory, name.to_owned()))
+    }
+
+    fn write_file(&self, file: &GeneratedFile, uploaded: Option<&[u8]>) -> Result<(), Problem> {
+        if *blake3::hash(&file.data).as_bytes() != *file.digest {
+            return Err(io::Error::other("the content does not match its digest").into());
+        }
+        let (directory, name) = self.enter_parent(&file.path, true)?;
+        let name = &*name;
         let mode = Permissions::from_mode(file.mode & 0o777);
         if let Some(mut existing) = open_existing(&directory, name)? {
             let mut content = Vec::new();
@@ -134,9 +172,10 @@ impl Checkout {
     }
 }
 
-/// Opens the directory `name`, and creates it if necessary.
-fn enter(parent: OwnedFd, name: &OsStr) -> Result<OwnedFd, Problem> {
+/// Opens the directory `name`. A missing directory is created if `creates` is set.
+fn enter(parent: OwnedFd, name: &OsStr, creates: bool) -> Result<OwnedFd, Problem> {
     match kind(&parent, name)? {
+        None if !creates => return Err(Problem::Skipped("its directory is missing")),
         None => mkdirat(&parent, name, Mode::from_raw_mode(0o777))?,
         Some(FileType::Directory) => {}
         Some(_) => {
@@ -214,10 +253,11 @@ mod tests {
             mode: 0o4600,
             digest: blake3::hash(data.as_bytes()).as_bytes().to_vec().into(),
             data: data.to_owned().into(),
+            resource: String::new(),
         };
         let reply = GeneratedFilesReply {
             files: vec![file],
-            unavailable: Vec::new(),
+            ..GeneratedFilesReply::default()
         };
         let warnings = checkout.write(reply, Path::new("app"), |_| uploaded.map(str::as_bytes));
         warnings.unwrap().concat()
@@ -257,6 +297,23 @@ mod tests {
         for untouched in [outside, top.path().join("repo/.git")] {
             assert_eq!(fs::read_dir(untouched).unwrap().count(), 0);
         }
+    }
+
+    #[test]
+    fn only_an_unedited_copy_is_removed() {
+        let (_top, checkout) = checkout(SystemTime::now());
+        for (path, local, remains) in [("a", "returned", false), ("b", "edited", true)] {
+            fs::write(checkout.root.join(path), local).unwrap();
+            let file = |path: &str| GeneratedFile {
+                path: path.to_owned(),
+                digest: blake3::hash(b"returned").as_bytes().to_vec().into(),
+                ..GeneratedFile::default()
+            };
+            checkout.remove(&file(path)).unwrap();
+            checkout.remove(&file("missing/a")).unwrap();
+            assert_eq!(checkout.root.join(path).exists(), remains);
+        }
+        assert!(!checkout.root.join("missing").exists());
     }
 
     #[test]

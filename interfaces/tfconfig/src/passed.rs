@@ -21,6 +21,8 @@ pub struct Passed {
     pub credentials: PassedCredentials,
     /// The absolute paths of the files. An upload must omit them, because uploads are stored.
     pub paths: Vec<PathBuf>,
+    /// The variables that name a file which is not passed. `paths` includes those files.
+    pub dangling: Vec<String>,
 }
 
 /// Where a command runs.
@@ -53,13 +55,24 @@ impl Machine {
                 variables.push(self.variable(&name, value, &roots));
             }
         }
-        let (paths, files) = files.into_iter().unzip();
+        let (mut paths, files): (Vec<_>, _) = files.into_iter().unzip();
+        let mut dangling = Vec::new();
+        for PassedVariable { name, value, .. } in &variables {
+            if value.starts_with('/') && Path::new(value).is_file() {
+                dangling.push(name.clone());
+                paths.push(value.into());
+            }
+        }
         let credentials = PassedCredentials {
             names: Some(names),
             variables,
             files,
         };
-        credentials.check().map(|()| Passed { credentials, paths })
+        credentials.check().map(|()| Passed {
+            credentials,
+            paths,
+            dangling,
+        })
     }
 
     fn home(&self) -> Option<&Path> {
@@ -190,6 +203,22 @@ mod tests {
                 (&adjusted, true)
             ]
         );
+    }
+
+    #[test]
+    fn file_that_only_a_variable_names_is_reported_and_kept_out_of_the_upload() {
+        let key = tempfile::NamedTempFile::new().unwrap();
+        let machine = Machine {
+            variables: BTreeMap::from([("KEY_FILE".into(), key.path().into())]),
+            working_directory: "/".into(),
+        };
+        let names = PassedNames {
+            patterns: vec!["KEY_*".to_owned()],
+            files: Vec::new(),
+        };
+        let passed = machine.collect(names).unwrap();
+        assert_eq!(passed.dangling, ["KEY_FILE"]);
+        assert_eq!(passed.paths, [key.path()]);
     }
 
     #[test]

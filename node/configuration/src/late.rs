@@ -202,6 +202,8 @@ impl LateInputs {
                 session.close();
             }
         }
+        // The next start tries again, and raises an alarm.
+        let _ = self.runs.close();
     }
 
     pub(crate) fn member_id(&self) -> u64 {

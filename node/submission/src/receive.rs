@@ -221,6 +221,8 @@ pub struct SubmissionReceiver {
     /// Number of JSON values in the data received so far, possibly overestimated. Counted only if
     /// the upload is an exported stack.
     export_values: usize,
+    /// The sum of the received and the announced bytes at the last [`Self::account_memory`].
+    accounted: usize,
     is_complete: bool,
 }
 
@@ -330,6 +332,7 @@ impl SubmissionReceiver {
             files: Vec::new(),
             bytes: 0,
             export_values: 0,
+            accounted: 0,
             is_complete: false,
         }
     }
@@ -463,8 +466,16 @@ impl SubmissionReceiver {
     ///
     /// Returns an error if the submission can never fit in memory, or does not currently fit
     /// alongside the namespace's other uploads.
-    pub async fn account_memory(&self) -> Result<(), SubmitError> {
+    pub async fn account_memory(&mut self) -> Result<(), SubmitError> {
+        /// Reading the free memory takes far longer than receiving a small file.
+        const STEP_BYTES: usize = 1 << 20;
         let announced = self.expected_bytes() + self.export_values * EXPORT_VALUE_BYTES;
+        let total = announced.saturating_add(self.bytes);
+        if self.files.len() > 1 && !self.is_complete && total.abs_diff(self.accounted) < STEP_BYTES
+        {
+            return Ok(());
+        }
+        self.accounted = total;
         self.memory.upload(self.bytes, announced).await
     }
 

@@ -180,7 +180,7 @@ enum WaitResult {
     TimedOut,
     /// The user pressed Ctrl-C, or the process received SIGTERM.
     Interrupted,
-    /// The command has joined the revision of another command, which has stopped that revision.
+    /// Another command has taken over the change's remaining work, and has stopped that work.
     Stopped,
     /// The process that ran the embedded member has exited.
     MemberStopped,
@@ -267,7 +267,7 @@ pub(crate) async fn finish_with_goal(
     let started = Instant::now();
     let client = &session.client;
     let mut tracker = ChangeTracker::after(change.index, change.revision, goal);
-    tracker.own_changes = change.own_changes.take().filter(|_| goal != Goal::Deleted);
+    tracker.own_changes = change.own_changes.take();
     let mut end = wait_for_goal(
         session,
         &mut change,
@@ -385,6 +385,11 @@ async fn wait_for_goal(
     let client = &session.client;
     let deadline = Instant::now() + wait_mode.limit();
     let mut interrupts = Interrupts::while_waiting(session.owns_member())?;
+    if let Some(signals) = &session.signals
+        && signals.take().await?
+    {
+        return Ok(WaitResult::Interrupted);
+    }
     let start_index = tracker.cursor().index.max(change.index);
     let mut follow = client.follow(change.stack, goal, start_index);
     let (mut was_paused, mut lock_notice) = (false, publication::LockNotice::default());
@@ -451,11 +456,18 @@ async fn wait_for_goal(
             }
             Ok(Step::Stack(stack)) => {
                 let paused = stack.status == "paused" && goal != Goal::Quiet;
-                // The command that made the revision was interrupted, and nobody will resume it.
+                // The command that made the newest revision was interrupted, and nobody will resume it.
                 if paused
                     && stack.action_status == "failed"
-                    && !change.changed
-                    && tracker.own_changes.is_some()
+                    && (!change.changed || stack.revision > change.revision)
+                    && stack
+                        .counts
+                        .as_ref()
+                        .is_none_or(|counts| counts.in_flight == 0)
+                    && tracker
+                        .own_changes
+                        .as_ref()
+                        .is_some_and(|own| !own.is_done())
                 {
                     break WaitResult::Stopped;
                 }

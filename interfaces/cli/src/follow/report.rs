@@ -140,16 +140,14 @@ pub(super) async fn report_result(
             report_detached(ctx, session, change, goal, "timed out waiting").await
         }
         WaitResult::Interrupted => {
-            if stop::stops_on_signal(ctx, session)
-                && let Some(message) = stop::stop(ctx, session, change, tracker).await?
-            {
+            if let Some(message) = stop::stop(ctx, session, change, tracker).await? {
                 return Err(Failure::GaveUp(message));
             }
             report_detached(ctx, session, change, goal, "interrupted").await
         }
         WaitResult::Stopped => Err(Failure::GaveUp(format!(
-            "{}: another command has stopped revision {}\n  to continue, run this command again",
-            change.stack, change.revision
+            "{}: another command has stopped the remaining changes\n  to continue, run this command again",
+            change.stack
         ))),
         WaitResult::MemberStopped => Err(Failure::GaveUp(format!(
             "{}: `anneal ui` stopped before the change completed\n  {}",

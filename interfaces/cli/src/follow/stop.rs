@@ -11,31 +11,27 @@ use super::{ChangeTracker, CommittedChange, WaitResult, wait_for_goal};
 use crate::cli::WaitMode;
 use crate::context::{CliContext, Session};
 use crate::exit::{Failure, Outcome};
-use crate::interrupt::Interrupts;
 use crate::output;
 
 /// How long a command still waits for its commit after a signal. Dropping the request cancels a plan
 /// that is being checked, but would leave a change running that is being committed.
 const COMMIT_GRACE: Duration = Duration::from_secs(5);
 
-/// Returns whether a signal stops the change. With local state, work ends with the command anyway.
-pub(super) fn stops_on_signal(ctx: &CliContext, session: &Session) -> bool {
-    ctx.compatible.is_some() && !session.is_embedded()
-}
-
 /// Awaits the `request` that commits a change. Also returns whether a signal has arrived meanwhile.
 pub(crate) async fn await_commit<T>(
-    ctx: &CliContext,
     session: &Session,
     request: impl Future<Output = T>,
 ) -> Outcome<(T, bool)> {
-    if !stops_on_signal(ctx, session) {
+    let Some(signals) = &session.signals else {
         return Ok((session.unless_interrupted(request).await?, false));
+    };
+    if signals.take().await? {
+        return Err(Failure::GaveUp("interrupted; nothing was changed".into()));
     }
-    let (mut request, mut interrupts) = (pin!(request), Interrupts::listen()?);
+    let mut request = pin!(request);
     tokio::select! {
         reply = &mut request => return Ok((reply, false)),
-        () = interrupts.next() => {}
+        signal = signals.next() => signal?,
     }
     let reply = timeout(COMMIT_GRACE, request).await.map_err(|_| {
         Failure::GaveUp("interrupted before the cluster had accepted the plan".into())
@@ -52,6 +48,11 @@ pub(super) async fn stop(
     tracker: &ChangeTracker,
 ) -> Outcome<Option<String>> {
     let stack = change.stack;
+    let Some(signals) = &session.signals else {
+        return Ok(None);
+    };
+    // Only another signal ends the wait below.
+    signals.take().await?;
     // An unchanged submission has joined the revision of another command.
     if !change.changed && change.deletion_watch.is_none() {
         return Ok(None);

@@ -1,7 +1,7 @@
 //! The *outputs* of a working directory: the files that `local_file`, `local_sensitive_file` and
 //! `archive_file` write there. They belong to the state, and clients get copies.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Component, Path, PathBuf};
@@ -23,17 +23,19 @@ const APPLY_LEVEL: usize = 4;
 /// Returns the outputs of the stack's objects, as paths from the top of the working directory.
 /// `root` is the path of the root module.
 pub(super) fn of_stack(stack: &StoredStack, root: &Path) -> BTreeSet<PathBuf> {
-    let paths = stack.instances.iter().filter_map(|instance| {
-        let attribute = match instance.type_name.trim_start_matches("data.") {
-            "archive_file" => "output_path",
-            "local_file" | "local_sensitive_file" if !instance.type_name.starts_with("data.") => {
-                "filename"
-            }
+    (arguments(stack).filter_map(|(argument, _)| resolve(root, argument))).collect()
+}
+
+/// Returns each argument that names an output, with the resource whose deletion removes the file.
+fn arguments(stack: &StoredStack) -> impl Iterator<Item = (&str, &str)> {
+    stack.instances.iter().filter_map(|instance| {
+        let (attribute, owner) = match &*instance.type_name {
+            "archive_file" | "data.archive_file" => ("output_path", ""),
+            "local_file" | "local_sensitive_file" => ("filename", &*instance.name),
             _ => return None,
         };
-        resolve(root, instance.attributes.get(attribute)?.as_str()?)
-    });
-    paths.collect()
+        Some((instance.attributes.get(attribute)?.as_str()?, owner))
+    })
 }
 
 /// Returns the path of `argument` from the top of the working directory, unless it lies outside.
@@ -84,11 +86,11 @@ impl<'a> Reply<'a> {
         name.display().to_string()
     }
 
-    /// Adds a file of this size and mode, whose digest and content `read` returns.
+    /// Adds a file of this size, mode and resource, whose digest and content `read` returns.
     fn add(
         &mut self,
         path: &Path,
-        (bytes, mode): (u64, u32),
+        (bytes, mode, resource): (u64, u32, &str),
         read: impl FnOnce() -> io::Result<([u8; 32], Vec<u8>)>,
     ) -> io::Result<()> {
         let Some(room) = self.room.checked_sub(bytes) else {
@@ -102,6 +104,7 @@ impl<'a> Reply<'a> {
             mode: mode & 0o777,
             digest: Bytes::copy_from_slice(&digest),
             data: data.into(),
+            resource: resource.to_owned(),
         });
         Ok(())
     }
@@ -119,19 +122,27 @@ pub(crate) fn stored_outputs(
     let upload = home.upload.map(|id| Listing::load(&*store.files, id));
     let listing = cache::combine(store, home, upload.transpose()?)?;
     let mut reply = Reply::new(&listing.manifest.root);
-    for path in of_stack(stack, &listing.manifest.root) {
+    for (argument, resource) in BTreeMap::from_iter(arguments(stack)) {
+        let Some(path) = resolve(&listing.manifest.root, argument) else {
+            reply.reply.outside.push(argument.to_owned());
+            continue;
+        };
         if let Some(&Stored::File {
             id, bytes, mode, ..
         }) = listing.entries.get(&path)
         {
             let is_known = known.iter().any(|digest| **digest == id.0);
-            reply.add(&path, (if is_known { 0 } else { bytes }, mode), || {
-                let mut data = Vec::new();
-                if !is_known {
-                    store.files.copy_to(id, &mut data)?;
-                }
-                Ok((id.0, data))
-            })?;
+            reply.add(
+                &path,
+                (if is_known { 0 } else { bytes }, mode, resource),
+                || {
+                    let mut data = Vec::new();
+                    if !is_known {
+                        store.files.copy_to(id, &mut data)?;
+                    }
+                    Ok((id.0, data))
+                },
+            )?;
         } else if listing.local_files.contains(&*path.to_string_lossy()) {
             reply.reply.unavailable.push(reply.name(&path));
         }
@@ -149,7 +160,7 @@ pub(super) fn planned<'a>(
     for path in BTreeSet::from_iter(arguments.filter_map(|argument| resolve(root, argument))) {
         let found = tree::if_exists(files.metadata(&top.join(&path)))?;
         if let Some(file) = found.filter(std::fs::Metadata::is_file) {
-            reply.add(&path, (file.len(), file.permissions().mode()), || {
+            reply.add(&path, (file.len(), file.permissions().mode(), ""), || {
                 let mut data = Vec::new();
                 let opened = files.open(&top.join(&path))?;
                 opened.take(file.len()).read_to_end(&mut data)?;

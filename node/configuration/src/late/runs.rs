@@ -30,11 +30,13 @@ const STOPPED_LIFETIME: Duration = Duration::from_secs(5);
 const PUBLISHING_LIFETIME: Duration = Duration::from_secs(10 * 60);
 /// Shortest word of a passed file that is masked, in bytes. Shorter words are mostly keys.
 const MIN_MASKED_WORD_BYTES: usize = 16;
-/// The settings of SDKs that select a region. Most errors quote their values, which are public.
-const REGION_VARIABLES: [&str; 4] = [
+/// The settings of SDKs that select a region or a profile. Their values are ordinary words.
+const PUBLIC_VARIABLES: [&str; 6] = [
     "AWS_DEFAULT_REGION",
+    "AWS_PROFILE",
     "AWS_REGION",
     "GOOGLE_REGION",
+    "OS_CLOUD",
     "OS_REGION_NAME",
 ];
 
@@ -152,6 +154,12 @@ impl Runs {
         })
     }
 
+    /// Forgets all credentials, and removes the homes that nothing else on this host uses.
+    pub(super) fn close(&self) -> std::io::Result<()> {
+        lock(&self.current).clear();
+        self.homes.sweep(|_, _| false)
+    }
+
     fn is_running(&self, stack: u64, current: &Current) -> bool {
         let mut worked_at = lock(&current.worked_at);
         match self.stacks.run_phase(stack) {
@@ -258,7 +266,7 @@ fn value_in(home: &Path, variable: &PassedVariable) -> String {
 /// key.
 fn masked_texts(passed: &PassedCredentials) -> Vec<String> {
     let is_public = |it: &PassedVariable| {
-        it.is_path || it.value.parse::<bool>().is_ok() || REGION_VARIABLES.contains(&&*it.name)
+        it.is_path || it.value.parse::<bool>().is_ok() || PUBLIC_VARIABLES.contains(&&*it.name)
     };
     let variables = passed.variables.iter().filter(|it| !is_public(it));
     let mut texts = Vec::from_iter(variables.map(|it| it.value.clone()));

@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use anneal_failpoint::{self as failpoint, Failpoint};
 use anneal_provider_core::sandbox::Run;
-use anneal_provider_core::{BootTime, Progress};
+use anneal_provider_core::{BootTime, FailureClass, Progress};
 use anneal_resource::compliance::{ComplianceCache, ComplianceError, PendingCall};
 use anneal_resource::sandbox::RunPurpose;
 use anneal_statemachine::StateMachine;
@@ -351,6 +351,14 @@ impl Executor {
     fn prepare(&self, action: &AssignedAction, run: Run, chunk: &ChunkProgress) -> PreparedStep {
         if *self.engine.draining().borrow() && action.assignment.action != Action::Probe {
             return PreparedStep::Finished(outcome::declined(DeclineReason::Draining.to_string()));
+        }
+        // A create can have an effect before it needs the credentials, as with a provisioner.
+        if let (Action::Create, Some(Err(failure))) = (action.assignment.action, &run.credentials) {
+            let message = failure.message.clone();
+            return PreparedStep::Finished(match failure.class {
+                FailureClass::Permanent => outcome::permanent_failure(message),
+                _ => outcome::transient_failure(message),
+            });
         }
         match self.try_prepare(action, run, chunk) {
             Ok(Ok(PreparedAction::Call(request))) => PreparedStep::Call(request),

@@ -26,7 +26,8 @@ pub(super) fn is_last(chunk: &[u8]) -> bool {
 
 /// Reads the next chunk of unencrypted content.
 pub(super) fn read_chunk(content: &mut dyn Read) -> io::Result<Bytes> {
-    let mut chunk = Vec::new();
+    // An empty vector would grow in many small reads.
+    let mut chunk = Vec::with_capacity(16 << 10);
     content.take(CHUNK_BYTES as u64).read_to_end(&mut chunk)?;
     Ok(chunk.into())
 }

@@ -2,10 +2,11 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use anneal_test_configurations::{Project, ROOT};
-use anneal_test_support::{TEST_TIMEOUT, eventually};
+use anneal_test_support::{TEST_TIMEOUT, binary, eventually};
 
 use crate::credentials::wait_until_gone;
 use crate::transient::contains;
@@ -56,6 +57,11 @@ fn wait_for_stack(project: &Project, field: &str, value: serde_json::Value) {
     });
 }
 
+fn send(signal: &str, command: &Child) {
+    let kill = format!("kill -{signal} {}", command.id());
+    Command::new("sh").args(["-c", &kill]).status().unwrap();
+}
+
 fn open_gate(project: &Project) {
     fs::remove_file(project.path("../gate")).unwrap();
 }
@@ -69,8 +75,7 @@ fn assert_exit(command: Child, code: i32) {
 fn signal_stops_new_actions_and_the_next_apply_continues() {
     for signal in ["INT", "TERM"] {
         let (project, mut apply) = stalled();
-        let kill = format!("kill -{signal} {}", apply.id());
-        Command::new("sh").args(["-c", &kill]).status().unwrap();
+        send(signal, &apply);
         wait_for_stack(&project, "status", "paused".into());
         assert!(apply.try_wait().unwrap().is_none(), "the create still runs");
         open_gate(&project);
@@ -206,4 +211,45 @@ fn program_gets_the_repository_and_for_one_run_the_ignored_files() {
     assert!(!contains(&project.path("../backup"), "ignored-content"));
     wait_until_gone(&project, "../host/configurations", "ignored-content");
     project.assert_no_changes();
+}
+
+#[test]
+fn apply_fails_instead_of_waiting_if_the_apply_that_overtook_it_is_cancelled() {
+    let (project, first) = stalled();
+    project.edit("resource", "output \"later\" { value = 1 }\nresource");
+    let second = spawn(&project);
+    wait_for_stack(&project, "revision", 2.into());
+    send("INT", &second);
+    wait_for_stack(&project, "status", "paused".into());
+    open_gate(&project);
+    assert_exit(second, 1);
+    assert_exit(first, 1);
+    assert_eq!(project.cloud.names(), ["a"]);
+}
+
+#[test]
+fn signal_during_the_plan_applies_nothing_although_the_shell_ignores_it() {
+    let project = Project::new(r#"resource "rehearsal_thing" "a" { name = "a" }"#);
+    let project = project.with_provider().served();
+    project.ok(&["tofu", "init"]);
+    let (started, gate) = (project.path("../started"), project.path("../gate"));
+    let wait = format!("$(touch {started:?}; while [ -e {gate:?} ]; do sleep 0.05; done)");
+    project.install_provider("1.0.0", &format!("UNUSED={wait}"));
+    fs::remove_file(project.path(".terraform.lock.hcl")).unwrap();
+    project.write("../gate", "");
+    let anneal = project.anneal().with_binary(Path::new("sh"));
+    let script = r#"trap '' INT; exec "$0" tofu apply -auto-approve"#;
+    let mut apply = anneal.command(&["-c", script, binary().to_str().unwrap()]);
+    let apply = apply
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    eventually("the plan has started", TEST_TIMEOUT, || {
+        started.exists().then_some(()).ok_or(String::new())
+    });
+    send("INT", &apply);
+    assert_exit(apply, 1);
+    open_gate(&project);
+    assert_eq!(project.cloud.names(), [""; 0]);
 }

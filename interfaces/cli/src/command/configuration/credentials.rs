@@ -104,7 +104,13 @@ impl CredentialFlags {
                 Failure::new(format!("cannot use the working directory: {error}"))
             })?,
         };
-        machine.collect(names).map(Some).map_err(Failure::Usage)
+        let passed = machine.collect(names).map_err(Failure::Usage)?;
+        for name in &passed.dangling {
+            output::warn(&format!(
+                "{name} names a file that the run does not get\n  to pass it, add --pass-file \"${name}\""
+            ));
+        }
+        Ok(Some(passed))
     }
 
     /// Reads the credentials for a request whose `settings` may come from a saved plan.

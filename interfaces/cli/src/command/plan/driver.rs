@@ -118,7 +118,7 @@ impl Driver<'_> {
         } else {
             None
         };
-        let (reply, is_interrupted) = await_commit(ctx, session, request).await?;
+        let (reply, is_interrupted) = await_commit(session, request).await?;
         let reply = match reply {
             Err(_) if is_interrupted => return Err(Failure::GaveUp("interrupted".into())),
             Ok(reply) => reply,

@@ -166,11 +166,11 @@ pub(in crate::command::plan) async fn apply_saved(
         configuration::enter(ctx, &Path::new(&local.local_directory).join(&local.root))?;
     }
     let session = ctx.open(Purpose::ChangeThenExecute).await?;
-    let checkout = origin
-        .as_ref()
-        .filter(|_| ctx.has_endpoints() && saved.writes_files);
+    let checkout = origin.as_ref().filter(|_| ctx.has_endpoints());
     let saved_at = UNIX_EPOCH + Duration::from_millis(saved.saved_ms);
-    let files = checkout.map(|origin| ReturnedFiles::new(origin.location.directory(), saved_at));
+    let files = checkout.map(|origin| {
+        ReturnedFiles::new(origin.location.directory(), saved_at, saved.writes_files)
+    });
     let applier = Applier::new(ctx, &session, flags, execution, files.unwrap_or_default());
     let outcome = async {
         check_cluster(&session, &saved.cluster_id, path).await?;
@@ -550,9 +550,17 @@ impl<'a> Applier<'a> {
             Ok(reply)
         };
         let explain = |error| {
+            // There is nothing to approve, and the job may only want the stack's files.
+            if matches!(&error, Error::Refused(refusal) if refusal.reason == "review_required")
+                && !(plan.summary.has_changes || destroys_stack(request))
+            {
+                output::note("note: the stack keeps its source, which only a review can change.");
+                return Ok(Submitted::Applied(()));
+            }
             let stale = staleness(&error, stack).map(Submitted::Stale);
             stale.ok_or_else(|| print::rejection(error))
         };
+        let deleted = self.files.deleted_by(client, request, plan).await?;
         let committed = self.driver.commit(commit, send, explain).await;
         // As with OpenTofu, a failed apply leaves the files that it has written.
         if matches!(
@@ -560,7 +568,7 @@ impl<'a> Applier<'a> {
             Ok(Submitted::Applied(())) | Err(Failure::StackFailed(_))
         ) && self.driver.wait_mode != WaitMode::UntilCommitted
         {
-            let fetched = self.files.fetch(client, request).await;
+            let fetched = self.files.update(client, request, deleted).await;
             committed.as_ref().map_or(Ok(()), |_| fetched)?;
         }
         if let stale @ Submitted::Stale(_) = committed? {

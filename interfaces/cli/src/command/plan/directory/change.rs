@@ -124,8 +124,12 @@ impl Change {
             &prepared.usage,
             &flags.credentials.names(),
         );
-        let files = if ctx.has_endpoints() && prepared.usage.writes_files {
-            ReturnedFiles::new(prepared.state_location.directory(), started)
+        let files = if ctx.has_endpoints() {
+            ReturnedFiles::new(
+                prepared.state_location.directory(),
+                started,
+                prepared.usage.writes_files,
+            )
         } else {
             ReturnedFiles::default()
         };
