@@ -45,3 +45,23 @@ async fn omitted_file_is_sent_if_the_stack_no_longer_stores_it() {
     };
     assert_eq!(sent_bytes(script).await, [0, BYTES]);
 }
+
+#[tokio::test]
+async fn credentials_are_not_sent_if_an_endpoint_lies_beyond_loopback_without_tls() {
+    let member = FakeMember::start(Script::default()).await;
+    let mut request = ConfigurationRequest::new(&StackName::new("s"), Default::default());
+    request.credentials = Some(v1::PassedCredentials {
+        names: Some(v1::PassedNames::default()),
+        ..Default::default()
+    });
+    let (id, plan) = (RequestId::fresh(), ConfigurationPlan::default());
+    let client = Client::connect(&format!("{},member.invalid:7400", member.address)).unwrap();
+    let refused = client.apply_configuration(&id, &request, &plan).await;
+    let error = refused.unwrap_err().to_string();
+    assert!(error.contains("only over TLS"), "{error}");
+    assert!(member.script.lock().unwrap().seen_texts.is_empty());
+
+    let client = Client::connect(&member.address).unwrap();
+    let applied = client.apply_configuration(&id, &request, &plan).await;
+    applied.unwrap();
+}

@@ -54,6 +54,12 @@ impl Interrupts {
 #[derive(Default)]
 pub(crate) struct LastingInterrupts(Mutex<Option<Interrupts>>);
 
+impl From<Interrupts> for LastingInterrupts {
+    fn from(interrupts: Interrupts) -> Self {
+        Self(Mutex::new(Some(interrupts)))
+    }
+}
+
 impl LastingInterrupts {
     /// Waits for a signal that no earlier call has returned.
     pub(crate) async fn next(&self) -> Outcome {

@@ -28,7 +28,7 @@ use crate::cli::{OutputFormat, WaitMode};
 use crate::client_error::failure;
 use crate::context::{CliContext, Session};
 use crate::exit::Outcome;
-use crate::interrupt::Interrupts;
+use crate::interrupt::{Interrupts, LastingInterrupts};
 use crate::output::classify::takeover_wait;
 use crate::output::events::EventColumns;
 use crate::output::own_changes::OwnChanges;
@@ -384,12 +384,8 @@ async fn wait_for_goal(
 ) -> Outcome<WaitResult> {
     let client = &session.client;
     let deadline = Instant::now() + wait_mode.limit();
-    let mut interrupts = Interrupts::while_waiting(session.owns_member())?;
-    if let Some(signals) = &session.signals
-        && signals.take().await?
-    {
-        return Ok(WaitResult::Interrupted);
-    }
+    let own = LastingInterrupts::from(Interrupts::while_waiting(session.owns_member())?);
+    let interrupts = session.signals.as_ref().unwrap_or(&own);
     let start_index = tracker.cursor().index.max(change.index);
     let mut follow = client.follow(change.stack, goal, start_index);
     let (mut was_paused, mut lock_notice) = (false, publication::LockNotice::default());
@@ -408,7 +404,10 @@ async fn wait_for_goal(
                 tokio::select! {
                     step = &mut next => break step,
                     () = sleep_until(deadline) => break 'waiting WaitResult::TimedOut,
-                    () = interrupts.next() => break 'waiting WaitResult::Interrupted,
+                    signal = interrupts.next() => {
+                        signal?;
+                        break 'waiting WaitResult::Interrupted;
+                    }
                     _ = polls.tick(), if progress.needs_polling() || progress.shows_output() => {
                         let running = if progress.can_list_running() {
                             running(client, change.stack).await
@@ -492,6 +491,10 @@ async fn wait_for_goal(
                     drain_deletion_events(change, tracker, &mut printer, &mut progress).await?;
                 }
                 let end = match tracker.newer_revision() {
+                    // A later destroy has finished this one.
+                    _ if is_gone && goal == Goal::Deleted && tracker.own_changes.is_some() => {
+                        to_wait_result(ended)
+                    }
                     Some(RevisionEffect::Superseded(by))
                         if matches!(ended, Ended::Reached(_) | Ended::Failed(_)) =>
                     {

@@ -48,13 +48,9 @@ pub(super) async fn stop(
     tracker: &ChangeTracker,
 ) -> Outcome<Option<String>> {
     let stack = change.stack;
-    let Some(signals) = &session.signals else {
-        return Ok(None);
-    };
-    // Only another signal ends the wait below.
-    signals.take().await?;
     // An unchanged submission has joined the revision of another command.
-    if !change.changed && change.deletion_watch.is_none() {
+    let has_joined = !change.changed && change.deletion_watch.is_none();
+    if session.signals.is_none() || has_joined {
         return Ok(None);
     }
     let id = RequestId::fresh();

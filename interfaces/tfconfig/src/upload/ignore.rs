@@ -18,7 +18,7 @@ struct Rule {
 
 impl Rules {
     pub(super) fn parse(text: &str) -> Self {
-        let lines = text.lines().map(str::trim);
+        let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
         let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
         Self(lines.map(Rule::parse).collect())
     }

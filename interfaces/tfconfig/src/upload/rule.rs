@@ -1,7 +1,7 @@
 //! Completes an upload after the scan: the paths that strings name, the rest of the repository, and
 //! the files that Git ignores but a program may open.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anneal_hcl_config::Config;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, printable};
@@ -39,6 +39,11 @@ pub(super) fn complete(
         let summary = "the repository is over the limit of an upload, so the run gets only its \
                        modules and the paths that they name";
         warnings.push(Diagnostic::warning(summary).with_detail(advice(&reason)));
+        for name in std::mem::take(&mut selection.named_directories) {
+            if let Err(reason) = selection.attempt(|it| it.add_tree_in(&name, Scope::Repository)) {
+                warnings.push(omission(&name, &reason));
+            }
+        }
     }
     selection.add_included()?;
     for name in Vec::from_iter(
@@ -49,13 +54,16 @@ pub(super) fn complete(
             .filter(|_| may_open_any),
     ) {
         if let Err(reason) = selection.attempt(|it| it.add_tree_in(&name, Scope::Temporary)) {
-            let name = printable(&name.to_string_lossy());
-            let summary =
-                format!("the upload omits {name}, which Git ignores, and which is over the limit");
-            warnings.push(Diagnostic::warning(summary).with_detail(advice(&reason)));
+            warnings.push(omission(&name, &reason));
         }
     }
     Ok(warnings)
+}
+
+fn omission(name: &Path, reason: &Diagnostic) -> Diagnostic {
+    let name = printable(&Path::new(".").join(name).to_string_lossy());
+    let summary = format!("the upload omits {name}, which is over the limit");
+    Diagnostic::warning(summary).with_detail(advice(reason))
 }
 
 fn advice(reason: &Diagnostic) -> String {
@@ -78,7 +86,10 @@ fn add_strings(
         selection.add_named(&normalized(&root.join(&string)), may_be_directory)?;
         // A command can name a hidden file, or a script that even a large repository must send.
         for word in string.split([' ', '\'', ';']).filter(|it| it.contains('/')) {
-            selection.add_named(&normalized(&root.join(word)), word.contains("../"))?;
+            let literal = Path::new(word).iter();
+            let literal = literal.take_while(|part| !part.as_encoded_bytes().contains(&b'*'));
+            let path = root.join(PathBuf::from_iter(literal));
+            selection.add_named(&normalized(&path), word.contains("../"))?;
         }
     }
     Ok(())

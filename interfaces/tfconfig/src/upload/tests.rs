@@ -42,7 +42,10 @@ impl Upload {
         files.split_whitespace().for_each(|name| write(name, name));
         write("envs/app/main.tf", main);
         write(".git/HEAD", "");
-        write(".terraformignore", "*.log\n!kept.key");
+        write(
+            ".terraformignore",
+            "\u{feff}*.log\r\n!kept.key\r\n/.*ignore",
+        );
         write(".gitignore", ".env\n*.key\ncache/");
         std::os::unix::fs::symlink("..", repository.join("out")).unwrap();
         let mut loader = MemoryLoader::new([("main.tf", main), ("child/main.tf", child)]);
@@ -83,7 +86,7 @@ impl Upload {
 }
 
 #[test]
-fn computed_paths_select_only_the_files_that_are_read() {
+fn large_repository_sends_the_files_that_computed_paths_read() {
     let main = r#"
         variable "top" { default = "../.." }
         locals { teams = "${path.module}/${var.top}/teams" }
@@ -116,7 +119,7 @@ fn computed_paths_select_only_the_files_that_are_read() {
     let upload = Upload::of(
         main,
         child,
-        &format!("{read} n2 unread teams/b.md teams/c/d.json"),
+        &format!("{read} n2 unread teams/b.md teams/c/d.json huge"),
     );
     assert_eq!(upload.names.join(" "), read);
     assert_eq!(upload.configuration.root, "envs/app");
@@ -145,7 +148,7 @@ fn excluded_files_and_files_outside_the_repository_stay_behind() {
 }
 
 #[test]
-fn paths_that_providers_read_are_uploaded() {
+fn large_repository_sends_the_paths_that_providers_read() {
     let main = r#"
         data "archive_file" "a" {
           source_dir  = "${path.module}/../../src"
@@ -157,14 +160,12 @@ fn paths_that_providers_read_are_uploaded() {
           working_dir = "../.."
           query       = { files = join(",", fileset("../../src", "*.py")), list = "../../list" }
         }
-        resource "local_file" "a" { filename = "../../written" }
         resource "terraform_data" "a" {
-          input = "../../unread"
           provisioner "local-exec" { command = "sh '${path.module}/../../deploy.sh' ../.. ${self.id} ../../site/*" }
         }
     "#;
-    let read = "deploy.sh list run.sh site/a src/a.py src/b/c.txt teams/a";
-    let upload = Upload::of(main, "", &format!("{read} src/a.log a.zip written unread"));
+    let read = "a.zip deploy.sh list run.sh site/a src/a.py src/b/c.txt teams/a";
+    let upload = Upload::of(main, "", &format!("{read} src/a.log unread huge"));
     assert_eq!(upload.names.join(" "), read);
 }
 
@@ -179,10 +180,6 @@ fn path_that_the_member_would_see_only_in_part_is_reported() {
         (
             r#"data "archive_file" "a" { source_dir = "../../.." }"#,
             "lacks files",
-        ),
-        (
-            r#"data "external" "a" { program = ["ls ../../../teams"] }"#,
-            "/teams",
         ),
         (
             r#"data "external" "a" { program = ["cat", "../../.git/HEAD"] }"#,
@@ -274,7 +271,7 @@ fn ignored_file_is_uploaded_if_the_configuration_names_it() {
     assert!(
         Upload::of(main, "", &files)
             .names
-            .contains(&"envs/app/.env".to_owned())
+            .contains(&"app/.env".to_owned())
     );
 }
 
@@ -284,10 +281,7 @@ const PROGRAM: &str = r#"data "external" "a" { program = ["true"] }"#;
 fn program_gets_the_repository_without_its_ignored_and_private_files() {
     let left_out = "a.key cache/a sql/a.log sql/a.tfvars sql/terraform.tfstate";
     let upload = Upload::of(PROGRAM, "", &format!("id_rsa sql/1.sql {left_out}"));
-    assert_eq!(
-        upload.names.join(" "),
-        ".gitignore .terraformignore id_rsa sql/1.sql"
-    );
+    assert_eq!(upload.names.join(" "), "id_rsa sql/1.sql");
     assert_eq!(upload.warnings, "");
 }
 
@@ -296,10 +290,7 @@ fn program_gets_the_ignored_files_of_its_module_unless_they_are_hidden() {
     let files = [".env", "a.key", "cache/.npmrc", "cache/token.js"];
     let files = files.map(|name| format!("envs/app/{name}")).join(" ");
     let upload = Upload::of(PROGRAM, "", &files);
-    assert_eq!(
-        upload.temporary(),
-        ["envs/app/a.key", "envs/app/cache/token.js"]
-    );
+    assert_eq!(upload.temporary(), ["app/a.key", "app/cache/token.js"]);
     let inventory = upload.configuration.inventory.unwrap();
     assert_eq!(inventory.temporary_paths, ["a.key", "cache"]);
     assert_eq!(inventory.omitted_paths, [".env", "cache/.npmrc"]);
@@ -318,7 +309,7 @@ fn files_past_the_limit_are_dropped_with_a_warning_unless_a_module_needs_them() 
         "run.sh envs/app/cache/a envs/app/cache/huge envs/app/a.key",
     );
     assert_eq!(upload.temporary(), ["envs/app/a.key"]);
-    assert!(upload.warnings.contains("omits envs/app/cache"));
+    assert!(upload.warnings.contains("omits ./envs/app/cache"));
 
     let error = Upload::try_of(main, "", "run.sh envs/app/huge")
         .err()

@@ -49,6 +49,8 @@ pub(super) struct Selection {
     pub(super) has_unknown_path: bool,
     /// Whether a provider gets a directory, from which it may follow references to other files.
     pub(super) names_directory: bool,
+    /// The unignored directories outside the modules that strings spell out.
+    pub(super) named_directories: BTreeSet<PathBuf>,
     /// The directories of the modules and packages, which are walked first.
     modules: BTreeSet<PathBuf>,
     /// The directories of the downloaded packages.
@@ -102,6 +104,7 @@ impl Selection {
             git_ignored: BTreeSet::new(),
             has_unknown_path: false,
             names_directory: false,
+            named_directories: BTreeSet::new(),
             modules: BTreeSet::new(),
             temporary: BTreeSet::new(),
             omitted: BTreeSet::new(),
@@ -224,6 +227,8 @@ impl Selection {
         self.names_directory |= is_directory && !is_ignored;
         if path.is_file() || (is_directory && (is_ignored || self.is_in_ignored(name))) {
             self.add_path(name)?;
+        } else if is_directory {
+            self.named_directories.insert(name.to_owned());
         }
         Ok(())
     }

@@ -106,7 +106,7 @@ fn run_has_only_its_own_credentials_and_leaves_none_behind() {
     let answers = [
         &["stack", "show", ROOT][..],
         &["stack", "events", ROOT],
-        &["show", "-json"],
+        &["stack", "export", ROOT, "--tfstate", "--show-secrets"],
     ];
     let answers = answers.map(|command| project.ok(command));
     let log = project.member.as_ref().unwrap().log();

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use anneal_test_configurations::{Project, ROOT};
 use anneal_test_support::{TEST_TIMEOUT, binary, eventually};
 
-use crate::credentials::wait_until_gone;
+use crate::credentials::{job, wait_until_gone};
 use crate::transient::contains;
 
 const APPLY: [&str; 3] = ["tofu", "apply", "-auto-approve"];
@@ -77,7 +77,8 @@ fn signal_stops_new_actions_and_the_next_apply_continues() {
         let (project, mut apply) = stalled();
         send(signal, &apply);
         wait_for_stack(&project, "status", "paused".into());
-        assert!(apply.try_wait().unwrap().is_none(), "the create still runs");
+        let is_waiting = apply.try_wait().unwrap().is_none();
+        assert!(is_waiting, "{:#?}", apply.wait_with_output());
         open_gate(&project);
         assert_exit(apply, 1);
         assert_eq!(
@@ -252,4 +253,42 @@ fn signal_during_the_plan_applies_nothing_although_the_shell_ignores_it() {
     assert_exit(apply, 1);
     open_gate(&project);
     assert_eq!(project.cloud.names(), [""; 0]);
+}
+
+#[test]
+fn overlapping_destroys_both_succeed() {
+    let (project, apply) = stalled();
+    open_gate(&project);
+    assert_exit(apply, 0);
+    project.edit("hang@create", "wait@delete");
+    project.ok(&APPLY);
+    project.write("../gate", "");
+    let destroy = |token: &str| {
+        let job = job(&project, project.anneal(), token);
+        let mut command = job.command(&["tofu", "destroy", "-auto-approve"]);
+        command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap()
+    };
+    let first = destroy("first");
+    wait_for_stack(&project, "status", "deleting".into());
+    eventually("b is deleted", TEST_TIMEOUT, || {
+        let names = project.cloud.names();
+        (names == ["a"]).then_some(()).ok_or(format!("{names:?}"))
+    });
+    let revision = || {
+        project
+            .anneal()
+            .json(&["stack", "show", ROOT])
+            .map(|it| it["revision"].clone())
+    };
+    let (before, second) = (revision(), destroy("second"));
+    eventually("the second destroy is committed", TEST_TIMEOUT, || {
+        (revision() != before).then_some(()).ok_or(String::new())
+    });
+    open_gate(&project);
+    assert_exit(first, 0);
+    assert_exit(second, 0);
 }
