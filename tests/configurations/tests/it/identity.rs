@@ -204,7 +204,7 @@ fn arguments_in_the_environment_precede_the_command_line() {
     );
     let warned = anneal.run(&["tofu", "apply"]).err;
     assert!(warned.contains("do not use your AWS_PROFILE"), "{warned}");
-    assert!(warned.contains("not in this directory"), "{warned}");
+    assert!(warned.contains("--pass-env 'AWS_*'"), "{warned}");
     std::fs::remove_file(project.path("more.tf")).unwrap();
     assert_eq!(project.output("env"), "a b");
     anneal.ok(&["apply", "-var", "env=last"]);
