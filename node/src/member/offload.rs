@@ -8,7 +8,10 @@ use std::{
     task::{Context, Poll, ready},
 };
 
-use anneal_proto::{engine::v1::engines_server, peer::v1::peer_server};
+use anneal_proto::{
+    engine::v1::{engines_server, hosts_server},
+    peer::v1::peer_server,
+};
 use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame};
 use tokio::{runtime::Handle, sync::mpsc};
@@ -18,9 +21,11 @@ use tonic::{Status, body::Body, codegen::http::Response};
 use super::{auth_layer::TrackedBody, web};
 
 /// The gRPC services that stay on the control runtime.
-const CONTROL_SERVICES: [&str; 3] = [
+const CONTROL_SERVICES: [&str; 4] = [
     peer_server::SERVICE_NAME,
     engines_server::SERVICE_NAME,
+    // An engine describes its host before it asks for a lease.
+    hosts_server::SERVICE_NAME,
     tonic_health::pb::health_server::SERVICE_NAME,
 ];
 /// Frames that are produced ahead of the connection: the message and the trailers of a unary call.

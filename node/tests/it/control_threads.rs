@@ -8,7 +8,8 @@ use std::{
 };
 
 use anneal_node::{Config, Member};
-use anneal_statemachine::{id::EngineRef, row::LeaseState};
+use anneal_runtime::lease::host_reports::report;
+use anneal_statemachine::{command::HostCommand, id::EngineRef, row::LeaseState};
 use anneal_test_support::{TEST_TIMEOUT, eventually_async};
 use tokio::runtime::Builder;
 
@@ -83,6 +84,10 @@ fn log_leases_and_probes_progress_while_every_work_thread_is_blocked() {
             follower.replica().linearize().await.unwrap();
             follower.replica().state_ms() > until_ms
         }));
+        // An engine that registers reports to the leader before it gets a lease.
+        let release = HostCommand::Release(engines[1]);
+        let reported = observer.block_on(report(follower.replica(), release));
+        assert!(!reported.unwrap(), "a live engine cannot be released");
         for member in [&leader, &follower] {
             assert_eq!(live_engines(member), engines);
             for path in ["/livez", "/readyz"] {
