@@ -23,7 +23,7 @@ use anneal_proto::v1::{self, InstalledModule};
 
 use self::reads::RecordingHost;
 pub use self::walk::SAVED_PLAN_MAGIC;
-use self::walk::{Selection, unreadable};
+use self::walk::Selection;
 use crate::identity::repository_root;
 
 /// Where an upload holds the packages that are installed at an absolute path.
@@ -129,6 +129,7 @@ impl<'a> Layout<'a> {
         if let Some(repository) = repository.filter(|_| rule::runs_programs(config)) {
             (configuration.commit, configuration.branch) = git::head(repository);
         }
+        let contents = selection.read()?;
         let Selection {
             files,
             inventory,
@@ -182,20 +183,16 @@ impl<'a> Layout<'a> {
             temporary_paths,
             omitted_paths,
         });
-        let read = |(name, metadata): (PathBuf, fs::Metadata)| {
-            let path = top.join(&name);
-            let data = match fs::read(&path) {
-                Ok(data) => data,
-                // Other tools may be working elsewhere in the repository.
-                Err(error) if error.kind() == std::io::ErrorKind::NotFound => return None,
-                Err(error) => return Some(Err(unreadable(&path, &error))),
-            };
-            let is_temporary = temporary.contains(&name);
-            let name = below(parents, &uploaded(&name)).display().to_string();
-            describe(configuration, &name, &metadata, is_temporary);
-            Some(Ok((name, data)))
-        };
-        files.into_iter().filter_map(read).collect()
+        let named = files
+            .into_iter()
+            .zip(contents)
+            .map(|((name, metadata), data)| {
+                let is_temporary = temporary.contains(&name);
+                let name = below(parents, &uploaded(&name)).display().to_string();
+                describe(configuration, &name, &metadata, is_temporary);
+                (name, data)
+            });
+        Ok(named.collect())
     }
 
     /// Returns the path from the root module to the uploaded copy of `path`, if `path` is absolute

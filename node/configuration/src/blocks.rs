@@ -96,6 +96,19 @@ pub(crate) fn graph(
         .resources
         .iter()
         .filter(|change| change.action == Action::Read);
+    let removed = plan
+        .resources
+        .iter()
+        .filter(|it| it.action == Action::Delete);
+    let removed = BTreeSet::from_iter(removed.map(|change| change.address.config_resource()));
+    let removals = reads.clone().filter_map(|change| {
+        let used = plan.dependencies.get(&change.address.config_resource())?;
+        let used = used
+            .intersection(&removed)
+            .filter_map(|it| positions.get(it));
+        let used = Some(BTreeSet::from_iter(used.copied())).filter(|it| !it.is_empty())?;
+        Some((change.address.to_resource_name(), used))
+    });
     let reads = reads.filter_map(|change| {
         let used = successors(&change.address.config_resource())?;
         Some((change.address.to_resource_name(), used))
@@ -103,6 +116,7 @@ pub(crate) fn graph(
     BlockGraph {
         successors_used: used.collect(),
         successors_read: reads.collect(),
+        removals_read: removals.collect(),
         unlinked,
         by_name,
         dependencies,

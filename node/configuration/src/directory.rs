@@ -227,6 +227,11 @@ impl<'a> WorkingDirectory<'a> {
             .is_some_and(Copies::needs_destroy_upload)
     }
 
+    /// Returns whether the upload changes or drops a file that a running action may be reading.
+    pub(crate) fn replaces_files(&self) -> bool {
+        self.copies.as_ref().is_some_and(Copies::replaces_files)
+    }
+
     /// Returns whether the upload replaces a file that an earlier apply has modified.
     pub(crate) fn reverts_files(&self) -> bool {
         self.copies

@@ -166,6 +166,7 @@ pub(crate) fn plan(
         last_outputs: BTreeMap::new(),
         new_host: None,
         home: None,
+        replaces_files: false,
         summary,
         resources: steps.iter().map(Step::resource).collect(),
         document: document(&steps, stored.stack).into(),

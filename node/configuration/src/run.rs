@@ -524,6 +524,7 @@ impl Run<'_> {
             last_outputs: BTreeMap::new(),
             new_host,
             home: changes.home,
+            replaces_files: !destroy && !plan.is_refresh_only && self.directory.replaces_files(),
             summary,
             document,
             extra_documents: Vec::new(),

@@ -242,14 +242,12 @@ struct PartialFile {
 }
 
 /// A file of which a client has sent only the digest.
-#[derive(Debug, Clone, Copy)]
-pub struct OmittedFile<'a> {
-    /// Names the stack that should store the file.
-    pub header: &'a v1::SubmitHeader,
+#[derive(Debug, Clone)]
+pub struct OmittedFile {
     /// The file's path in the upload.
-    pub name: &'a str,
+    pub name: String,
     /// The BLAKE3 digest of the content.
-    pub digest: &'a [u8],
+    pub digest: Bytes,
     /// The size that the client has announced, which is within the limits.
     pub bytes: usize,
 }
@@ -274,6 +272,10 @@ impl PartialFile {
             }
             _ => self.pieces.push(part.to_vec()),
         }
+    }
+
+    fn is_omitted(&self) -> bool {
+        !self.stored_digest.is_empty() && self.pieces.is_empty()
     }
 
     /// Returns the larger of the received and announced sizes.
@@ -395,9 +397,14 @@ impl SubmissionReceiver {
                 part.name, part.offset
             )));
         };
-        text.append(&part.data);
+        let before = text.bytes;
+        if text.is_omitted() {
+            text.bytes = text.announced_bytes;
+        } else {
+            text.append(&part.data);
+        }
         text.check(&self.limits, is_terraform)?;
-        self.bytes += part.data.len();
+        self.bytes += text.bytes - before;
         if kind == Kind::Export {
             let separators = part.data.iter().filter(|byte| b",[{".contains(byte));
             self.export_values += separators.count();
@@ -440,23 +447,23 @@ impl SubmissionReceiver {
         Ok(())
     }
 
-    /// Returns the last file, if its content must be passed to [`Self::supply`] before the next chunk.
-    pub fn omitted_file(&self) -> Option<OmittedFile<'_>> {
-        let is_omitted = |file: &&PartialFile| !file.stored_digest.is_empty() && file.bytes == 0;
-        let file = self.files.last().filter(is_omitted)?;
-        Some(OmittedFile {
-            header: self.header.as_ref()?,
-            name: &file.name,
-            digest: &file.stored_digest,
-            bytes: file.announced_bytes,
-        })
+    /// Returns the files whose content must be passed to [`Self::supply`] before [`Self::finish`],
+    /// with the header that names the stack which should store them.
+    pub fn omitted_files(&self) -> Option<(&v1::SubmitHeader, Vec<OmittedFile>)> {
+        let omitted = self.files.iter().filter(|file| file.is_omitted());
+        let omitted = Vec::from_iter(omitted.map(|file| OmittedFile {
+            name: file.name.clone(),
+            digest: file.stored_digest.clone(),
+            bytes: file.bytes,
+        }));
+        Some((self.header.as_ref()?, omitted)).filter(|(_, files)| !files.is_empty())
     }
 
-    /// Adds the content of [`Self::omitted_file`], which must have the announced size.
-    pub fn supply(&mut self, content: Vec<u8>) {
-        if let Some(file) = self.files.last_mut() {
-            self.bytes += content.len();
-            (file.bytes, file.pieces) = (content.len(), vec![content]);
+    /// Adds the contents of [`Self::omitted_files`], which must have the announced sizes.
+    pub fn supply(&mut self, contents: Vec<Vec<u8>>) {
+        let omitted = self.files.iter_mut().filter(|file| file.is_omitted());
+        for (file, content) in omitted.zip(contents) {
+            file.pieces = vec![content];
         }
     }
 
@@ -495,7 +502,7 @@ impl SubmissionReceiver {
     /// # Errors
     /// Returns an error if the header, document or end marker is missing, or an export is invalid.
     pub fn finish(self) -> Result<ReceivedSubmission, SubmitError> {
-        if !self.is_complete {
+        if !self.is_complete || self.files.iter().any(PartialFile::is_omitted) {
             // Reject an incomplete upload. A truncated template may still be valid, and applying it
             // would delete the resources that were cut off.
             return Err(SubmitError::Argument(

@@ -5,16 +5,16 @@
 
 mod exclusion;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
+use std::{fs, io, num::NonZero, panic::resume_unwind, thread};
 
 use anneal_hcl_syntax::Diagnostic;
 use anneal_proto::v1::inventory_entry::Kind;
 
-use self::exclusion::Level;
 pub use self::exclusion::SAVED_PLAN_MAGIC;
+use self::exclusion::{Level, is_saved_plan};
 use super::git::GitIgnore;
 
 /// Maximum total size of an upload. The files are uploaded again for every plan and every apply.
@@ -26,6 +26,9 @@ const MAX_FILES: usize = 20_000;
 const MAX_INVENTORY_BYTES: usize = 2 << 20;
 /// The size of an encoded inventory entry, apart from its path.
 const ENTRY_BYTES: usize = 8;
+
+/// Fewer files are read in less time than another thread takes to start.
+const MIN_FILES_PER_THREAD: usize = 256;
 
 const IGNORE_HINT: &str = "To exclude files from the upload, list them in .terraformignore.";
 
@@ -65,6 +68,8 @@ pub(super) struct Selection {
     pub(super) temporary: BTreeSet<PathBuf>,
     /// The ignored paths that a program does not get: hidden ones, and links out of the project.
     pub(super) omitted: BTreeSet<PathBuf>,
+    /// The selected files that may be unreadable, or saved plans.
+    unchecked: HashSet<PathBuf>,
     /// The changes of the running [`Self::attempt`].
     journal: Vec<Undo>,
 }
@@ -108,6 +113,7 @@ impl Selection {
             modules: BTreeSet::new(),
             temporary: BTreeSet::new(),
             omitted: BTreeSet::new(),
+            unchecked: HashSet::new(),
             journal: Vec::new(),
             packages: Vec::new(),
             file_bytes: 0,
@@ -199,6 +205,36 @@ impl Selection {
                 }
             }
         })
+    }
+
+    /// Reads the selected files. Unselects those that have disappeared, because other tools may be
+    /// working in the repository, and those that turn out to be excluded.
+    pub(super) fn read(&mut self) -> Result<Vec<Vec<u8>>, Diagnostic> {
+        let paths = Vec::from_iter(self.files.keys().map(|name| self.top.join(name)));
+        let threads = thread::available_parallelism().map_or(1, NonZero::get);
+        let chunks = paths.chunks(paths.len().div_ceil(threads).max(MIN_FILES_PER_THREAD));
+        let results: Vec<_> = thread::scope(|scope| {
+            let readers =
+                chunks.map(|paths| scope.spawn(|| Vec::from_iter(paths.iter().map(fs::read))));
+            let joined = Vec::from_iter(readers).into_iter().map(|it| it.join());
+            joined
+                .flat_map(|it| it.unwrap_or_else(|panic| resume_unwind(panic)))
+                .collect()
+        });
+        let mut contents = Vec::new();
+        for ((name, metadata), result) in std::mem::take(&mut self.files).into_iter().zip(results) {
+            let is_checked = !self.unchecked.contains(&name);
+            match result {
+                Ok(content) if is_checked || !is_saved_plan(&content) => {
+                    contents.push(content);
+                    self.files.insert(name, metadata);
+                }
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) if is_checked => return Err(unreadable(&self.top.join(name), &error)),
+                _ => drop(self.inventory.insert(name, Kind::ExcludedFile)),
+            }
+        }
+        Ok(contents)
     }
 
     fn is_git_ignored(&mut self, name: &Path, is_directory: bool) -> bool {
@@ -345,7 +381,7 @@ impl Selection {
             // The configuration may never open this path, so a link that leaves the repository is
             // not an error yet.
             match self
-                .classify(&current, levels)
+                .classify(&current, levels, true)
                 .unwrap_or(Kind::ExcludedDirectory)
             {
                 Kind::UnreadDirectory => {}
@@ -376,7 +412,8 @@ impl Selection {
             if self.files.contains_key(&name) || (is_optional && self.modules.contains(&name)) {
                 continue;
             }
-            match self.classify(&name, levels) {
+            // Opening a file is the main cost of a large repository, so `read` checks those files.
+            match self.classify(&name, levels, scope != Scope::Repository) {
                 Ok(kind) => self.visit(&name, kind, levels, scope)?,
                 Err(_) if is_optional => {
                     self.omitted
@@ -424,6 +461,7 @@ impl Selection {
             self.walk(name, levels, scope)
         } else {
             (self.temporary).extend((scope == Scope::Temporary).then(|| name.to_owned()));
+            (self.unchecked).extend((scope == Scope::Repository).then(|| name.to_owned()));
             self.add(name)
         }
     }

@@ -26,7 +26,7 @@ use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status, Streaming, transport::Channel};
 
 pub(super) use self::stored_files::find_stored_files;
-use self::{delegation::Delegation, stored_files::StoredFiles};
+use self::{delegation::Delegation, stored_files::read_omitted_files};
 use super::{
     Api,
     access::{grant_to_proto, planner_needs_upgrade},
@@ -217,9 +217,8 @@ impl Api {
         let mut chunks = SubmissionStream::of(request);
         let limits = self.submitter.limits();
         let mut receiver = SubmissionReceiver::new(limits, self.submitter.memory.claim());
-        let mut stored = StoredFiles::new(&self.replica);
         while let Some(chunk) = self.next_chunk(&permit, &mut chunks).await? {
-            push(&mut receiver, chunk, &mut stored).await?;
+            push(&mut receiver, chunk).await?;
         }
         self.assemble(receiver).await
     }
@@ -231,14 +230,20 @@ impl Api {
     ) -> Result<ReceivedSubmission, Status> {
         let limits = self.submitter.limits();
         let mut receiver = SubmissionReceiver::new(limits, self.submitter.memory.claim());
-        let mut stored = StoredFiles::new(&self.replica);
         for chunk in Vec::from_iter(split_into_chunks(whole)) {
-            push(&mut receiver, chunk, &mut stored).await?;
+            push(&mut receiver, chunk).await?;
         }
         self.assemble(receiver).await
     }
 
-    async fn assemble(&self, receiver: SubmissionReceiver) -> Result<ReceivedSubmission, Status> {
+    async fn assemble(
+        &self,
+        mut receiver: SubmissionReceiver,
+    ) -> Result<ReceivedSubmission, Status> {
+        if let Some((header, files)) = receiver.omitted_files() {
+            let contents = read_omitted_files(&self.replica, header, files).await?;
+            receiver.supply(contents);
+        }
         let received = assemble(receiver).await.map_err(to_status)?;
         if received.credentials.is_some() {
             self.require_private_network()?;
@@ -351,20 +356,9 @@ fn is_text_or_end(chunk: &v1::SubmitChunk) -> bool {
     matches!(chunk.chunk, Some(Chunk::Text(_) | Chunk::End(_)))
 }
 
-/// Adds a chunk to a submission. Reads an omitted file only after its size has passed the limits.
-async fn push(
-    receiver: &mut SubmissionReceiver,
-    chunk: v1::SubmitChunk,
-    stored: &mut StoredFiles<'_>,
-) -> Result<(), Status> {
+async fn push(receiver: &mut SubmissionReceiver, chunk: v1::SubmitChunk) -> Result<(), Status> {
     receiver.push(chunk).map_err(to_status)?;
-    receiver.account_memory().await.map_err(to_status)?;
-    if let Some(file) = receiver.omitted_file() {
-        let content = stored.read(file).await?;
-        receiver.supply(content);
-        receiver.account_memory().await.map_err(to_status)?;
-    }
-    Ok(())
+    receiver.account_memory().await.map_err(to_status)
 }
 
 async fn assemble(receiver: SubmissionReceiver) -> Result<ReceivedSubmission, SubmitError> {

@@ -18,7 +18,7 @@ use anneal_planner::configuration::{DirectoryStore, FileId, StoredHome};
 use anneal_provider_core::Sandbox;
 use serde::{Deserialize, Serialize};
 
-use super::listing::{Collector, Listing, Stored, version_key};
+use super::listing::{Collector, Listing, Stored};
 use super::owner;
 use super::storage::{
     APPLY, LISTING, MANIFEST, MARKER, Manifest, PLAN, PREVIEWS, STAGED, StackKey, Storage,
@@ -208,7 +208,7 @@ impl Cache<'_> {
             files: &*store.files,
             sandbox: self.sandbox,
             known: &known,
-            is_verified: &|path, id| known.verified.contains(&version_key(stamps[path], id)),
+            is_verified: &|path, id| known.has_content(stamps[path], id),
             room: room()?,
         };
         let mut listing = collector.collect(manifest, &entries, |_| &apply)?;

@@ -15,7 +15,7 @@ use anneal_provider_core::Sandbox;
 use super::cache::Cache;
 use super::head::Pin;
 use super::layout::Layout;
-use super::listing::{Collector, PlannedFrom};
+use super::listing::{Collector, Listing, PlannedFrom};
 use super::owner;
 use super::storage::{APPLY, FileMetadata, Manifest, PLAN, StackKey, Storage, file_hasher};
 use super::tree::{self, Entry, Stamps, Tree, digest};
@@ -110,12 +110,11 @@ impl<'a> Copies<'a> {
             _lock: lock,
         };
         owner::create(&copies.plan, sandbox)?;
-        owner::run_as(sandbox, || {
+        let known = copies.upload.cache(&copies.storage).known()?;
+        (copies.prepared, copies.prepared_stamps) = owner::run_as(sandbox, || {
             copies.omit_returned_outputs();
-            copies.rebuild_plan()
+            copies.rebuild_plan(&known)
         })?;
-        (copies.prepared, copies.prepared_stamps) =
-            owner::run_as(sandbox, || tree::scan_stamped(&copies.plan))?;
         Ok(copies)
     }
 
@@ -191,6 +190,18 @@ impl<'a> Copies<'a> {
         found.map(|(path, _)| path).collect()
     }
 
+    /// Returns whether the upload changes or drops a file that an action may be reading. No action
+    /// reads the configuration's own files.
+    pub(super) fn replaces_files(&self) -> bool {
+        let mut applied = self.previous.iter().flat_map(|previous| &previous.files);
+        applied.any(|(path, digest)| {
+            self.manifest.files.get(path) != Some(digest)
+                && path
+                    .extension()
+                    .is_none_or(|end| end != "tf" && end != "tofu")
+        })
+    }
+
     pub(super) fn needs_destroy_upload(&self) -> bool {
         (self.previous.as_ref()).is_none_or(|previous| {
             previous.files != self.manifest.files || !previous.has_destroy_provisioner
@@ -229,22 +240,34 @@ impl<'a> Copies<'a> {
         Ok((survivors, stamps))
     }
 
-    /// Updates `plan/` in place, because running plugins have their working directory there.
-    fn rebuild_plan(&mut self) -> io::Result<()> {
+    /// Updates `plan/` in place, because running plugins have their working directory there. Returns
+    /// a scan of the result. `known` is the listing of `apply/`.
+    fn rebuild_plan(&mut self, known: &Listing) -> io::Result<(Tree, Stamps)> {
         let sandbox = self.upload.sandbox;
         let (survivors, originals) = self.survivors()?;
-        let (existing, copies) = tree::scan_stamped(&self.plan)?;
+        let (mut existing, copies) = tree::scan_stamped(&self.plan)?;
+        let is_verified = |old: &Path, content: blake3::Hash| {
+            (originals.get(old))
+                .is_some_and(|stamp| known.has_content(*stamp, FileId(content.into())))
+        };
+        let names = self.files_to_write(&survivors, is_verified);
         let mut wanted = self.manifest.paths();
-        wanted.extend(survivors.keys().flat_map(|path| path.ancestors()));
-        for path in existing.keys().filter(|it| !wanted.contains(it.as_path())) {
+        let generated = survivors
+            .keys()
+            .filter(|it| !self.manifest.files.contains_key(*it));
+        wanted.extend(generated.flat_map(|path| path.ancestors()));
+        let mut is_changed = !names.is_empty();
+        for (path, _) in existing.extract_if(.., |path, _| !wanted.contains(path.as_path())) {
             tree::remove(&self.plan.join(path))?;
+            is_changed = true;
         }
         for (new, (old, entry)) in &survivors {
             let stamps = copies.get(new).zip(originals.get(old));
             let is_stale = stamps.is_some_and(|(copy, original)| copy.changed <= original.changed);
-            if is_stale || existing.get(new) != Some(entry) {
+            if (is_stale || existing.get(new) != Some(entry)) && !self.touched.contains(new) {
                 let from = self.apply.join(old);
                 tree::if_exists(tree::copy(&from, &self.plan, new, entry, sandbox))?;
+                is_changed = true;
             }
             // An output that was last uploaded must be staged, or it would go with that upload.
             let was_uploaded =
@@ -253,24 +276,37 @@ impl<'a> Copies<'a> {
                 self.inherited.insert(new.clone(), entry.clone());
             }
         }
+        let is_present = |path: &PathBuf| {
+            path.as_os_str().is_empty() || existing.get(path) == Some(&Entry::Directory)
+        };
         for directory in &self.manifest.directories {
-            if !directory
-                .ancestors()
-                .any(|path| matches!(survivors.get(path), Some((_, Entry::Link(_)))))
+            is_changed |= !is_present(directory);
+            if is_changed
+                && !directory
+                    .ancestors()
+                    .any(|path| matches!(survivors.get(path), Some((_, Entry::Link(_)))))
             {
                 tree::create_directory(&self.plan, directory)?;
             }
         }
-        let names = self.files_to_write(&survivors);
+        if !is_changed && is_present(&self.manifest.root) {
+            return Ok((existing, copies));
+        }
         self.write_files(names, &survivors, &existing)?;
-        tree::create_directory(&self.plan, &self.manifest.root)
+        tree::create_directory(&self.plan, &self.manifest.root)?;
+        tree::scan_stamped(&self.plan)
     }
 
     /// Returns the names of the uploaded files that take precedence over `survivors`.
     ///
     /// As on the client's own disk, an apply's edit of a file lasts until the client writes that
-    /// file again. A clean checkout therefore reverts the edit.
-    fn files_to_write(&mut self, survivors: &Survivors) -> Vec<&'a str> {
+    /// file again. A clean checkout therefore reverts the edit. `is_verified` tells whether a file of
+    /// `apply/` is known to have a content, and so need not be read.
+    fn files_to_write(
+        &mut self,
+        survivors: &Survivors,
+        is_verified: impl Fn(&Path, blake3::Hash) -> bool,
+    ) -> Vec<&'a str> {
         let mut names = Vec::new();
         for (name, content) in self.upload.files {
             let target = self.upload.layout.prefix.join(name);
@@ -278,9 +314,10 @@ impl<'a> Copies<'a> {
                 continue;
             }
             if let (Some((old, entry)), Some(previous)) = (survivors.get(&target), &self.previous) {
+                let uploaded = blake3::hash(content);
+                let applied = || digest(&self.apply.join(old), self.upload.sandbox).ok();
                 let is_modified = !matches!(entry, Entry::File { .. })
-                    || digest(&self.plan.join(&target), self.upload.sandbox).ok()
-                        != Some(blake3::hash(content));
+                    || !(is_verified(old, uploaded) || applied() == Some(uploaded));
                 let is_touched = match (
                     previous.metadata.get(old),
                     self.manifest.metadata.get(&target),
@@ -346,10 +383,21 @@ impl<'a> Copies<'a> {
             let (content, modified) = (&self.upload.files[name], modified.max(earliest));
             let path = target(name);
             // An earlier plan has usually written the same file, and reading is cheaper.
-            let is_written = matches!(existing.get(&path), Some(&Entry::File { modified: time, mode: bits, .. })
-                    if (time, bits & 0o7777) == (modified, mode))
-                && digest(&self.plan.join(&path), self.upload.sandbox).ok()
-                    == Some(blake3::hash(content));
+            let is_written = match existing.get(&path) {
+                Some(&Entry::File {
+                    modified: time,
+                    mode: bits,
+                    ..
+                }) => {
+                    let changes = (
+                        (bits & 0o7777 != mode).then_some(mode),
+                        (time != modified).then_some(modified),
+                    );
+                    let (file, sandbox) = (self.plan.join(&path), self.upload.sandbox);
+                    tree::retouch(&file, blake3::hash(content), changes, sandbox).unwrap_or(false)
+                }
+                _ => false,
+            };
             if !is_written {
                 tree::write(&self.plan, &path, content, mode, modified)?;
             }

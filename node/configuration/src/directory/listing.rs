@@ -36,7 +36,7 @@ pub(super) struct Listing {
 }
 
 /// Returns a key that links a version of a local file to the content `id`.
-pub(super) fn version_key(stamp: Stamp, id: FileId) -> u64 {
+fn version_key(stamp: Stamp, id: FileId) -> u64 {
     let (mut hasher, mut key) = (blake3::Hasher::new(), [0; 8]);
     stamp.hash(&mut hasher);
     hasher.update(&id.0).finalize_xof().fill(&mut key);
@@ -229,6 +229,11 @@ impl Listing {
             Some(version_key(*stamp, self.entries.get(path)?.file()?.0))
         };
         self.verified = stamps.iter().filter_map(key).collect();
+    }
+
+    /// Returns whether the version `stamp` of a file in `apply/` is known to have the content `id`.
+    pub(super) fn has_content(&self, stamp: Stamp, id: FileId) -> bool {
+        self.verified.contains(&version_key(stamp, id))
     }
 
     /// Returns whether both listings have the same entries, apart from the modes of directories.

@@ -51,6 +51,10 @@ pub(super) fn make_room(
     demand: &Demand<'_>,
 ) -> Result<(), SubmitError> {
     fs::create_dir_all(host_directory).map_err(disk_error)?;
+    let disk = DiskSpace::at(host_directory).map_err(disk_error)?;
+    if policy.max_storage_bytes.is_none() && !disk.after(2 * demand.bytes).is_tight() {
+        return Ok(());
+    }
     // The plan and the apply each keep a copy, which replaces the stack's previous copy.
     let replaced = size_of(&demand.storage.0).map_err(disk_error)?;
     let growth = (2 * demand.bytes).saturating_sub(replaced);

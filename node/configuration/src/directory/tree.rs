@@ -1,7 +1,7 @@
 //! Operations on directory trees. Symbolic links are copied or replaced, and never followed.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, Metadata, Permissions};
+use std::fs::{self, DirEntry, File, Metadata, Permissions};
 use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
@@ -58,41 +58,45 @@ pub(super) fn scan(top: &Path) -> io::Result<Tree> {
 
 /// Like [`scan`], and also returns the stamps of the files.
 pub(super) fn scan_stamped(top: &Path) -> io::Result<(Tree, Stamps)> {
-    let mut stamps = Stamps::new();
-    let tree = scan_with(top, |path, stamp| {
-        stamps.insert(path.to_owned(), stamp);
-    })?;
-    Ok((tree, stamps))
+    let mut stamps = Vec::new();
+    let tree = scan_with(top, |path, stamp| stamps.push((path.to_owned(), stamp)))?;
+    Ok((tree, Stamps::from_iter(stamps)))
 }
 
 fn scan_with(top: &Path, mut visit_file: impl FnMut(&Path, Stamp)) -> io::Result<Tree> {
-    let mut tree = Tree::new();
-    let mut pending = vec![PathBuf::new()];
-    while let Some(directory) = pending.pop() {
-        let children = if_exists(fs::read_dir(top.join(&directory)))?;
-        for child in children.into_iter().flatten() {
-            let path = directory.join(child?.file_name());
-            let Some((entry, stamp)) = if_exists(describe(&top.join(&path)))?.flatten() else {
-                continue;
-            };
-            match entry {
-                Entry::Directory => pending.push(path.clone()),
-                Entry::File { .. } => visit_file(&path, stamp),
-                Entry::Link(_) => {}
-            }
-            tree.insert(path, entry);
+    // Entries are visited in the order of their paths, from which a map is built fastest.
+    let (mut tree, mut pending) = (Vec::new(), children(top, Path::new(""))?);
+    pending.retain(|(path, ..)| path != Path::new(TEMPORARY));
+    while let Some((path, entry, stamp)) = pending.pop() {
+        match entry {
+            Entry::Directory => pending.extend(children(top, &path)?),
+            Entry::File { .. } => visit_file(&path, stamp),
+            Entry::Link(_) => {}
         }
+        tree.push((path, entry));
     }
-    tree.retain(|path, _| !path.starts_with(TEMPORARY));
-    Ok(tree)
+    Ok(Tree::from_iter(tree))
 }
 
-fn describe(path: &Path) -> io::Result<Option<(Entry, Stamp)>> {
-    let metadata = fs::symlink_metadata(path)?;
+/// Returns the entries of `directory`, in descending order.
+fn children(top: &Path, directory: &Path) -> io::Result<Vec<(PathBuf, Entry, Stamp)>> {
+    let (listed, mut found) = (if_exists(fs::read_dir(top.join(directory)))?, Vec::new());
+    for child in listed.into_iter().flatten() {
+        let child = child?;
+        if let Some((entry, stamp)) = if_exists(describe(&child))?.flatten() {
+            found.push((directory.join(child.file_name()), entry, stamp));
+        }
+    }
+    found.sort_unstable_by(|a, b| b.0.as_os_str().cmp(a.0.as_os_str()));
+    Ok(found)
+}
+
+fn describe(child: &DirEntry) -> io::Result<Option<(Entry, Stamp)>> {
+    let metadata = child.metadata()?;
     let entry = if metadata.is_dir() {
         Entry::Directory
     } else if metadata.is_symlink() {
-        Entry::Link(fs::read_link(path)?)
+        Entry::Link(fs::read_link(child.path())?)
     } else if metadata.is_file() {
         Entry::File {
             bytes: metadata.len(),
@@ -193,6 +197,27 @@ pub(super) fn write(
         file.set_modified(modified)?;
         file.set_permissions(Permissions::from_mode(mode))
     })
+}
+
+/// Gives the file at `path` a new mode and modification time, if its content has the digest
+/// `expected`. Returns whether it has.
+pub(super) fn retouch(
+    path: &Path,
+    expected: blake3::Hash,
+    (mode, modified): (Option<u32>, Option<SystemTime>),
+    sandbox: &Sandbox,
+) -> io::Result<bool> {
+    let file = open(path, sandbox)?;
+    // Another name of the file must keep its own mode and time.
+    let is_shared = file.metadata()?.nlink() > 1;
+    if is_shared || blake3::Hasher::new().update_reader(&file)?.finalize() != expected {
+        return Ok(false);
+    }
+    modified.map_or(Ok(()), |time| file.set_modified(time))?;
+    mode.map_or(Ok(()), |mode| {
+        file.set_permissions(Permissions::from_mode(mode))
+    })?;
+    Ok(true)
 }
 
 /// Opens a file found by a scan, and checks that it is still a regular file. The sandbox's user may

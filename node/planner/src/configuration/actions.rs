@@ -148,11 +148,14 @@ fn postconditions(
         applied: names.iter().map(|name| name.as_str().into()).collect(),
         ..order::Block::default()
     });
-    let reads = plan.blocks.successors_read.iter().map(|(name, used)| {
+    let (successors, removals) = (&plan.blocks.successors_read, &plan.blocks.removals_read);
+    let reads = BTreeSet::from_iter(successors.keys().chain(removals.keys()));
+    let reads = reads.into_iter().map(|name| {
         let names = [name.clone(), format!("{name}:postcondition")];
         let declared = names.iter().filter(|name| is_declared(name));
         order::Block {
-            successors_used: used.clone(),
+            successors_used: successors.get(name).cloned().unwrap_or_default(),
+            removals_read: removals.get(name).cloned().unwrap_or_default(),
             applied: declared.map(|name| name.as_str().into()).collect(),
             ..order::Block::default()
         }
@@ -438,6 +441,25 @@ mod tests {
         };
         let steps = order_within_limits(vec![block], has_groups).into_iter();
         steps.map(|step| (step.group, step.after)).collect()
+    }
+
+    #[test]
+    fn read_follows_a_removal_unless_an_object_uses_the_removed_instance() {
+        for (is_used_by_object, expected) in [(false, vec![vec![], vec![0]]), (true, vec![])] {
+            let removing = order::Block {
+                removed: vec![InstanceId(1)],
+                is_in_use: true,
+                is_used_by_object,
+                ..order::Block::default()
+            };
+            let read = order::Block {
+                applied: vec!["data.archive_file.zip".into()],
+                removals_read: [0].into(),
+                ..order::Block::default()
+            };
+            let steps = order_within_limits(vec![removing, read], true).into_iter();
+            assert_eq!(Vec::from_iter(steps.map(|step| step.after)), expected);
+        }
     }
 
     #[test]

@@ -64,8 +64,12 @@ pub(super) fn collect(
                     (users.contains(&id) && refers_to(state, id, &stored.name))
                         || !(managed.contains(&id) || deleted.contains(&id))
                 };
-                collector.blocks[collector.by_instance[&stored.id]].is_in_use |=
-                    is_deleted && state.dependent_instances(id).any(is_user);
+                let block = &mut collector.blocks[collector.by_instance[&stored.id]];
+                let dependents = is_deleted.then(|| state.dependent_instances(id));
+                for user in dependents.into_iter().flatten().filter(|it| is_user(*it)) {
+                    block.is_in_use = true;
+                    block.is_used_by_object |= managed.contains(&user);
+                }
             }
         });
     }

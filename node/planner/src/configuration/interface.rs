@@ -286,6 +286,8 @@ pub struct ConfigurationPlan {
     pub new_host: Option<String>,
     /// The working directory of an apply, if it is stored.
     pub home: Option<PlannedHome>,
+    /// Whether the upload changes or drops a file that a running action may be reading.
+    pub replaces_files: bool,
     /// The plan's summary. Only the action counts, `plan_id`, `has_changes`, `deferred`,
     /// `refreshed` and the warnings are filled in.
     pub summary: v1::PreviewSummary,
@@ -328,6 +330,9 @@ pub struct BlockGraph {
     pub successors_used: BTreeMap<usize, BTreeSet<usize>>,
     /// The same for each data source that the apply reads, by resource name.
     pub successors_read: BTreeMap<String, BTreeSet<usize>>,
+    /// For each data source that the apply reads, the blocks on which it depends directly, and which
+    /// lose an instance.
+    pub removals_read: BTreeMap<String, BTreeSet<usize>>,
     /// Maps a resource name to the index of its block in `dependencies`. Covers every stored or
     /// planned resource that manages an object.
     pub by_name: BTreeMap<String, usize>,

@@ -2,7 +2,7 @@
 //!
 //! The state machine already creates and updates objects in the order of the new dependencies. This
 //! module groups the actions of each `resource` block into *steps*, and orders the steps to enforce
-//! three more rules. The first two cover both direct and indirect dependencies:
+//! four more rules. The first two cover both direct and indirect dependencies:
 //!
 //! - An object is deleted before any action on its former dependencies. A removed object that is
 //!   still in use is exempt if those dependencies are only created or updated.
@@ -13,6 +13,8 @@
 //!   create would then fail, or the deletion would remove the new object. The create does not need
 //!   the deletion to succeed, or an unrelated failure would leave a replaced resource without an
 //!   object.
+//! - A removed object that no other object uses is deleted before a data source that depends on its
+//!   block is read, so that the data source does not list the object.
 //!
 //! If no rule applies to a deletion, the deletion gets no step and runs at the default time. A
 //! replaced object is then deleted once the dependencies of its replacement are ready, and a
@@ -32,6 +34,8 @@ pub(super) struct Block {
     pub(super) dependencies: BTreeSet<usize>,
     /// The indices of the `create_first` blocks on which this block depends after the plan.
     pub(super) successors_used: BTreeSet<usize>,
+    /// For a data source, its entry in [`super::BlockGraph::removals_read`].
+    pub(super) removals_read: BTreeSet<usize>,
     /// The type of the objects that the plan creates or deletes.
     pub(super) type_name: Text,
     /// The resources that are created, updated or replaced.
@@ -50,6 +54,8 @@ pub(super) struct Block {
     pub(super) is_kept: bool,
     /// Whether an instance in `removed` has a dependent that may need an update to stop using it.
     pub(super) is_in_use: bool,
+    /// Whether that dependent is a managed object, as opposed to a data source or a helper.
+    pub(super) is_used_by_object: bool,
     /// Whether the block is in [`super::BlockGraph::unlinked`], so that its deletions need a step.
     pub(super) is_unlinked: bool,
 }
@@ -136,7 +142,17 @@ pub(super) fn steps(blocks: Vec<Block>, has_groups: bool) -> Vec<PlannedStep> {
         *creates.entry(block.type_name.clone()).or_default() += block.creates;
     }
     let collides = Vec::from_iter(blocks.iter().map(|block| block.may_collide(&creates)));
-    let upstream = summarize_upstream(&blocks, &collides);
+    let mut is_early = collides.clone();
+    let mut awaited_removals = Vec::new();
+    for (rank, block) in blocks.iter().enumerate() {
+        let is_free =
+            |at: &&usize| !(blocks[**at].removed.is_empty() || blocks[**at].is_used_by_object);
+        for &removing in block.removals_read.iter().filter(is_free) {
+            is_early[removing] = true;
+            awaited_removals.push(((Phase::Apply, rank), (Phase::DeleteFirst, removing)));
+        }
+    }
+    let upstream = summarize_upstream(&blocks, &is_early);
     let mut groups = BTreeMap::new();
     for (block, _) in blocks
         .iter()
@@ -155,7 +171,7 @@ pub(super) fn steps(blocks: Vec<Block>, has_groups: bool) -> Vec<PlannedStep> {
         waits.is_in_use |= block.is_in_use;
         let of_type = groups.get(&block.type_name).copied().unwrap_or(0);
         let creates = block.creates > 0;
-        for (phase, actions, after) in block_steps(block, collides[rank], &upstream[rank], &waits) {
+        for (phase, actions, after) in block_steps(block, is_early[rank], &upstream[rank], &waits) {
             // `waits` holds the prerequisites to pass on to the next blocks. Add this step, and
             // drop this step's own prerequisites, which are now implied.
             match phase {
@@ -188,6 +204,11 @@ pub(super) fn steps(blocks: Vec<Block>, has_groups: bool) -> Vec<PlannedStep> {
         }
     }
     await_new_dependents(&mut steps, &used);
+    for (read, deletion) in awaited_removals {
+        steps
+            .entry(read)
+            .and_modify(|step| step.after.extend([deletion]));
+    }
     if !has_groups {
         dissolve_groups(&mut steps);
     }
@@ -227,13 +248,13 @@ fn await_new_dependents(steps: &mut Steps, used: &[BTreeSet<usize>]) {
 /// step.
 fn block_steps(
     mut block: Block,
-    may_collide: bool,
+    is_early: bool,
     upstream: &Upstream,
     downstream: &Downstream,
 ) -> Vec<(Phase, StepActions, BTreeSet<StepKey>)> {
     let awaited = &downstream.first_deletions;
     let mut first = Vec::new();
-    let is_forced = may_collide || upstream.awaits_deletions || upstream.has_early_deletion;
+    let is_forced = is_early || upstream.awaits_deletions || upstream.has_early_deletion;
     if is_forced || upstream.has_apply || !awaited.is_empty() {
         first.append(&mut block.replaced);
     }
@@ -268,7 +289,7 @@ fn block_steps(
     steps
 }
 
-fn summarize_upstream(blocks: &[Block], collides: &[bool]) -> Vec<Upstream> {
+fn summarize_upstream(blocks: &[Block], is_early: &[bool]) -> Vec<Upstream> {
     let any_deletes_last = blocks.iter().any(Block::deletes_last);
     let mut all = vec![Upstream::default(); blocks.len()];
     for (rank, block) in blocks.iter().enumerate().rev() {
@@ -286,7 +307,7 @@ fn summarize_upstream(blocks: &[Block], collides: &[bool]) -> Vec<Upstream> {
                 beyond.awaits_deletions || (direct.is_kept && beyond.has_deletion);
             own.has_apply |= beyond.has_apply || direct.has_apply();
             own.has_early_deletion |=
-                beyond.has_early_deletion || !direct.replaced.is_empty() || collides[*dependency];
+                beyond.has_early_deletion || !direct.replaced.is_empty() || is_early[*dependency];
             own.has_late_deletion |= beyond.has_late_deletion || direct.deletes_last();
             own.has_deletion |=
                 beyond.has_deletion || !direct.removed.is_empty() || direct.deletes_last();
@@ -324,11 +345,9 @@ fn dependents_first(mut blocks: Vec<Block>) -> Vec<Block> {
         let mut block = std::mem::take(&mut blocks[at]);
         let dependencies = block.dependencies.iter().map(|next| ranks[*next]);
         block.dependencies = dependencies.filter(|rank| *rank > ranks[at]).collect();
-        block.successors_used = block
-            .successors_used
-            .iter()
-            .map(|used| ranks[*used])
-            .collect();
+        for blocks in [&mut block.successors_used, &mut block.removals_read] {
+            *blocks = blocks.iter().map(|at| ranks[*at]).collect();
+        }
         block
     });
     ranked.collect()

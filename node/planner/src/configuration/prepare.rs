@@ -174,8 +174,8 @@ impl ConfigurationSources<'_> {
         let (policy, sandbox) = replica.read(|state| isolation(state, &header.namespace));
         let run = Run::new(received, job.base.as_ref().zip(stack));
         run.check(&policy)?;
-        if let Some(stack) = stack {
-            running::check_clean_start(replica, header, job.purpose, stack)?;
+        if let Some(stack) = stack.filter(|_| has_home || received.credentials.is_some()) {
+            running::check_turn(replica, received, job.purpose, stack, false)?;
         }
         let deleted_stack = stack
             .is_none()
@@ -237,6 +237,9 @@ impl ConfigurationSources<'_> {
                         .to_owned(),
                 )),
             };
+        }
+        if let Some(stack) = stack.filter(|_| plan.replaces_files) {
+            running::check_turn(replica, job.received, job.purpose, stack, true)?;
         }
         if let Some(compiled) = &mut plan.compiled {
             if base

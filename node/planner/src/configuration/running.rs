@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
     command::Difference,
@@ -17,7 +16,7 @@ use anneal_statemachine::{
     view::Phase,
 };
 use anneal_store::replica::Replica;
-use anneal_submission::PAGE;
+use anneal_submission::{PAGE, ReceivedSubmission};
 
 use super::{
     ConfigurationPlan, InstanceAction, PlannedInstance, Purpose, StoredInstance, StoredStack,
@@ -61,20 +60,25 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Makes an apply that cleans the working directory wait for an earlier apply, whose programs may
-/// still use their files.
-pub(super) fn check_clean_start(
+/// Makes an apply wait until the earlier apply has ended, if it would disturb that apply: by cleaning
+/// the working directory or, in a job that passes credentials, by leaving out its work or by
+/// replacing its files. `replaces_files` is known only after the plan.
+pub(super) fn check_turn(
     replica: &Replica,
-    header: &v1::SubmitHeader,
+    received: &ReceivedSubmission,
     purpose: Purpose<'_>,
     stack: &StoredStack,
+    replaces_files: bool,
 ) -> Result<(), Rejection> {
     let is_apply = matches!(purpose, Purpose::Apply { .. });
-    let cleans = (header.configuration.as_ref())
-        .is_some_and(|it| it.cleans_workdir() && (is_apply || it.is_auto_approved));
+    let disturbs = (received.header.configuration.as_ref()).is_some_and(|it| {
+        let is_job = received.credentials.is_some();
+        (is_apply || it.is_auto_approved)
+            && (it.cleans_workdir() || (is_job && (replaces_files || it.is_partial())))
+    });
     let busy = replica.read(|state| {
         let id = StackId(stack.id);
-        let view = state.home(id).and(state.stack(id)).filter(|_| cleans)?;
+        let view = state.stack(id).filter(|_| disturbs)?;
         let wanted = match view.running {
             0 if view.blocker.is_some() || !view.can_progress => return None,
             0 => Phase::Ready,

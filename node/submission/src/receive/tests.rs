@@ -250,8 +250,8 @@ fn digest_replaces_only_a_whole_file_of_a_configuration() {
     }
 
     let mut receiver = start(Some(Default::default()), &omitted).unwrap();
-    assert_eq!(receiver.omitted_file().unwrap().digest, b"digest");
-    receiver.supply(b"ab".to_vec());
-    assert!(receiver.omitted_file().is_none());
+    assert_eq!(receiver.omitted_files().unwrap().1[0].digest, "digest");
+    receiver.supply(vec![b"ab".to_vec()]);
+    assert!(receiver.omitted_files().is_none());
     assert!(receiver.push(part(Kind::File, "f", 2, "c")).is_err());
 }

@@ -1,6 +1,7 @@
 //! CI jobs on a cluster: fresh checkouts, cancelled jobs and jobs that overlap.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -291,4 +292,37 @@ fn overlapping_destroys_both_succeed() {
     open_gate(&project);
     assert_exit(first, 0);
     assert_exit(second, 0);
+}
+
+#[test]
+fn job_that_would_disturb_an_earlier_apply_waits_for_it() {
+    for (script, extra) in [("old", "-target=rehearsal_thing.a"), ("new", "-no-color")] {
+        let project = Project::new("").with_provider().served();
+        let gate = project.path("../gate").display().to_string();
+        let pinned = "resource \"terraform_data\" \"c\" {\nprovisioner \"local-exec\" { command = \"true\" }\n}";
+        project.write("main.tf", &(CHAIN.replace("@GATE@", &gate) + pinned));
+        project.write("../gate", "");
+        project.write("run.sh", "old");
+        project.ok(&["tofu", "init"]);
+        let start = |token: &str, extra: &str| {
+            let job = job(&project, project.anneal(), token);
+            let mut command = job.command(&[&APPLY[..], &[extra]].concat());
+            command.stdout(Stdio::null()).stderr(Stdio::piped());
+            command.spawn().unwrap()
+        };
+        let first = start("first", "-no-color");
+        eventually("a is created", TEST_TIMEOUT, || {
+            (project.cloud.names() == ["a"])
+                .then_some(())
+                .ok_or(String::new())
+        });
+        project.write("run.sh", script);
+        let mut second = start("second", extra);
+        let mut lines = BufReader::new(second.stderr.take().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap().contains("waits for an earlier apply")));
+        open_gate(&project);
+        assert_exit(first, 0);
+        assert_exit(second, 0);
+        assert_eq!(project.cloud.names(), ["a", "b"]);
+    }
 }

@@ -43,8 +43,14 @@ impl Selection {
     }
 
     /// Decides whether `name`, a child of the last of `levels`, may be uploaded. If so, the result
-    /// is `UnreadFile` or `UnreadDirectory`.
-    pub(super) fn classify(&self, name: &Path, levels: &[Level]) -> Result<Kind, Diagnostic> {
+    /// is `UnreadFile` or `UnreadDirectory`. Unless the method `opens` the file, the caller must check
+    /// that the file is readable, and is no saved plan.
+    pub(super) fn classify(
+        &self,
+        name: &Path,
+        levels: &[Level],
+        opens: bool,
+    ) -> Result<Kind, Diagnostic> {
         let path = self.top.join(name);
         let found =
             fs::symlink_metadata(&path).and_then(|own| match levels.last().zip(name.file_name()) {
@@ -89,7 +95,7 @@ impl Selection {
         } else if !is_directory && !metadata.is_file() {
             // Patterns do not match sockets and pipes.
             Kind::Absent
-        } else if !is_directory && !may_upload(&path) {
+        } else if opens && !is_directory && !may_upload(&path) {
             excluded
         } else {
             included
@@ -145,10 +151,17 @@ fn is_private(name: &str) -> bool {
 fn may_upload(path: &Path) -> bool {
     let (entry, offset) = TERRAFORM_PLAN_ENTRY;
     let mut start = vec![0; offset + entry.len()];
-    File::open(path).is_ok_and(|mut file| {
-        let is_plan = file.read_exact(&mut start).is_ok()
-            && (start.starts_with(SAVED_PLAN_MAGIC.as_bytes())
-                || (start.starts_with(b"PK") && start.ends_with(entry)));
-        !is_plan
-    })
+    File::open(path)
+        .is_ok_and(|mut file| !(file.read_exact(&mut start).is_ok() && is_saved_plan(&start)))
+}
+
+/// Returns whether a file that starts with `content` is a saved plan.
+pub(in crate::upload) fn is_saved_plan(content: &[u8]) -> bool {
+    let (entry, offset) = TERRAFORM_PLAN_ENTRY;
+    content
+        .get(offset..offset + entry.len())
+        .is_some_and(|name| {
+            content.starts_with(SAVED_PLAN_MAGIC.as_bytes())
+                || (content.starts_with(b"PK") && name == entry)
+        })
 }

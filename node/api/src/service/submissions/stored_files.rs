@@ -34,56 +34,36 @@ pub(in crate::service) async fn find_stored_files(
     })
 }
 
-/// Reads the files that one submission has omitted.
-pub(super) struct StoredFiles<'a> {
-    replica: &'a Replica,
-    /// Loaded for the first file.
-    sizes: Option<BTreeMap<FileId, u64>>,
-}
-
-impl<'a> StoredFiles<'a> {
-    pub(super) fn new(replica: &'a Replica) -> Self {
-        Self {
-            replica,
-            sizes: None,
-        }
-    }
-
-    pub(super) async fn read(&mut self, file: OmittedFile<'_>) -> Result<Vec<u8>, Status> {
-        let (namespace, stack) = (&file.header.namespace, &file.header.name);
-        let sizes = match &self.sizes {
-            Some(sizes) => sizes,
-            None => (self.sizes).insert(uploaded_sizes(self.replica, namespace, stack).await?),
-        };
-        let not_stored = || {
-            let text = format!(
-                "stack {stack} does not store {:?}: upload the file",
-                file.name
-            );
-            status(Code::FailedPrecondition, "file_not_stored", &text)
-        };
-        let (id, bytes) = (FileId::try_from(file.digest).ok(), file.bytes);
-        let id = id.filter(|id| sizes.get(id) == Some(&(bytes as u64)));
-        let id = id.ok_or_else(not_stored)?;
-        let content = read_store(self.replica, move |files| {
+/// Reads the `omitted` files of the submission with this `header`.
+pub(super) async fn read_omitted_files(
+    replica: &Replica,
+    header: &v1::SubmitHeader,
+    omitted: Vec<OmittedFile>,
+) -> Result<Vec<Vec<u8>>, Status> {
+    let sizes = uploaded_sizes(replica, &header.namespace, &header.name).await?;
+    let not_stored = |what: &str| {
+        let text = format!("stack {} does not store {what}: upload it", header.name);
+        status(Code::FailedPrecondition, "file_not_stored", &text)
+    };
+    let find = |file: &OmittedFile| {
+        let id = FileId::try_from(&*file.digest).ok();
+        let id = id.filter(|id| sizes.get(id) == Some(&(file.bytes as u64)));
+        let id = id.ok_or_else(|| not_stored(&format!("{:?}", file.name)))?;
+        Ok((id, file.bytes))
+    };
+    let wanted: Vec<_> = omitted.iter().map(find).collect::<Result<_, Status>>()?;
+    let contents = read_store(replica, move |files| {
+        let read = |(id, bytes)| {
             let mut content = Vec::with_capacity(bytes);
             files.copy_to(id, &mut content).map(|()| content)
-        });
-        if let Some(content) = content.await {
-            return Ok(content);
-        }
-        // Reading a damaged file discards it, so that the full upload which follows is stored.
-        let ids = Vec::from_iter(sizes.keys().copied());
-        read_store(self.replica, move |files| {
-            ids.iter()
-                .try_for_each(|id| match files.copy_to(*id, &mut io::sink()) {
-                    Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-                    result => result,
-                })
-        })
-        .await;
-        Err(not_stored())
-    }
+        };
+        // Read on after a failure. Reading a damaged file discards it, so that the full upload which
+        // follows is stored.
+        Vec::from_iter(wanted.into_iter().map(read))
+            .into_iter()
+            .collect()
+    });
+    contents.await.ok_or_else(|| not_stored("an omitted file"))
 }
 
 /// Returns the size of each file in the stack's upload.
