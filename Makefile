@@ -364,9 +364,18 @@ compare/fmt: debug-binary ## Compare fmt with tofu's on ten public repositories 
 	@python3 -B tests/hcl/fmt.py --anneal "$(DEBUG_BINARY)" --only "$$ONLY" --seed $(SEED) \
 		--clones "$(or $(CLONES),$(CARGO_TARGET_DIR)/fmt-repositories)"
 
-compare/wrappers: debug-binary ## Run Terragrunt, Ansible, tftest and conftest on Anneal, and share remote states with tofu (needs micromamba; ONLY=pattern)
+# Later versions of Azurite need a newer Node.js than Debian's.
+AZURITE_VERSION = 3.35.0
+AZURITE = $(CARGO_TARGET_DIR)/azurite-$(AZURITE_VERSION)
+
+$(AZURITE)/ready:
+	@scripts/setup.sh npm openssl
+	@npm install --prefix "$(@D)" --ignore-scripts --no-audit --no-fund azurite@$(AZURITE_VERSION) && touch "$@"
+
+compare/wrappers: debug-binary $(AZURITE)/ready ## Run Terragrunt, Ansible, tftest and conftest on Anneal, and share remote states with tofu (needs micromamba and npm; ONLY=pattern)
 	@scripts/conda.sh "$(TOFU_TOOLS)" opentofu terragrunt conftest rclone terraform-provider-aws terraform-provider-random
-	@python=$$(scripts/venv.sh wrappers) && PYTHONPATH=tests/hcl "$$python" -B tests/hcl/wrappers --anneal "$(DEBUG_BINARY)" \
+	@python=$$(scripts/venv.sh wrappers) && PATH="$(abspath $(AZURITE))/node_modules/.bin:$$PATH" PYTHONPATH=tests/hcl \
+		"$$python" -B tests/hcl/wrappers --anneal "$(DEBUG_BINARY)" \
 		--tools "$(TOFU_TOOLS)" $(MOTO_FLAG) --only "$$ONLY" $(if $(ENGINE),--engine "$(ENGINE)")
 
 PIPELINE_TOOLS = $(CARGO_TARGET_DIR)/pipeline-tools

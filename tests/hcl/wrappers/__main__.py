@@ -33,12 +33,16 @@ CHECKS: dict[str, Callable[[Lab], None]] = {
     "conftest-review": caller_checks.conftest_review,
     **{
         f"{backend.__name__}-{name}": partial(check, start_backend=backend)
-        for backend in (backends.s3, backends.http)
+        for backend in (backends.s3, backends.http, backends.azurerm_key, backends.azurerm_sas)
         for name, check in (
             ("reader-first", linked_checks.reader_first),
             ("writer-first", linked_checks.writer_first),
             ("lock-and-foreign-write", linked_checks.lock_and_foreign_write),
         )
+    },
+    **{
+        f"{backend.__name__}-workspace": partial(linked_checks.workspace, start_backend=backend)
+        for backend in (backends.s3, backends.azurerm_key, backends.azurerm_sas)
     },
     "terragrunt-state-directory": terragrunt_checks.state_directory,
     "terragrunt-switch": terragrunt_checks.switch,
@@ -46,7 +50,18 @@ CHECKS: dict[str, Callable[[Lab], None]] = {
 }
 
 # The prefixes of the user's variables that would select another cluster, state or program.
-IGNORED_VARIABLES = ("ANNEAL_", "ANSIBLE_", "RCLONE_", "TERRAGRUNT_", "TF_", "TG_", "XDG_")
+IGNORED_VARIABLES = (
+    "ANNEAL_",
+    "ANSIBLE_",
+    "ARM_",
+    "AZURE_",
+    "AZURITE_",
+    "RCLONE_",
+    "TERRAGRUNT_",
+    "TF_",
+    "TG_",
+    "XDG_",
+)
 
 
 def run_check(check: Callable[[Lab], None], root: Path, arguments: argparse.Namespace) -> None:

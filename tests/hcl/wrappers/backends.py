@@ -5,6 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
+import azurite
 from lab import BUCKET, Lab, free_address
 
 
@@ -19,6 +20,22 @@ def s3(lab: Lab) -> Backend:
     lab.create_bucket()
     shared = {"bucket": BUCKET, "region": "us-east-1", "use_path_style": True, "use_lockfile": True}
     return Backend("s3", lambda name: {**shared, "key": f"{name}.tfstate"})
+
+
+def azurerm(lab: Lab, **credentials: str) -> Backend:
+    azurite.start(lab)
+    # Neither tool may fall back to the login of the user or the machine.
+    lab.env.update(credentials, ARM_USE_CLI="false", ARM_USE_MSI="false")
+    shared = {"storage_account_name": azurite.ACCOUNT, "container_name": BUCKET}
+    return Backend("azurerm", lambda name: {**shared, "key": f"{name}.tfstate"})
+
+
+def azurerm_key(lab: Lab) -> Backend:
+    return azurerm(lab, ARM_ACCESS_KEY=azurite.KEY)
+
+
+def azurerm_sas(lab: Lab) -> Backend:
+    return azurerm(lab, ARM_SAS_TOKEN=azurite.sas_token())
 
 
 class LockServer(HTTPServer):

@@ -130,6 +130,22 @@ def writer_first(lab: Lab, start_backend: StartBackend) -> None:
         estate.expect_change_to_reach_app()
 
 
+def workspace(lab: Lab, start_backend: StartBackend) -> None:
+    estate = Estate(lab, start_backend)
+    network, default = estate.network, estate.network.published()
+    network.run("workspace", "new", "staging")
+    estate.edit_network()
+    network.run(*APPLY)
+    network.move("-publish-state")
+
+    cidr = estate.edit_network()
+    network.run(*APPLY)
+    expect(network.published()["outputs"]["cidr"]["value"], cidr, "the published output")
+    lab.run(network.path, lab.tofu, *PLAN)
+    lab.run(network.path, lab.tofu, "workspace", "select", "default")
+    expect(network.published(), default, "the state of the default workspace")
+
+
 def lock_and_foreign_write(lab: Lab, start_backend: StartBackend) -> None:
     estate = Estate(lab, start_backend)
     network = estate.network
