@@ -59,6 +59,7 @@ const ADDED_METHODS: &[(&str, &str)] = &[
     ("Secrets", "set_many"),
     ("Stacks", "find_stored_files"),
     ("Stacks", "generated_files"),
+    ("Stacks", "provider_logs"),
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -191,6 +191,24 @@ impl Client {
         Ok(reply.await?.into_inner())
     }
 
+    /// Returns what the stack's Terraform providers have logged since the last call with the same
+    /// `reader`. Call this before a plan or an apply, and then every few seconds.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::Refused`] unless the caller is an operator of the namespace.
+    pub async fn provider_logs(
+        &self,
+        request: &v1::ProviderLogsRequest,
+    ) -> Result<v1::ProviderLogsReply, Error> {
+        self.read(|connection| {
+            let mut stub = stacks_stub(connection).max_decoding_message_size(usize::MAX);
+            let request = request.clone();
+            async move { stub.provider_logs(request).await }
+        })
+        .await
+    }
+
     /// Fails unless passed credentials can be sent without crossing a network in plain text.
     pub(crate) fn require_private_connection(&self) -> Result<(), Error> {
         let Some(address) = self.caller.exposed_endpoint() else {

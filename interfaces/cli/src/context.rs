@@ -23,6 +23,7 @@ use crate::interrupt::LastingInterrupts;
 use crate::limits::TemplateLimits;
 use crate::output::{self, Out};
 use crate::place;
+use crate::provider_log::LogFollower;
 use crate::sign_on::{TokenSource, login_cache};
 use crate::tls::ClientPem;
 use crate::token;
@@ -72,6 +73,7 @@ pub(crate) struct Session {
     pub(crate) other_stacks_checked: OnceLock<()>,
     /// Set for a compatible command on a cluster, which must not apply a plan after a signal.
     pub(crate) signals: Option<LastingInterrupts>,
+    provider_log: tokio::sync::OnceCell<Option<LogFollower>>,
 }
 
 impl CliContext {
@@ -380,6 +382,7 @@ impl CliContext {
             client,
             embedded: None,
             other_stacks_checked: OnceLock::new(),
+            provider_log: Default::default(),
             signals: self.compatible.is_some().then(LastingInterrupts::default),
         })
     }
@@ -400,6 +403,7 @@ impl CliContext {
                 .map_err(usage_error)?,
             embedded: Some(embedded),
             other_stacks_checked: OnceLock::new(),
+            provider_log: Default::default(),
             signals: None,
         };
         if has_engine && let Err(failure) = self.wait_for_engine(&session.client).await {
@@ -504,8 +508,17 @@ impl Session {
         }
     }
 
+    /// Writes the logs of the stack's providers until the session ends, if `TF_LOG` asks for them.
+    pub(crate) async fn follow_provider_log(&self, stack: &StackName) -> Outcome {
+        let start = || LogFollower::start(Some(&self.client), stack);
+        self.provider_log.get_or_try_init(start).await.map(drop)
+    }
+
     /// Shuts down the embedded member, if any, after its running actions have finished.
     pub(crate) async fn close(self) {
+        if let Some(follower) = self.provider_log.into_inner().flatten() {
+            follower.finish().await;
+        }
         if let Some(embedded) = self.embedded {
             embedded.close().await;
         }

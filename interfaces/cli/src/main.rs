@@ -34,6 +34,7 @@ mod misspelling;
 #[cfg(not(feature = "server"))]
 mod no_server;
 mod place;
+mod provider_log;
 mod run;
 mod sign_on;
 mod size;

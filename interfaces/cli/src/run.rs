@@ -74,6 +74,7 @@ const TERRAFORM_COMMANDS: [&str; 7] = [
 /// Parses `arguments`, runs the selected command and returns its exit code.
 pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     let arguments: Vec<_> = arguments.into_iter().collect();
+    crate::provider_log::read_settings();
     if let Some((program, arguments)) = Program::of(&arguments) {
         return run_compatible(program, arguments);
     }
@@ -136,6 +137,9 @@ fn run_compatible(program: Program, arguments: &[OsString]) -> u8 {
     let command = invocation.as_ref().map(|invocation| &invocation.command);
     let is_fmt = matches!(command, Ok(anneal_tofu::Command::Fmt(_)));
     let outcome = invocation.and_then(|invocation| {
+        if let anneal_tofu::Command::HandOver(name) = &invocation.command {
+            return Err(anneal_tofu::hand_over::run(program, name, arguments));
+        }
         // Only environment variables select the cluster and set the limits.
         let mut cli = tofu::parse_native(vec!["plan".into()])?;
         cli.chdir.clone_from(&invocation.directory);

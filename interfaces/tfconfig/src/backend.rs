@@ -2,13 +2,17 @@
 //! command.
 
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant, SystemTime};
 use std::{fs, io};
 
-use anneal_backend::{Backend, Environment, LockHolder, State};
+use anneal_backend::{Backend, Connection, Environment, Lock, LockHolder, State};
 use anneal_hcl_config::backend::Backend as Block;
 use anneal_hcl_value::{Value, json};
 
 use crate::identity::{DEFAULT_WORKSPACE, Request, all_settings};
+
+/// Interval at which a read with a timeout looks at the lock again.
+const LOCK_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A state, and a description of its lock if Terraform holds that lock.
 type StateAndLock = (Option<State>, Option<String>);
@@ -21,6 +25,8 @@ pub struct StateLocation {
     place: Place,
     /// The reason why an empty backend does not rule out objects, if any.
     leftover: Option<String>,
+    /// How long a read waits until Terraform has released its lock.
+    pub lock_timeout: Duration,
 }
 
 #[derive(Clone, Debug)]
@@ -65,6 +71,7 @@ impl StateLocation {
             directory: directory.clone(),
             place,
             leftover,
+            lock_timeout: Duration::ZERO,
         }
     }
 
@@ -138,10 +145,58 @@ impl StateLocation {
     }
 
     pub(crate) async fn read_with_lock(&self) -> Result<StateAndLock, String> {
-        match &self.place {
-            Place::File(path) => read_file(path),
-            _ => self.read_remote(self.backend()?).await,
+        let (start, mut has_told) = (Instant::now(), false);
+        loop {
+            let (state, lock) = match &self.place {
+                Place::File(path) => read_file(path)?,
+                _ => self.read_remote(self.backend()?).await?,
+            };
+            if lock.is_none() || start.elapsed() >= self.lock_timeout {
+                return Ok((state, lock));
+            }
+            if !std::mem::replace(&mut has_told, true) {
+                crate::run::note("note: waiting for the lock of Terraform's state");
+            }
+            tokio::time::sleep(LOCK_POLL_INTERVAL).await;
         }
+    }
+
+    /// Returns who holds the lock of a remote backend.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason if the backend cannot be read, or if a state file is locked. Only the end of
+    /// its holder releases such a lock.
+    pub async fn lock_holder(&self) -> Result<Option<LockHolder>, String> {
+        if let Some(path) = self.file() {
+            return unless_locked(read_file(path)?).map(|_| None);
+        }
+        let holder = self.connect(self.backend()?).await?.lock_holder().await;
+        holder.map_err(|error| error.to_string())
+    }
+
+    /// Releases the lock `id` of a remote backend.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason if the backend cannot be reached, or still has that lock.
+    pub async fn unlock(&self, id: &str) -> Result<(), String> {
+        let connection = self.connect(self.backend()?).await?;
+        let released = connection
+            .unlock(&Lock::new(id, "", SystemTime::now()))
+            .await;
+        released.map_err(|error| error.to_string())?;
+        match self.lock_holder().await? {
+            Some(holder) if holder.id.is_empty() || holder.id == id => {
+                Err(format!("the state is still locked by {holder}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn connect(&self, backend: &Backend) -> Result<Connection, String> {
+        let environment = Environment::of(&Default::default()).in_directory(&self.directory);
+        (backend.connect(&environment).await).map_err(|error| error.to_string())
     }
 
     /// Returns the canonical path of the root module.
@@ -182,9 +237,8 @@ impl StateLocation {
         let Some(backend) = self.in_workspace(DEFAULT_WORKSPACE)? else {
             return Ok(Vec::new());
         };
-        let environment = Environment::of(&Default::default()).in_directory(&self.directory);
-        let list = async { backend.connect(&environment).await?.workspaces().await };
-        list.await.map_err(|error| error.to_string())
+        let list = self.connect(&backend).await?.workspaces().await;
+        list.map_err(|error| error.to_string())
     }
 
     /// Returns `None` if the backend is local, or has no workspaces.
@@ -198,23 +252,21 @@ impl StateLocation {
     }
 
     async fn peek_remote(&self, backend: &Backend) -> Result<Option<State>, String> {
-        let environment = Environment::of(&Default::default()).in_directory(&self.directory);
-        let read = async { backend.connect(&environment).await?.read().await };
-        read.await.map_err(|error| error.to_string())
+        let read = self.connect(backend).await?.read().await;
+        read.map_err(|error| error.to_string())
     }
 
     async fn read_remote(&self, backend: &Backend) -> Result<StateAndLock, String> {
-        let environment = Environment::of(&Default::default()).in_directory(&self.directory);
         let describe = |error: anneal_backend::Error| error.to_string();
-        let connection = backend.connect(&environment).await.map_err(describe)?;
+        let connection = self.connect(backend).await?;
         let lock = connection
             .lock_holder()
             .await
             .map_err(describe)?
             .map(|holder| {
                 format!(
-                    "the state is locked by {holder}; wait for that run, or release the lock with \
-                 Terraform's `force-unlock`"
+                    "the state is locked by {holder}; wait for that run with -lock-timeout, or \
+                     release the lock with `force-unlock`"
                 )
             });
         Ok((connection.read().await.map_err(describe)?, lock))

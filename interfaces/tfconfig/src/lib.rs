@@ -18,3 +18,5 @@ mod upload;
 pub mod usage;
 
 pub use upload::SAVED_PLAN_MAGIC;
+
+pub use anneal_hcl_host::providers::PLUGIN_DIRS_FILE;

@@ -1,5 +1,6 @@
 //! Runs `init`, `validate` and `console` on a directory, and prepares the request for a plan.
 
+pub mod modules;
 mod protection;
 pub mod providers;
 mod report;
@@ -25,11 +26,12 @@ use anneal_hcl_syntax::{
 use tokio::runtime::Handle;
 
 pub use self::protection::{ProtectedBlocks, protected_blocks};
+pub(crate) use self::report::note;
 pub use self::report::report_as_json;
 pub use self::request::{Prepared, RequestOptions, StorableVariables, add_ephemeral_variables};
 pub use self::root::{
-    MissingVariable, backend_digest, missing_variables, shared_workspace_records, state_location,
-    workspaces,
+    MissingVariable, backend_digest, identity_tag, missing_variables, shared_workspace_records,
+    state_location, workspaces,
 };
 pub use self::saved::{origin_of_plan, origin_of_stack, relocate_plan};
 use self::session::{ROOT, Session};

@@ -27,12 +27,14 @@ pub enum Command {
     Init(Init),
     Validate,
     Plan(Plan),
-    /// `apply` and `destroy`.
+    /// `apply`, `destroy` and `refresh`.
     Apply(Apply),
     Output(Output),
     Console,
     Workspace(Workspace),
-    ForceUnlock,
+    ForceUnlock(ForceUnlock),
+    /// The name of a command that touches no stack, and that the real OpenTofu runs.
+    HandOver(String),
     Inspect(Inspect),
     Edit(Edit),
     Fmt(Fmt),
@@ -47,8 +49,20 @@ pub struct Init {
     pub backend: bool,
     /// `-migrate-state` or `-force-copy`.
     pub migrate_state: bool,
+    /// `-force-copy`, which moves the stack without asking.
+    pub force_copy: bool,
     /// `-reconfigure`, which accepts a change of backend.
     pub reconfigure: bool,
+    /// The values of `-plugin-dir`.
+    pub plugin_dirs: Vec<String>,
+}
+
+/// Arguments of `force-unlock`.
+#[derive(Debug)]
+pub struct ForceUnlock {
+    pub id: Option<String>,
+    /// `-force`, which skips the confirmation.
+    pub force: bool,
 }
 
 /// Arguments of `plan`.
@@ -87,7 +101,7 @@ pub enum Workspace {
     Delete(String),
 }
 
-/// The commands that describe a plan, the state or the providers.
+/// The commands that describe a plan, the state or the configuration, and `get`.
 #[derive(Debug)]
 pub enum Inspect {
     Show {
@@ -103,6 +117,11 @@ pub enum Inspect {
         show_sensitive: bool,
     },
     StatePull,
+    Get {
+        update: bool,
+    },
+    Graph,
+    Providers,
     ProvidersSchema,
     ProvidersLock {
         providers: Vec<String>,

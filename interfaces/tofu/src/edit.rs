@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_hcl_config::address::{InstanceAddress, ModuleInstance, Target};
+use anneal_hcl_config::address::{InstanceAddress, ModuleInstance, ResourceMode, Target};
 use anneal_output::exit::{Failure, Outcome};
 
 use crate::command::EditAction;
@@ -93,4 +93,33 @@ fn moves(from: &str, to: &str, moved: &[InstanceAddress]) -> Vec<(String, String
         (source.to_string(), module.to_string())
     });
     pairs.collect()
+}
+
+impl EditAction {
+    /// Takes the data sources out of a `state rm` or a `state mv`, because scripts pass every line of
+    /// `state list`. Returns a line for each.
+    pub fn skip_data_sources(&mut self) -> Option<String> {
+        let is_data = |text: &String| {
+            (text.parse::<InstanceAddress>()).is_ok_and(|it| it.resource.mode == ResourceMode::Data)
+        };
+        let skipped = match self {
+            Self::Remove { addresses, .. } => addresses.extract_if(.., |it| is_data(it)).collect(),
+            Self::Move { from, to, .. } if is_data(from) && is_data(to) => {
+                vec![std::mem::take(from)]
+            }
+            _ => Vec::new(),
+        };
+        let line =
+            |address| format!("Skipped {address}: a stack stores no result of a data source.\n");
+        (!skipped.is_empty()).then(|| skipped.iter().map(line).collect())
+    }
+
+    /// Returns whether [`Self::skip_data_sources`] has left nothing to edit.
+    pub fn is_empty(&self) -> bool {
+        match self {
+            Self::Remove { addresses, .. } => addresses.is_empty(),
+            Self::Move { from, .. } => from.is_empty(),
+            _ => false,
+        }
+    }
 }

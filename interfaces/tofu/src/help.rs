@@ -10,6 +10,7 @@ const PLANNING: &str = "\
   -replace ADDRESS                   Replace an object that has not changed
   -destroy, -refresh-only            Delete all objects, or only record their drift
   -refresh=BOOL                      Read every object first (the default), or none
+  -lock-timeout DURATION             Wait for a lock of the backend
   -parallelism N                     Limit the number of concurrent actions
   -input=false, -no-color, -json     Choose prompts and output
 
@@ -29,14 +30,17 @@ Anneal's own flags:
 /// The name, the arguments and the purpose of each command.
 #[rustfmt::skip]
 const COMMANDS: &[(&str, &str, &str)] = &[
-    ("init", "[-upgrade] [-reconfigure] [-backend=false] [-backend-config FILE|NAME=VALUE] [-lockfile=readonly]", "Install modules and providers, and select the backend's stack"),
+    ("init", "[-upgrade] [-reconfigure] [-backend=false] [-backend-config FILE|NAME=VALUE] [-lockfile=readonly] [-migrate-state] [-force-copy] [-plugin-dir DIR]", "Install modules and providers, and select the backend's stack"),
+    ("get", "[-update]", "Install modules"),
     ("validate", "[-json]", "Check the configuration"),
     ("plan", "[-out FILE] [-detailed-exitcode] [FLAGS]", "Show the changes that the configuration requires"),
     ("apply", "[-auto-approve] [FLAGS] [PLAN]", "Plan and apply the changes, or apply a saved plan"),
     ("destroy", "[-auto-approve] [FLAGS]", "Delete all objects"),
+    ("refresh", "[FLAGS]", "Record the drift of all objects"),
     ("output", "[-json|-raw] [-show-sensitive] [NAME]", "Print outputs"),
     ("show", "[-json] [PLAN | -review=ID]", "Print a saved plan, the plan of a review, or the state"),
     ("console", "[-var NAME=VALUE] [-var-file FILE]", "Evaluate expressions"),
+    ("graph", "", "Print the dependencies between the resources, for Graphviz"),
     ("fmt", "[-check] [-diff] [-recursive] [-list=false] [-write=false] [PATH...]", "Format configuration files"),
     ("import", "ADDRESS ID", "Start managing an existing object"),
     ("taint", "[-allow-missing] ADDRESS", "Have the next plan replace an object"),
@@ -51,9 +55,10 @@ const COMMANDS: &[(&str, &str, &str)] = &[
     ("workspace new", "NAME", "Create and select a workspace"),
     ("workspace select", "[-or-create] NAME", "Select a workspace"),
     ("workspace delete", "NAME", "Delete a workspace that has no objects"),
+    ("providers", "", "List the providers that each module requires"),
     ("providers lock", "[-platform OS_ARCH] [PROVIDER...]", "Record the providers' checksums"),
     ("providers schema", "-json", "Print the providers' schemas"),
-    ("force-unlock", "ID", "Do nothing, because a stack has no lock"),
+    ("force-unlock", "[-force] ID", "Release a lock of the backend"),
     ("version", "[-json]", "Print the version"),
 ];
 
@@ -77,6 +82,7 @@ pub fn help(program: Program, name: Option<&str>) -> String {
     for (name, _, purpose) in COMMANDS {
         let _ = writeln!(text, "  {name:<17} {purpose}");
     }
-    text + "\nThe state is kept on the cluster in ANNEAL_ENDPOINTS, in ANNEAL_STATE_DIR, or in \
+    text + "\nThe real OpenTofu runs `test`, `login`, `logout` and `providers mirror`, if it is installed.\n\
+            The state is kept on the cluster in ANNEAL_ENDPOINTS, in ANNEAL_STATE_DIR, or in \
             ./.anneal.\n"
 }

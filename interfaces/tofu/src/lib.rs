@@ -5,11 +5,13 @@
 pub mod command;
 mod edit;
 pub mod fmt;
+pub mod hand_over;
 mod help;
 pub mod migration;
 mod mode;
 mod parse;
 pub mod plan_file;
+pub mod plugin_dirs;
 pub mod prompt;
 pub mod text;
 pub mod version;

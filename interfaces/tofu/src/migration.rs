@@ -5,7 +5,8 @@
 //! another environment. As in OpenTofu, the user confirms a change with `init -reconfigure`.
 //!
 //! Scripts pass `-migrate-state` or `-force-copy` to every `init`, where the flags do nothing unless
-//! the backend has changed. Anneal moves a stack only through a plan, so a real move is refused.
+//! the backend has changed. They then move the stack of the last `init` to the new backend. Anneal
+//! cannot copy a state of Terraform, so the flags are refused if no such stack exists.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -20,6 +21,9 @@ use crate::workspace::{failed, write};
 
 /// The file in the data directory that names the backend of the last `init`.
 const RECORD: &str = "anneal-initialized";
+
+/// The file in the data directory with the identity tag that the last `init` selected.
+const IDENTITY_RECORD: &str = "anneal-initialized-identity";
 
 /// The content of [`RECORD`] for a configuration without a `backend` block.
 const NO_BACKEND: &str = "none";
@@ -55,8 +59,46 @@ pub fn conclude(program: Program, init: &Init, backend: Option<&str>) -> Outcome
     })
 }
 
+/// The backend and the stack that the last `init` selected.
+pub struct Departure {
+    backend: String,
+    /// The identity tag of the stack.
+    pub identity: String,
+}
+
+impl Departure {
+    /// Returns `None` unless `init` asks to migrate, and has selected another `backend`.
+    pub fn find(init: &Init, backend: Option<&str>) -> Outcome<Option<Self>> {
+        let previous =
+            read_record()?.filter(|it| init.migrate_state && it != backend.unwrap_or(NO_BACKEND));
+        let records = previous.zip(read(IDENTITY_RECORD)?);
+        Ok(records.map(|(backend, identity)| Self { backend, identity }))
+    }
+
+    /// Lets commands use `backend`, while the stack is being moved there.
+    pub fn begin(&self, backend: Option<&str>) -> Outcome {
+        write(&data_dir().join(RECORD), backend.unwrap_or(NO_BACKEND))
+    }
+
+    /// Restores the records after a failed move, so that the same `init` can be repeated.
+    pub fn cancel(&self) -> Outcome {
+        write(&data_dir().join(RECORD), &self.backend)?;
+        let marked = LastInit::Failed.write(&data_dir());
+        marked.map_err(|error| Failure::new(error.summary.to_string()))
+    }
+}
+
+/// Records the `identity` tag that a successful `init` has selected.
+pub fn record_identity(identity: &str) -> Outcome {
+    write(&data_dir().join(IDENTITY_RECORD), identity)
+}
+
 fn read_record() -> Outcome<Option<String>> {
-    let path = data_dir().join(RECORD);
+    read(RECORD)
+}
+
+fn read(name: &str) -> Outcome<Option<String>> {
+    let path = data_dir().join(name);
     match fs::read_to_string(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         read => read
@@ -76,8 +118,8 @@ fn check_unchanged(program: Program, previous: Option<&str>, backend: &str) -> O
     Err(Failure::with_hint(
         "Backend configuration changed since the last `init`; no stack was changed",
         format!(
-            "to select another environment, run `{program} init -reconfigure`\n  if the state has \
-             moved, then also run `{program} apply -stack=NAME -move-identity`"
+            "to select another environment, run `{program} init -reconfigure`\n  to move the \
+             stack to the new backend, run `{program} init -migrate-state`"
         ),
     ))
 }
@@ -95,7 +137,8 @@ fn record(program: Program, backend: &str, init: &Init) -> Outcome {
     };
     if init.migrate_state && has_moved() {
         return Err(Failure::with_hint(
-            "the backend may have changed, but `init` cannot migrate a state; no state was moved",
+            "the backend may have changed, but `init` cannot migrate a state that is not a known stack; \
+             no state was moved",
             format!(
                 "run `{program} init -reconfigure`, and then move the stack with `{program} apply \
                  -stack=NAME -move-identity`, or import Terraform's state with `{program} apply \

@@ -10,7 +10,9 @@ use std::ffi::OsString;
 use anneal_output::exit::{Failure, Outcome};
 
 use self::flags::{Flags, boolean, split};
-use crate::command::{Edit, EditAction, Fmt, Inspect, Output, Shown, VariableOption, Workspace};
+use crate::command::{
+    Edit, EditAction, Fmt, ForceUnlock, Inspect, Output, Shown, VariableOption, Workspace,
+};
 use crate::help::is_command;
 use crate::{Command, Invocation, Mode, Program};
 
@@ -21,7 +23,8 @@ type Environment<'a> = &'a dyn Fn(&str) -> Option<OsString>;
 const GROUPS: [&str; 3] = ["state", "workspace", "providers"];
 
 /// The commands that accept `-json`.
-const JSON_COMMANDS: [&str; 8] = [
+const JSON_COMMANDS: [&str; 9] = [
+    "refresh",
     "version",
     "validate",
     "plan",
@@ -68,6 +71,10 @@ pub fn parse(
     if wants_help && (name.is_empty() || GROUPS.contains(&name.as_str())) {
         return Ok(invocation);
     }
+    if crate::hand_over::COMMANDS.contains(&name.as_str()) {
+        invocation.command = Command::HandOver(name);
+        return Ok(invocation);
+    }
     if !is_command(&name) {
         return Err(unsupported(program, &name));
     }
@@ -99,6 +106,10 @@ fn split_command<'a>(words: &[&'a str]) -> Outcome<(Option<&'a str>, String, Vec
             Some(("chdir", _)) => return Err(Failure::Usage("write -chdir=DIR".into())),
             Some(("v" | "version", None)) => name = "version".into(),
             Some(("h" | "help" | "no-color", None)) => rest.push(word),
+            Some(_) if name == "providers" => {
+                rest.push(word);
+                break;
+            }
             Some((flag, _)) => {
                 return Err(Failure::Usage(format!("put -{flag} after the command")));
             }
@@ -135,11 +146,7 @@ fn unsupported(program: Program, name: &str) -> Failure {
         return Failure::with_hint(format!("`{}` needs a command", command.trim_end()), list);
     }
     let hint = match name {
-        "test" => "run the tests with OpenTofu, which needs no stack for them".into(),
-        "refresh" => format!("to review and record drift, run: {program} apply -refresh-only"),
-        "get" => format!("to install modules, run: {program} init"),
         "state push" => format!("to import a state, run: {program} apply -import-state=FILE"),
-        "login" | "logout" => format!("for a cluster, run: anneal {name}"),
         _ => list,
     };
     let message = format!("this is Anneal, which does not support `{program} {name}`");
@@ -183,14 +190,13 @@ fn command(flags: &mut Flags, mode: Mode) -> Outcome<Command> {
             Command::Validate
         }
         "plan" => Command::Plan(change::plan(flags)?),
-        "apply" | "destroy" => Command::Apply(change::apply(flags, mode)?),
+        "apply" | "destroy" | "refresh" => Command::Apply(change::apply(flags, mode)?),
         "output" => Command::Output(output(flags, mode)?),
         "console" => flags.accept_lock().map(|()| Command::Console)?,
-        "force-unlock" => {
-            flags.switch("force")?;
-            flags.optional_operand();
-            Command::ForceUnlock
-        }
+        "force-unlock" => Command::ForceUnlock(ForceUnlock {
+            force: flags.is_set("force")?,
+            id: flags.optional_operand(),
+        }),
         "fmt" => Command::Fmt(Fmt {
             targets: std::mem::take(&mut flags.operands),
             list: flags.switch("list")? != Some(false),
@@ -199,14 +205,11 @@ fn command(flags: &mut Flags, mode: Mode) -> Outcome<Command> {
             check: flags.is_set("check")?,
             recursive: flags.is_set("recursive")?,
         }),
-        "import" | "taint" | "untaint" | "state mv" | "state rm" => {
-            flags.accept_lock()?;
-            Command::Edit(Edit {
-                action: edit(flags)?,
-                request_review: flags.is_set("request-review")?,
-                native: change::stack_flags(flags)?,
-            })
-        }
+        "import" | "taint" | "untaint" | "state mv" | "state rm" => Command::Edit(Edit {
+            action: edit(flags)?,
+            request_review: flags.is_set("request-review")?,
+            native: change::stack_flags(flags)?,
+        }),
         name if name.starts_with("workspace") => Command::Workspace(workspace(flags)?),
         _ => Command::Inspect(inspect(flags, mode)?),
     })
@@ -311,6 +314,25 @@ fn inspect(flags: &mut Flags, mode: Mode) -> Outcome<Inspect> {
             show_sensitive: flags.is_set("show-sensitive")?,
         },
         "state pull" => Inspect::StatePull,
+        "get" => {
+            flags.take(&["test-directory"]);
+            let update = flags.is_set("update")?;
+            Inspect::Get { update }
+        }
+        "graph" => {
+            if flags.value("type").is_some_and(|kind| kind != "plan") {
+                return Err(Failure::Usage(
+                    "Anneal draws only the graph of -type=plan".into(),
+                ));
+            }
+            // A cycle is an error that names its blocks.
+            flags.switch("draw-cycles")?;
+            Inspect::Graph
+        }
+        "providers" => {
+            flags.take(&["test-directory"]);
+            Inspect::Providers
+        }
         "providers schema" if mode.json => Inspect::ProvidersSchema,
         "providers schema" => return Err(Failure::Usage("`providers schema` needs -json".into())),
         _ => Inspect::ProvidersLock {

@@ -58,3 +58,12 @@ fn ask(question: &str, is_secret: bool) -> Option<String> {
     out.line("").and_then(|()| out.finish()).ok()?;
     answer
 }
+
+/// Asks `question`, and returns whether the answer is `yes`.
+pub fn is_confirmed(question: &str) -> bool {
+    anneal_output::note(&format!(
+        "{question}\n  Only 'yes' will be accepted to confirm."
+    ));
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer).is_ok() && answer.trim() == "yes"
+}

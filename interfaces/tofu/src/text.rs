@@ -3,6 +3,8 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
+use anneal_hcl_config::address::InstanceAddress;
+
 use crate::Mode;
 
 const ACTIONS_HEADING: &str = "Anneal will perform the following actions:";
@@ -15,10 +17,27 @@ pub const NOTHING_TO_DESTROY: &str = "No changes. No objects need to be destroye
 pub const NO_OUTPUTS: &str = "Warning: No outputs found\n\nThe state has no outputs. An `output` \
     block gets its value from the next apply.\n";
 
-pub const NO_LOCK: &str = "A stack has no lock, so nothing was released. Anneal rejects a stale \
-    plan instead,\nso an interrupted command never blocks the next one. A stack that publishes its \
-    state\nrecovers its own lock of the backend. Only the real OpenTofu or Terraform breaks a \
-    backend's lock.\n";
+pub const NO_LOCK: &str = "No lock exists, so nothing was released. A stack has no lock: Anneal \
+    rejects a stale plan instead,\nso an interrupted command never blocks the next one.\n";
+
+/// Returns the result of `validate` for a directory without configuration files.
+pub fn empty_is_valid(mode: Mode) -> &'static str {
+    if mode.json {
+        "{\"format_version\":\"1.0\",\"valid\":true,\"error_count\":0,\"warning_count\":0,\
+         \"diagnostics\":[]}\n"
+    } else {
+        "Success! The configuration is valid.\n"
+    }
+}
+
+/// Returns what `state show` prints for a data source.
+pub fn data_source(address: &InstanceAddress) -> String {
+    let (kind, name) = (&address.resource.type_name, &address.resource.name);
+    format!(
+        "# {address}:\ndata \"{kind}\" \"{name}\" {{\n    # (not stored: every plan reads the data \
+         source)\n}}\n"
+    )
+}
 
 /// Returns the last line of `init`.
 pub fn initialized(mode: Mode) -> String {

@@ -16,9 +16,11 @@ pub enum DeferralReason {
     /// The block is in a module whose `count`, `for_each` or `enabled` is not known yet. Holds the
     /// address of that module.
     UnknownModule(String),
-    /// The block's provider configuration has values that are not known yet. Holds the address of
-    /// that configuration.
+    /// The block's provider cannot work without settings that are not known yet. Holds the address
+    /// of the provider configuration.
     UnknownProvider(String),
+    /// The provider has asked to plan the block after the other changes. Holds the provider's error.
+    Requested(String),
     /// An argument is not known yet, and its expression can only be evaluated during planning. An
     /// example is a call of `file` with an unknown path.
     UnknownValue,
@@ -37,6 +39,7 @@ impl fmt::Display for DeferralReason {
             Self::UnknownProvider(provider) => {
                 write!(f, "the configuration of {provider} is not known yet")
             }
+            Self::Requested(error) => write!(f, "its provider cannot plan it yet: {error}"),
             Self::UnknownValue => f.write_str("an argument needs a value that is not known yet"),
             Self::Dependency(block) => {
                 write!(f, "depends on {block}, which is deferred to a later plan")

@@ -47,5 +47,5 @@ pub use providers::{
     ProviderObject, Providers, ReadRequest, RefreshRequest, ResourceIdentity, Response,
     UpgradeRequest, ValidateRequest,
 };
-pub use run::{Console, evaluate_late, plan, plan_import, resource_schema, validate};
+pub use run::{Console, dependencies, evaluate_late, plan, plan_import, resource_schema, validate};
 pub use state::{State, StateObject};

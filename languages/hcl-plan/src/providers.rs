@@ -98,6 +98,8 @@ pub struct Response<T> {
     /// `None` if the call failed, in which case `diagnostics` contains an error.
     pub value: Option<T>,
     pub diagnostics: Vec<ProviderDiagnostic>,
+    /// Whether the provider expects a failed call to succeed once other changes are applied.
+    pub is_deferrable: bool,
 }
 
 impl<T> Response<T> {
@@ -106,6 +108,7 @@ impl<T> Response<T> {
         Self {
             value: Some(value),
             diagnostics: Vec::new(),
+            is_deferrable: false,
         }
     }
 
@@ -119,6 +122,7 @@ impl<T> Response<T> {
                 detail: detail.into(),
                 path: Path::default(),
             }],
+            is_deferrable: false,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The crate's entry points, such as `validate`, `plan` and `evaluate_late`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anneal_budget as budget;
@@ -10,7 +11,7 @@ use anneal_hcl_value::Value;
 use anneal_hcl_value::schema::Schema;
 
 use crate::builtin::WithBuiltin;
-use crate::changes::Plan;
+use crate::changes::{Action, Plan};
 use crate::graph::Graph;
 use crate::late::{LateError, LateRequest};
 use crate::moves::Refactorings;
@@ -19,7 +20,7 @@ use crate::providers::Providers;
 use crate::report::Report;
 use crate::scope::{InstanceScope, Site, Values};
 use crate::state::State;
-use crate::walk::{Mode, Walk};
+use crate::walk::{Mode, Obstacles, Postponed, Walk};
 
 /// Validates a configuration with all input variables treated as unknown. No provider is
 /// configured.
@@ -45,10 +46,46 @@ fn validate_graph(
 ///
 /// The work is charged to the thread's evaluation budget, whose allowance grows with each instance.
 pub fn plan(context: Context<'_>, options: &Options, prior: &State) -> (Option<Plan>, Diagnostics) {
+    let (mut postponed, mut rejection) = (Postponed::new(), None);
+    loop {
+        let report = Report::default();
+        let (plan, obstacles) = try_plan(context, options, prior, &report, &postponed).unzip();
+        let obstacles = obstacles.unwrap_or_default();
+        let errors = report.error_count();
+        if budget::exhausted().is_some() || errors > obstacles.errors {
+            return (None, finish(report));
+        }
+        if obstacles.nodes.is_empty() {
+            // Without another change, the next plan would meet the same errors.
+            return match rejection.filter(|_| !plan.as_ref().is_some_and(changes_objects)) {
+                Some(report) => (None, finish(report)),
+                None => (plan, finish(report)),
+            };
+        }
+        // A postponed node makes no call, so every round adds a node.
+        postponed.extend(obstacles.nodes);
+        rejection = rejection.or((errors > 0).then_some(report));
+    }
+}
+
+fn changes_objects(plan: &Plan) -> bool {
+    plan.resources.iter().any(|change| {
+        change.address.resource.mode == ResourceMode::Managed && change.action != Action::NoOp
+    })
+}
+
+/// Returns the resources on which each resource block depends directly, without any provider.
+///
+/// # Errors
+///
+/// Returns an error if a reference is invalid, or if the references form a cycle.
+pub fn dependencies(
+    context: Context<'_>,
+) -> Result<BTreeMap<ConfigResource, Arc<BTreeSet<ConfigResource>>>, Diagnostics> {
     let report = Report::default();
-    let plan = try_plan(context, options, prior, &report);
-    let is_valid = report.error_count() == 0 && budget::exhausted().is_none();
-    (plan.filter(|_| is_valid), finish(report))
+    let graph = Graph::without_schemas(context, &report).filter(|_| report.error_count() == 0);
+    let dependencies = graph.map(|graph| graph.by_resource(&graph.nearest_resources()));
+    dependencies.ok_or_else(|| finish(report))
 }
 
 /// Plans only the import of the object `id` to `address`. Evaluates the provider's configuration
@@ -80,7 +117,8 @@ fn try_plan(
     options: &Options,
     prior: &State,
     report: &Report,
-) -> Option<Plan> {
+    postponed: &Postponed,
+) -> Option<(Plan, Obstacles)> {
     let refactorings = Refactorings::new(context.config, report);
     let objects = refactorings.apply(prior, report);
     let undeclared = (objects.iter()).filter(|(address, _)| {
@@ -115,7 +153,7 @@ fn try_plan(
         Mode::Plan
     };
     let walk = Walk::new(&graph, report, mode, options, prior);
-    Some(walk.plan(&refactorings, objects, &providers))
+    Some(walk.plan(&refactorings, objects, &providers, postponed.clone()))
 }
 
 /// Evaluates, during the apply, a value that the plan could not store, such as a write-only

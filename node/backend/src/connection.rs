@@ -86,9 +86,18 @@ pub(crate) enum Client {
 }
 
 impl Connection {
+    /// Like [`Self::read_object`], but fails if the backend records that a missing state has existed.
+    pub async fn read(&self) -> Result<Option<State>, Error> {
+        let state = self.read_object().await?;
+        if let (None, Client::S3(s3)) = (&state, &self.client) {
+            s3.check_never_written().await?;
+        }
+        Ok(state)
+    }
+
     /// Reads the state. Returns `None` only if the server says that the object does not exist, or
     /// if the object is empty, which is how Terraform reserves a state.
-    pub async fn read(&self) -> Result<Option<State>, Error> {
+    pub async fn read_object(&self) -> Result<Option<State>, Error> {
         let body = self.fetch().await?.map(|response| response.body);
         let body = body.filter(|body| !body.is_empty());
         body.map(State::parse).transpose()

@@ -4,13 +4,14 @@ use std::time::{Duration, SystemTime};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use reqwest::{Method, StatusCode, Url};
-use serde_json::{Map, Value as Json, json};
+use serde_json::{Map, Value as Json};
 
 use crate::environment::Environment;
 use crate::error::Error;
 use crate::settings::{Settings, invalid};
 use crate::state::LockHolder;
 use crate::transport::{Request, Response, Tls, Transport, parse_url};
+use crate::write::lock_info;
 
 pub(crate) const SETTINGS: &str = "address update_method lock_address lock_method unlock_address \
     unlock_method username password headers skip_cert_verification client_ca_certificate_pem \
@@ -158,8 +159,8 @@ impl Http {
             return Ok(None);
         };
         let LockHolder { id, who, created } = probe;
-        let info = json!({ "ID": id, "Operation": "probe", "Who": who, "Created": created });
-        self.send(request.body(info.to_string())).await.map(Some)
+        let info = lock_info(id, "probe", who, created);
+        self.send(request.body(info)).await.map(Some)
     }
 }
 

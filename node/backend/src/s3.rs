@@ -115,7 +115,8 @@ impl S3 {
         let request = Request::new(Method::POST, self.dynamodb_url.clone())
             .header("content-type", "application/x-amz-json-1.0")
             .header("x-amz-target", format!("DynamoDB_20120810.{operation}"))
-            .body(input.to_string());
+            .body(input.to_string())
+            .repeatable(operation == "GetItem");
         self.send_to("dynamodb", request).await
     }
 
@@ -140,12 +141,39 @@ impl S3 {
         let Some(table) = self.settings.text("dynamodb_table")? else {
             return Ok(None);
         };
-        let key = json!({ "LockID": { "S": self.lock_id } });
-        let input = json!({ "TableName": table, "Key": key, "ConsistentRead": true });
-        let output = self.dynamodb("GetItem", input).await?.json()?;
-        Ok(output.get("Item").map(|item| {
+        let item = self.item(&table, &self.lock_id).await?;
+        Ok(item.map(|item| {
             LockHolder::parse(item["Info"]["S"].as_str().unwrap_or_default().as_bytes())
         }))
+    }
+
+    /// Fails if DynamoDB has the digest of a state, which is missing in the bucket.
+    pub(crate) async fn check_never_written(&self) -> Result<(), Error> {
+        let Some(table) = self.settings.text("dynamodb_table")? else {
+            return Ok(());
+        };
+        let id = self.digest_id();
+        let item = self.item(&table, &id).await?.unwrap_or_default();
+        if item["Digest"]["S"].as_str().is_none_or(str::is_empty) {
+            return Ok(());
+        }
+        Err(Error::State(format!(
+            "the bucket has no state, but the table {table} still has its digest; restore the \
+             object, or delete the item {id} if the state is no longer needed"
+        )))
+    }
+
+    /// Returns the key of the state's digest in the DynamoDB table.
+    pub(crate) fn digest_id(&self) -> String {
+        format!("{}-md5", self.lock_id)
+    }
+
+    /// Reads the item `id` of a DynamoDB table.
+    pub(crate) async fn item(&self, table: &str, id: &str) -> Result<Option<Json>, Error> {
+        let key = json!({ "LockID": { "S": id } });
+        let input = json!({ "TableName": table, "Key": key, "ConsistentRead": true });
+        let mut output = self.dynamodb("GetItem", input).await?.json()?;
+        Ok(output.get_mut("Item").map(Json::take))
     }
 }
 

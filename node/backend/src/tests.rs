@@ -479,3 +479,51 @@ async fn workspaces_are_found_among_the_keys() {
     assert!(list("s3", json!({ "bucket": "endless" })).await.is_err());
     assert_contains(server.take(), &["%2F&continuation-token=t "]);
 }
+
+#[tokio::test]
+async fn missing_state_with_a_digest_is_not_empty() {
+    let gone = ("/b/k", 404, "<Code>NoSuchKey</Code>");
+    let extra = || json!({ "dynamodb_table": "locks" });
+    let server = Server::start(&[gone, ("/db", 200, "{}")]).await;
+    assert_eq!(
+        server.read("s3", extra(), &environment(&KEYS)).await,
+        Ok(None)
+    );
+    assert_contains(server.take(), &["b/k-md5"]);
+    let server = Server::start(&[gone, ("/db", 200, r#"{"Item":{"Digest":{"S":"0a"}}}"#)]).await;
+    let error = server.read("s3", extra(), &environment(&KEYS)).await;
+    assert_contains(error.unwrap_err(), &["still has its digest"]);
+}
+
+#[tokio::test]
+async fn throttled_role_is_requested_again_up_to_max_retries() {
+    let server = Server::start(&[("/sts", 400, "<Code>Throttling</Code>")]).await;
+    let extra = json!({ "assume_role": { "role_arn": "arn" }, "max_retries": 2 });
+    let error = server.read("s3", extra, &environment(&KEYS)).await;
+    assert_contains(error.unwrap_err(), &["Throttling"]);
+    assert_eq!(server.take().matches("POST /sts").count(), 3);
+}
+
+#[tokio::test]
+async fn key_keeps_its_dot_segment() {
+    let server = Server::start(&[]).await;
+    let read = server
+        .read("s3", json!({ "key": "./k" }), &environment(&KEYS))
+        .await;
+    assert!(read.unwrap().is_some());
+    assert_contains(server.take(), &["GET /b/.%2Fk "]);
+}
+
+#[tokio::test]
+async fn lock_probe_has_the_fields_that_gitlab_requires() {
+    let (server, environment) = (Server::start(&[]).await, environment(&[]));
+    let extra = json!({ "lock_address": server.url, "unlock_address": server.url });
+    let connection = server
+        .connect(("http", "default"), extra, &environment)
+        .await;
+    assert_eq!(connection.unwrap().lock_holder().await, Ok(None));
+    assert_contains(
+        server.take(),
+        &[r#""Info":"#, r#""Version":"#, r#""Path":"#],
+    );
+}

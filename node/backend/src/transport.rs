@@ -20,8 +20,22 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time for a request to a metadata service, which does not answer outside its cloud.
 pub(crate) const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
-/// The pauses before the repetitions of a read that failed temporarily.
+/// The pauses before the repetitions of a repeatable request that failed temporarily.
 const RETRY_DELAYS: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
+/// The error codes with which AWS rejects a request unprocessed, because its caller is too fast.
+const THROTTLING_CODES: [&str; 5] = [
+    "ProvisionedThroughputExceededException",
+    "RequestLimitExceeded",
+    "SlowDown",
+    "Throttling",
+    "ThrottlingException",
+];
+/// How often a throttled request is repeated, unless `max_retries` is set. Terraform's default.
+const THROTTLED_RETRIES: u32 = 5;
+/// The highest `max_retries` that is honoured. A signature lasts five minutes.
+const MAX_THROTTLED_RETRIES: u32 = 25;
+/// The first and the longest pause after a throttled request. The pause doubles in between.
+const THROTTLED_DELAYS: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(10)];
 /// Maximum length of a server's error code that a message shows, in bytes.
 const CODE_MAX_BYTES: usize = 64;
 /// The hosts that a proxy would resolve to its own machine.
@@ -41,11 +55,13 @@ pub(crate) struct Request {
     headers: Vec<(String, String)>,
     body: Bytes,
     timeout: Duration,
+    is_repeatable: bool,
 }
 
 impl Request {
     pub(crate) fn new(method: Method, url: Url) -> Self {
         Self {
+            is_repeatable: matches!(method, Method::GET | Method::HEAD),
             method,
             url,
             headers: Vec::new(),
@@ -58,7 +74,7 @@ impl Request {
         Self::new(Method::GET, url)
     }
 
-    /// Returns a `POST` request with `fields` as its form.
+    /// Returns a `POST` request for credentials, with `fields` as its form.
     pub(crate) fn form(url: Url, fields: &[(impl AsRef<str>, impl AsRef<str>)]) -> Self {
         let mut form = form_urlencoded::Serializer::new(String::new());
         for (name, value) in fields {
@@ -67,6 +83,13 @@ impl Request {
         Self::new(Method::POST, url)
             .header("content-type", "application/x-www-form-urlencoded")
             .body(form.finish())
+            .repeatable(true)
+    }
+
+    /// Sets whether sending the request twice does no harm. By default, only a read is repeated.
+    pub(crate) fn repeatable(mut self, is_repeatable: bool) -> Self {
+        self.is_repeatable = is_repeatable;
+        self
     }
 
     /// Sets a header, and replaces its earlier value.
@@ -190,6 +213,7 @@ pub(crate) struct Tls {
 pub(crate) struct Transport {
     pub(crate) client: Client,
     sandbox: Sandbox,
+    throttled_retries: u32,
 }
 
 impl Transport {
@@ -231,7 +255,14 @@ impl Transport {
             let proxy = proxy.map_err(|_| Error::Settings("a proxy is not a URL".to_owned()))?;
             builder = builder.proxy(proxy.no_proxy(NoProxy::from_string(&direct)));
         }
+        let retries = settings.text("max_retries")?.map(|text| text.parse());
+        let retries = retries
+            .transpose()
+            .map_err(|_| invalid("max_retries", "a whole number"))?;
         Ok(Self {
+            throttled_retries: retries
+                .unwrap_or(THROTTLED_RETRIES)
+                .min(MAX_THROTTLED_RETRIES),
             client: builder.build().map_err(|error| unusable(cause(error)))?,
             sandbox: settings.environment.sandbox().clone(),
         })
@@ -241,7 +272,7 @@ impl Transport {
         self.send_signed(request, |_| Ok(())).await
     }
 
-    /// Sends `request` with the headers that `sign` adds. Repeats only `GET` and `HEAD`.
+    /// Sends `request` with the headers that `sign` adds.
     pub(crate) async fn send_signed(
         &self,
         request: Request,
@@ -257,8 +288,10 @@ impl Transport {
         let mut headers = signed.headers().clone();
         self.sandbox.mark_request(&mut headers);
 
-        let is_read = matches!(request.method, Method::GET | Method::HEAD);
-        let mut delays = RETRY_DELAYS.iter().filter(|_| is_read);
+        let mut delays = RETRY_DELAYS.into_iter().filter(|_| request.is_repeatable);
+        let [first, longest] = THROTTLED_DELAYS;
+        let mut backoff =
+            (0..self.throttled_retries).map(|tries| longest.min(first * (1 << tries)));
         loop {
             let result = self.attempt(&request, headers.clone()).await;
             let is_temporary = match &result {
@@ -266,8 +299,13 @@ impl Transport {
                 Err(Failure::Transport(error)) => !error.is_timeout(),
                 Err(Failure::TooLarge) => false,
             };
-            match delays.next().filter(|_| is_temporary) {
-                Some(delay) => tokio::time::sleep(*delay).await,
+            let failed = result.as_ref().ok().filter(|it| !it.status.is_success());
+            let delay = match failed.and_then(Response::code) {
+                Some(code) if THROTTLING_CODES.contains(&&*code) => backoff.next(),
+                _ => delays.next().filter(|_| is_temporary),
+            };
+            match delay {
+                Some(delay) => tokio::time::sleep(delay).await,
                 None => return result.map_err(|failure| failure.into_error(&request.url)),
             }
         }
@@ -335,12 +373,19 @@ pub(crate) fn parse_url(name: &str, text: &str) -> Result<Url, Error> {
 /// Appends an object's `key` to the path of `base`.
 pub(crate) fn object_url(base: &Url, key: &str) -> Result<Url, Error> {
     // A URL drops such segments, and would then name another object.
-    if key.split('/').any(|segment| matches!(segment, "." | "..")) {
-        let reason = "Anneal does not support a `key` or `prefix` with a `.` or `..` segment";
+    if key == "." || key.split('/').any(|segment| segment == "..") {
+        let reason = "Anneal does not support a `key` or `prefix` with a `..` segment";
         return Err(Error::Settings(reason.to_owned()));
     }
-    let mut url = base.clone();
-    let (path, key) = (base.path(), utf8_percent_encode(key, KEY_ESCAPES));
+    let has_dot = key.split('/').any(|segment| segment == ".");
+    let (mut url, path) = (base.clone(), base.path());
+    let key = utf8_percent_encode(key, KEY_ESCAPES).to_string();
+    // Terragrunt's root unit has the key `./terraform.tfstate`. Escaped slashes keep the dot.
+    let key = if has_dot {
+        key.replace('/', "%2F")
+    } else {
+        key
+    };
     url.set_path(&format!("{}/{key}", path.trim_end_matches('/')));
     Ok(url)
 }

@@ -112,18 +112,10 @@ pub struct Lock {
 
 impl Lock {
     pub fn new(id: &str, who: &str, created: SystemTime) -> Self {
-        let info = json!({
-            "ID": id,
-            "Operation": "publish",
-            "Info": "",
-            "Who": who,
-            "Version": env!("CARGO_PKG_VERSION"),
-            "Created": humantime::format_rfc3339_seconds(created).to_string(),
-            "Path": "",
-        });
+        let created = humantime::format_rfc3339_seconds(created).to_string();
         Self {
             id: id.to_owned(),
-            info: info.to_string(),
+            info: lock_info(id, "publish", who, &created),
         }
     }
 
@@ -136,6 +128,20 @@ impl Lock {
             Locking::HeldBy(holder)
         }
     }
+}
+
+/// Describes a lock with all of Terraform's fields, because GitLab requires each.
+pub(crate) fn lock_info(id: &str, operation: &str, who: &str, created: &str) -> String {
+    let info = json!({
+        "ID": id,
+        "Operation": operation,
+        "Info": "",
+        "Who": who,
+        "Version": env!("CARGO_PKG_VERSION"),
+        "Created": created,
+        "Path": "",
+    });
+    info.to_string()
 }
 
 /// The result of an attempt to lock a state.

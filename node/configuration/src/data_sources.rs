@@ -1,25 +1,63 @@
 //! Records the results of data sources during a preview, and replays the results during the apply.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anneal_hcl_config::address::{ProviderAddress, ResourceMode};
+use anneal_definition::{ParameterValues, source_stack::hidden};
+use anneal_hcl_config::address::{InstanceAddress, ProviderAddress, ResourceMode};
 use anneal_hcl_functions::Host;
 use anneal_hcl_host::providers::Plugins;
 use anneal_hcl_plan::{
-    ImportRequest, MoveRequest, PlanRequest, PlannedObject, ProviderInstance, ProviderObject,
+    ImportRequest, MoveRequest, Plan, PlanRequest, PlannedObject, ProviderInstance, ProviderObject,
     Providers, ReadRequest, RefreshRequest, Response, UpgradeRequest, ValidateRequest,
 };
 use anneal_hcl_value::schema::{FunctionSchema, Schema};
 use anneal_hcl_value::{Type, Value, json};
+use anneal_planner::configuration::DATA_SOURCES;
 
 use crate::pin;
 use crate::remote_state::{self, FileSecrets, SourceStacks};
+use crate::stored::Stored;
 
 /// The results of data source reads, each encoded as JSON with its type. The key is a digest of the
 /// data source's address and arguments. Also holds the [`FileSecrets`] of each read.
 pub(crate) type Results = BTreeMap<String, String>;
+
+/// Maximum number of data sources that `state list` shows. Every action loads the parameters.
+const MAX_LISTED: usize = 10_000;
+
+/// Adds the addresses of the stack's data sources to `values`, the parameters of the new revision.
+/// Unless the plan `is_listed`, keeps the stored addresses.
+pub(crate) fn store_addresses(
+    values: &mut ParameterValues,
+    stored: &Stored<'_>,
+    plan: &Plan,
+    is_listed: bool,
+) {
+    let earlier = stored.stack.parameters.get(DATA_SOURCES);
+    let earlier =
+        earlier.and_then(|it| serde_json::from_str::<Vec<String>>(it.value.as_str()?).ok());
+    let earlier = earlier
+        .into_iter()
+        .flatten()
+        .filter_map(|it| it.parse().ok());
+    let mut addresses: BTreeSet<InstanceAddress> = earlier.collect();
+    if is_listed {
+        addresses.retain(|address| !plan.covers_instance(address));
+        let read = plan
+            .configs
+            .keys()
+            .filter(|it| it.resource.mode == ResourceMode::Data);
+        addresses.extend(read.cloned());
+    }
+    if !addresses.is_empty() {
+        let listed = addresses.iter().take(MAX_LISTED).map(ToString::to_string);
+        // Each string of a hidden list would count as a secret.
+        let text = serde_json::Value::from_iter(listed).to_string();
+        values.insert(DATA_SOURCES.to_owned(), hidden(text.into()));
+    }
+}
 
 /// Wraps the provider plugins to record data source results during a preview, and to replay those
 /// results during the apply. All other requests go straight to the plugins.

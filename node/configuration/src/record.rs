@@ -333,6 +333,8 @@ pub(crate) fn digest_inputs(
         variables: Vec::new(),
         passed: None,
         cluster_credentials: 0,
+        requires_encryption: false,
+        lock_timeout_ms: 0,
         ..it
     });
     // Any checkout that has the stack's identity and the same sources may apply the plan.

@@ -3,6 +3,7 @@
 mod changes;
 mod conditions;
 mod directory;
+mod encryption;
 mod import;
 mod incremental;
 mod late;
@@ -29,6 +30,7 @@ use anneal_planner::configuration::{
     Attempt, ConfigurationPlan, ConfigurationRequest, PlannedEdit, Purpose, StoredStack,
 };
 use anneal_proto::v1;
+use anneal_provider_core::provider_log::ProviderLog;
 use anneal_submission::SubmitError;
 use anneal_terraform::FileAccess;
 use serde_json::Value as Json;
@@ -36,7 +38,7 @@ use serde_json::Value as Json;
 use self::changes::Changes;
 use self::incremental::Skipped;
 use crate::applied::Applied;
-use crate::data_sources::{Recorder, Results};
+use crate::data_sources::{self, Recorder, Results};
 use crate::directory::WorkingDirectory;
 use crate::environment::Environments;
 use crate::files::TrackingHost;
@@ -124,6 +126,7 @@ impl Run<'_> {
         let host = self.host(record.run.time);
         let loaded = load::load(root, &self.files, self.configuration, &host, diagnostics);
         let loaded = loaded.ok_or_else(Diagnostics::new)?;
+        diagnostics.extend(self.check_encryption(&loaded.config)?);
         let lock_file = read_lock_file(&self.files, root).ok();
         record.plan.inputs = record::digest_inputs(self.request, &loaded, lock_file.as_deref());
         if let Some(reviewed) = reviewed {
@@ -241,6 +244,8 @@ impl Run<'_> {
             let skips_reads = record.run.trusts_observations || self.configuration.skip_refresh;
             environments.store(&mut compiled.parameters, stored, &plan, skips_reads);
             self.store_conditions(&session, &plan, &mut compiled.parameters);
+            let is_listed = !(self.configuration.destroy || self.import.is_some());
+            data_sources::store_addresses(&mut compiled.parameters, stored, &plan, is_listed);
             Destination::set(&mut compiled.parameters, publishing.after.as_ref());
         }
         record.run.sources = sources.digest(&record.seed());
@@ -258,6 +263,7 @@ impl Run<'_> {
         let only_reads = plan.is_refresh_only
             && self.request.stack.is_some()
             && late.is_none()
+            && !self.configuration.moves_identity
             && publishing.after == Destination::load(&stored.stack.parameters);
         if let Some(repeated) = repeated.as_ref().filter(|_| reviewed.is_none()) {
             (record.run.written_files).clone_from(&repeated.run.written_files);
@@ -362,12 +368,16 @@ impl Run<'_> {
         (stored, skipped): (&Stored<'_>, &Skipped<'_>),
         record: &Record,
     ) -> Result<(State, Plugins, PluginBuilds), Failure> {
-        let policy = self.request.policy;
+        let (policy, header) = (self.request.policy, self.request.header);
         namespace::check_config(policy, config, self.configuration.destroy)?;
         let mut options = PluginOptions {
             files: self.files.clone(),
             host_dir: self.host_directory.to_owned(),
             plan: record.seed().into(),
+            log: ProviderLog::of(
+                anneal_submission::namespace(&header.namespace)?,
+                &header.name,
+            ),
             // An unfinished apply may change objects between the preview and this plan's apply.
             reuses_reads: self.configuration.is_auto_approved
                 && self.request.stack.is_none_or(|stack| stack.is_converged),

@@ -37,6 +37,8 @@ pub mod os;
 pub mod path;
 pub mod process_id;
 pub mod provider;
+#[doc(hidden)]
+pub mod provider_log;
 pub mod read_values;
 mod registry;
 pub mod request;

@@ -35,7 +35,9 @@ use tokio::task::JoinSet;
 
 use calls::Call;
 use install::Installer;
-pub use install::{InitReport, InstalledProvider, PluginOptions, init, lock_hashes};
+pub use install::{
+    InitReport, InstalledProvider, PLUGIN_DIRS_FILE, PluginOptions, init, lock_hashes,
+};
 pub use lock_file::{LOCK_FILE, read_lock_file};
 use plugin::Plugin;
 use pool::Processes;

@@ -37,6 +37,8 @@ pub struct ExportedConfiguration {
     outputs: BTreeMap<String, Output>,
     /// The outputs that have no value yet, because an apply has not finished.
     pub unknown_outputs: Vec<String>,
+    /// The data sources of the last apply. A stack does not store their results.
+    pub data_sources: Vec<InstanceAddress>,
 }
 
 impl ExportedConfiguration {
@@ -73,6 +75,9 @@ impl ExportedConfiguration {
             resources: resources(&document.objects)?,
             outputs: BTreeMap::new(),
             unknown_outputs: Vec::new(),
+            data_sources: (document.data_sources.iter())
+                .filter_map(|it| it.parse().ok())
+                .collect(),
         };
         for output in &document.outputs {
             exported.add_output(output);
@@ -154,6 +159,8 @@ struct Document {
     id: String,
     objects: Vec<StoredObject>,
     outputs: Vec<StoredOutput>,
+    #[serde(default)]
+    data_sources: Vec<String>,
 }
 
 impl Document {

@@ -1,17 +1,20 @@
 //! Runs a plugin as a child of this process, for commands that apply no changes and therefore need
 //! no supervisor.
 
+use std::future::ready;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
-use anneal_provider_core::{Companion, Seals, without_credentials};
+use anneal_provider_core::provider_log::ProviderLog;
+use anneal_provider_core::{Companion, Sandbox, Seals, without_credentials};
 
 use crate::call_error::CallError;
 use crate::client::{Client, Version};
 use crate::isolation::PluginSandbox;
 use crate::pool::{PluginLease, Pool, PoolEntry};
 use crate::supervisor::message::PluginSpec;
-use crate::supervisor::{Lifetime, PluginProcess, StartError, StartProblem, command};
+use crate::supervisor::{Lifetime, PluginProcess, StartError, StartProblem, UnreadLog, command};
 
 /// How long a plugin may take to complete its handshake. Matches Terraform's plugin library.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -27,7 +30,8 @@ pub struct ChildPlugin {
 }
 
 impl ChildPlugin {
-    /// Starts `executable` in `directory`. `name` identifies the provider in messages.
+    /// Starts `executable` in `directory`. `name` identifies the provider in messages. If a client
+    /// reads the stack's `log`, the plugin's lines go there, without the secrets of the given sandbox.
     ///
     /// The plugin is killed when the thread that polls this future exits, so run the future on a
     /// long-lived thread.
@@ -41,7 +45,18 @@ impl ChildPlugin {
         executable: &Path,
         directory: &Path,
         sandbox: Option<&PluginSandbox>,
+        log: Option<(&ProviderLog, &Sandbox)>,
     ) -> Result<Self, StartError> {
+        let log = log.map(|(log, secrets)| {
+            let unread = UnreadLog::new(log.level);
+            let lines = unread.clone();
+            let source = move || {
+                let (is_open, text) = (lines.is_open(), lines.take());
+                Box::pin(ready((is_open || !text.is_empty()).then_some(text))) as _
+            };
+            log.attach(name, secrets, Arc::new(source));
+            unread
+        });
         let spec = PluginSpec {
             executable: executable.to_owned(),
             name: name.to_owned(),
@@ -64,7 +79,8 @@ impl ChildPlugin {
         if sandbox.is_none() {
             command.current_dir(directory);
         }
-        let process = PluginProcess::spawn(&spec, command, sandbox.map(|it| &it.process)).await?;
+        let process =
+            PluginProcess::spawn(&spec, command, sandbox.map(|it| &it.process), log).await?;
         let version = Version::of(process.version).expect("the handshake checks the version");
         let client = Client::new(process.channel.clone(), version, Seals::default());
         Ok(Self {

@@ -7,6 +7,7 @@
 use std::error::Error as _;
 
 use anneal_provider_core::Seals;
+use anneal_provider_core::provider_log::Source;
 use bytes::Bytes;
 use prost::Message;
 use tonic::metadata::{AsciiMetadataValue, MetadataValue};
@@ -20,7 +21,7 @@ use crate::supervisor::message::{
     BlockedResponse, CallRecord, GONE, IS_RECORD, KEY, KeyRequest, LEASE, OutcomeResponse, REALM,
     State,
 };
-use crate::supervisor::{ACKNOWLEDGE, AWAIT, BLOCKED, OUTCOME, STOP_CALL, decode_record};
+use crate::supervisor::{ACKNOWLEDGE, AWAIT, BLOCKED, OUTCOME, STOP_CALL, TAKE_LOG, decode_record};
 use crate::wire::{
     ApplyResourceChangeRequest, ApplyResourceChangeResponse, CallFunctionRequest,
     CallFunctionResponse, CloseEphemeralResourceRequest, ConfigureRequest, Diagnostic,
@@ -121,6 +122,20 @@ pub struct Client {
 }
 
 impl Client {
+    /// Returns the source of the lines that the supervisor's plugin logs.
+    pub(crate) fn log_source(&self) -> std::sync::Arc<Source> {
+        let channel = self.channel.clone();
+        std::sync::Arc::new(move || {
+            let channel = channel.clone();
+            Box::pin(async move {
+                let lines = call(&channel, TAKE_LOG, Request::new(Bytes::new()))
+                    .await
+                    .ok()?;
+                Some(String::from_utf8_lossy(lines.get_ref()).into_owned())
+            })
+        })
+    }
+
     /// Creates a client for `channel`. Stored responses are decrypted with `seals`.
     pub(crate) fn new(channel: Channel, version: Version, seals: Seals) -> Self {
         Self {

@@ -9,6 +9,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant, SystemTime};
 
 use anneal_provider_core::blocking::blocking;
+use anneal_provider_core::provider_log::Level;
 use anneal_provider_core::{Companion, Seals, without_credentials};
 use bytes::Bytes;
 use prost::Message as _;
@@ -117,6 +118,7 @@ pub struct Host {
     scope: Option<Scope>,
     is_private: bool,
     requests_schemas: bool,
+    log_level: Option<Level>,
 }
 
 /// Why there is no connection to a plugin.
@@ -150,6 +152,7 @@ impl Host {
             scope: None,
             is_private: false,
             requests_schemas: false,
+            log_level: None,
         }
     }
 
@@ -182,6 +185,11 @@ impl Host {
     /// Sets the stack and provider configuration to serve. Each scope has its own plugin process.
     pub(crate) fn in_scope(self, scope: Option<Scope>) -> Self {
         Self { scope, ..self }
+    }
+
+    /// Sets the level at which a client reads the plugin's log.
+    pub(crate) fn with_log_level(self, log_level: Option<Level>) -> Self {
+        Self { log_level, ..self }
     }
 
     /// Makes plugins serve only this process, and end once this process and their calls have ended.
@@ -293,6 +301,7 @@ impl Host {
             write_key: write_key.unwrap_or_default().into(),
             revision: self.scope.as_ref().map_or(0, |scope| scope.revision),
             requests_schemas: self.requests_schemas,
+            log_level: self.log_level.map_or("", Level::name).to_owned(),
         };
         let request = Request::new(Bytes::from(request.encode_to_vec()));
         let response = call(channel, START, request).await;

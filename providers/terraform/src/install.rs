@@ -6,6 +6,7 @@
 mod address;
 mod config_files;
 mod constraint;
+mod credentials;
 mod digest;
 mod error;
 mod fetch;

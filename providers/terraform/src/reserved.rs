@@ -4,6 +4,7 @@
 
 use std::path::{Path, PathBuf};
 
+use anneal_provider_core::provider_log::ProviderLog;
 use anneal_provider_core::{BACKGROUND_READ_KEY, PLUGIN_SCOPE_KEY, Values};
 use serde_json::Value as Json;
 
@@ -52,6 +53,12 @@ pub(crate) fn scope(config: &Json) -> Option<Scope> {
         name: digest(parts.iter().map(String::as_bytes)),
         revision: scope["revision"].as_u64().unwrap_or_default(),
     })
+}
+
+/// Returns the log of a call's stack, if a client reads it.
+pub(crate) fn log(config: &Json) -> Option<ProviderLog> {
+    let scope = config.get(PLUGIN_SCOPE_KEY)?;
+    ProviderLog::of(scope["namespace"].as_str()?, scope["name"].as_str()?)
 }
 
 /// Returns the entry `name` of the [`METADATA`] property, unless the entry is missing or null.

@@ -271,9 +271,9 @@ impl Sessions {
         let digest = digest([text.as_bytes()]);
         let sandbox = PluginSandbox::of(&place.sandbox, runs_programs(&chosen.source.to_string()))?;
         let is_passed = sandbox.as_ref().is_some_and(|it| it.run.is_some());
-        let scope = reserved::scope(config);
+        let (scope, log) = (reserved::scope(config), reserved::log(config));
         let key = format!(
-            "{} {} {digest} {} {} {} {scope:?}",
+            "{} {} {digest} {} {} {} {scope:?} {log:?}",
             sandbox
                 .as_ref()
                 .map(PluginSandbox::digest)
@@ -306,6 +306,7 @@ impl Sessions {
                         ReadSource::new(&chosen.sha256, &arguments, &directory.path)
                     });
                 let host = self.host(place)?.in_directory(directory);
+                let host = host.with_log_level(log.as_ref().map(|log| log.level));
                 let mut host = host.in_scope(scope.clone()).in_sandbox(sandbox.clone());
                 if reserved::is_renewed(config) || is_passed {
                     host = host.with_timeouts(PluginTimeouts {
@@ -315,6 +316,13 @@ impl Sessions {
                 }
                 let (client, entry, lease) = connect(host, &program, &digest).await?;
                 new_lease = Some(lease);
+                if let Some(log) = &log {
+                    log.attach(
+                        &chosen.source.to_string(),
+                        &place.sandbox,
+                        client.log_source(),
+                    );
+                }
                 configure(&program, &client, &arguments).await?;
                 let session = Arc::new(Connection {
                     entry,

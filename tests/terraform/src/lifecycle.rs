@@ -224,7 +224,9 @@ impl Provider {
     }
 
     pub(crate) fn plan(&self, request: &PlanResourceChangeRequest) -> PlanResourceChangeResponse {
-        let plan = || {
+        log_trace("planning");
+        let mut lacks_prerequisite = false;
+        let mut plan = || {
             let (_, ty) = self.schema(&request.type_name)?;
             let prior = decode(request.prior_state.as_ref(), &ty)?;
             let config = decode(request.config.as_ref(), &ty)?;
@@ -250,6 +252,14 @@ impl Provider {
             if prior.is_null() && text(&planned, "fault") == Some("reject_create") {
                 return Err(error_diagnostic(
                     "rehearsed: cannot plan a new object",
+                    None,
+                ));
+            }
+            let needed = text(&planned, "comment").and_then(|it| it.strip_prefix("needs="));
+            if needed.is_some_and(|file| !std::path::Path::new(file).exists()) {
+                lacks_prerequisite = true;
+                return Err(error_diagnostic(
+                    "rehearsed: the kind is not registered",
                     None,
                 ));
             }
@@ -294,6 +304,15 @@ impl Provider {
                 legacy_type_system: is_legacy(&request.type_name),
                 ..PlanResourceChangeResponse::default()
             },
+            Err(_)
+                if lacks_prerequisite
+                    && (request.client_capabilities.iter()).any(|it| it.deferral_allowed) =>
+            {
+                PlanResourceChangeResponse {
+                    deferred: Some(Deferred::default()),
+                    ..PlanResourceChangeResponse::default()
+                }
+            }
             Err(diagnostics) => PlanResourceChangeResponse {
                 diagnostics,
                 ..PlanResourceChangeResponse::default()
@@ -305,6 +324,7 @@ impl Provider {
         &self,
         request: ApplyResourceChangeRequest,
     ) -> ApplyResourceChangeResponse {
+        log_trace("applying");
         let (new_state, diagnostics) = match self.try_apply(&request).await {
             Ok(response) => response,
             // The change was not applied, so return the prior state.
@@ -589,6 +609,13 @@ fn plan_computed(planned: &mut Value, config: &Value, is_new: bool) {
             port
         });
         set(planned, "port", ports);
+    }
+}
+
+/// Logs like the plugin SDK, if the host has asked for traces.
+fn log_trace(message: &str) {
+    if std::env::var("TF_LOG_SDK").is_ok_and(|level| level == "trace") {
+        eprintln!(r#"{{"@level":"trace","@message":"{message}"}}"#);
     }
 }
 

@@ -20,6 +20,9 @@
 //! | `REHEARSAL_SLOW_CLOUD` | address of the cloud of the tests on separate hosts; replaces all resource types (see [`slow`]) |
 //! | `REHEARSAL_CALLS` | file to which each call appends the process ID and method name |
 //!
+//! An object whose comment is `needs=FILE` cannot be planned until that file exists, and is deferred if
+//! the host allows that.
+//!
 //! The provider depends on Anneal only through the crate that encodes and decodes Terraform values.
 
 mod archive;

@@ -132,7 +132,9 @@ impl Fetcher {
                     return Err("the module source has too many redirects".to_owned());
                 }
                 None => {
-                    let location = self.runtime.block_on(ModuleClient::redirection(url));
+                    let location = self
+                        .runtime
+                        .block_on(ModuleClient::redirection(url, &self.environment));
                     let next = remote_source(&location.map_err(describe)?)?;
                     let inner = self.download(&next.package, to, hops - 1)?;
                     return Ok(format!("{inner}/{}", next.subdirectory));
@@ -151,7 +153,7 @@ impl Fetcher {
 
     fn download_archive(&self, archive: &ArchiveUrl, to: &Path) -> Result<(), String> {
         let file = to.with_extension("archive");
-        let download = ModuleClient::download(archive.url.as_str(), &file);
+        let download = ModuleClient::download(archive.url.as_str(), &file, &self.environment);
         let digest = self.runtime.block_on(download).map_err(describe)?;
         if let Some(expected) = archive.sha256.as_ref().filter(|sum| **sum != digest) {
             return Err(format!(

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use anneal_hcl_config::address::{InstanceAddress, Target};
-use anneal_hcl_config::{InputSource, Loaded, encrypts_plans};
+use anneal_hcl_config::{InputSource, Loaded, encrypts_plans, enforces_encryption};
 use anneal_hcl_host::files::{LocalHost, Phase};
 use anneal_hcl_host::sources::Reader;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source, has_errors, parse_file};
@@ -85,6 +85,7 @@ pub(super) fn prepare(
         variables: variables.filter_map(|it| encode(it, is_declared)).collect(),
         targets: options.targets.to_vec(),
         destroy: options.is_destroy,
+        requires_encryption: encryption_variable().is_some_and(|it| enforces_encryption(&it.0)),
         ..Default::default()
     };
     let mut files = Vec::new();
@@ -120,10 +121,17 @@ fn encryption(loaded: &Loaded) -> Option<&'static str> {
     if loaded.config.root().module.encrypts_plans {
         return Some("the `encryption` block");
     }
+    let (body, errors) = encryption_variable()?;
+    (has_errors(&errors) || encrypts_plans(&body)).then_some("TF_ENCRYPTION")
+}
+
+fn encryption_variable() -> Option<(anneal_hcl_syntax::Body, Diagnostics)> {
     let text = setting("TF_ENCRYPTION")?.display().to_string();
     let is_json = text.trim_start().starts_with('{');
-    let (body, errors) = parse_file(&Source::new(if is_json { ".json" } else { "" }, text));
-    (has_errors(&errors) || encrypts_plans(&body)).then_some("TF_ENCRYPTION")
+    Some(parse_file(&Source::new(
+        if is_json { ".json" } else { "" },
+        text,
+    )))
 }
 
 /// A plan's variables, split into those that may be saved to a plan file and the ephemeral

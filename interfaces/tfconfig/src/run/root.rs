@@ -92,6 +92,15 @@ pub fn shared_workspace_records(invocation: &Invocation) -> Option<PathBuf> {
     })
 }
 
+/// Returns the identity tag of the configuration's stack, or `None` if the tag is not known yet.
+///
+/// Blocks, and changes the working directory of the process to the root module.
+pub fn identity_tag(invocation: &Invocation, is_local: bool) -> Option<String> {
+    evaluate(invocation, || {
+        Some(enter(invocation).ok()?.identify(is_local).ok()?.tag())
+    })
+}
+
 /// Returns where Terraform keeps the configuration's state. Returns `None` after printing errors.
 ///
 /// Blocks, and changes the working directory of the process to the root module.

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anneal_hcl_config::address::{
-    DEFAULT_REGISTRY, InstanceAddress, InstanceKey, ProviderAddress, ProviderConfigAddress, Target,
+    DEFAULT_REGISTRY, InstanceAddress, InstanceKey, ProviderAddress, ProviderConfigAddress,
+    ResourceMode, Target,
 };
 use anneal_hcl_host::providers::{Plugins, Requirements};
 use anneal_hcl_plan::{ProviderInstance, StateObject, resource_schema};
@@ -78,24 +79,14 @@ fn entries(file: &StateFile) -> Result<Vec<Entry<'_>>, String> {
 /// # Errors
 ///
 /// Returns an error if a filter is invalid or selects nothing.
-pub fn list(file: &StateFile, filters: &[String], id: Option<&str>) -> Result<String, String> {
-    let mut entries = entries(file)?;
-    entries.dedup_by(|a, b| a.address == b.address);
-    let mut selected = Vec::from_iter(entries.iter().filter(|_| filters.is_empty()));
-    for filter in filters {
-        let target = filter.parse::<Target>();
-        let target = target.map_err(|error| format!("invalid address {filter}: {error}"))?;
-        let before = selected.len();
-        selected.extend(
-            entries
-                .iter()
-                .filter(|entry| target.contains(&entry.address)),
-        );
-        if selected.len() == before {
-            return Err(format!("the state has no object at {filter}"));
-        }
-    }
-    selected.retain(|entry| {
+pub fn list(
+    file: &StateFile,
+    data_sources: &[InstanceAddress],
+    filters: &[String],
+    id: Option<&str>,
+) -> Result<String, String> {
+    let entries = entries(file)?;
+    let has_id = |entry: &Entry<'_>| {
         id.is_none_or(|id| {
             entry
                 .instance
@@ -103,10 +94,36 @@ pub fn list(file: &StateFile, filters: &[String], id: Option<&str>) -> Result<St
                 .get("id")
                 .is_some_and(|own| own == id)
         })
+    };
+    let mut all = Vec::from_iter(entries.iter().map(|entry| (&entry.address, has_id(entry))));
+    all.extend(data_sources.iter().map(|address| (address, id.is_none())));
+    // As in OpenTofu, the data sources of a module come first.
+    all.sort_by_key(|&(address, _)| {
+        (
+            &address.module,
+            address.resource.mode == ResourceMode::Managed,
+            address,
+        )
     });
-    Ok(selected
-        .iter()
-        .map(|entry| format!("{}\n", entry.address))
+    all.dedup_by_key(|(address, _)| *address);
+    let mut selected = Vec::from_iter(all.iter().filter(|_| filters.is_empty()));
+    for filter in filters {
+        let target = filter.parse::<Target>();
+        let target = target.map_err(|error| format!("invalid address {filter}: {error}"))?;
+        let before = selected.len();
+        selected.extend(all.iter().filter(|(address, _)| target.contains(address)));
+        if selected.len() == before {
+            return Err(format!("the state has no object at {filter}"));
+        }
+    }
+    let listed = selected.iter().filter(|(_, has_id)| *has_id);
+    Ok(listed
+        .map(|(address, _)| {
+            format!(
+                "{address}
+"
+            )
+        })
         .collect())
 }
 

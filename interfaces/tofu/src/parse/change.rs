@@ -35,10 +35,6 @@ pub(super) fn init(flags: &mut Flags) -> Outcome<Init> {
     flags.accept_lock()?;
     flags.take(&["test-directory"]);
     flags.refuse("from-module", "copy the module into the directory first")?;
-    flags.refuse(
-        "plugin-dir",
-        "add a `filesystem_mirror` to the file that TF_CLI_CONFIG_FILE names",
-    )?;
     let mut native = Vec::new();
     copy_switches(flags, &["upgrade", "reconfigure"], &mut native)?;
     // Every command installs missing modules, so `-get=false` matters only to an upgrade.
@@ -50,17 +46,22 @@ pub(super) fn init(flags: &mut Flags) -> Outcome<Init> {
     copy_values(flags, "backend-config", &mut native);
     let backend = flags.switch("backend")?.or(flags.switch("cloud")?) != Some(false);
     native.push(format!("--backend={backend}"));
+    let force_copy = flags.is_set("force-copy")?;
     Ok(Init {
+        plugin_dirs: flags.values("plugin-dir"),
+        force_copy,
         reconfigure: native.iter().any(|flag| flag == "--reconfigure"),
         native,
         backend,
-        migrate_state: flags.is_set("migrate-state")? | flags.is_set("force-copy")?,
+        migrate_state: flags.is_set("migrate-state")? || force_copy,
     })
 }
 
 /// Reads Anneal's own flags, which select a stack, and say how it starts and what its run brings.
 pub(super) fn stack_flags(flags: &mut Flags) -> Outcome<Vec<String>> {
     let mut native = Vec::new();
+    copy_value(flags, "lock-timeout", &mut native);
+    flags.accept_lock()?;
     copy_value(flags, "stack", &mut native);
     copy_value(flags, "parallelism", &mut native);
     copy_switches(flags, &["start-empty"], &mut native)?;
@@ -73,7 +74,6 @@ pub(super) fn stack_flags(flags: &mut Flags) -> Outcome<Vec<String>> {
 
 /// Reads the flags that `plan` and `apply` share.
 fn planning_flags(flags: &mut Flags) -> Outcome<Vec<String>> {
-    flags.accept_lock()?;
     let mut native = stack_flags(flags)?;
     let switches = ["destroy", "refresh-only", "accept-changes", "move-identity"];
     copy_switches(flags, &switches, &mut native)?;
@@ -108,6 +108,7 @@ pub(super) fn apply(flags: &mut Flags, mode: Mode) -> Outcome<Apply> {
     let (mut saved_plan, mut implied) = (None, None);
     match flags.command.as_str() {
         "destroy" => implied = Some("--destroy"),
+        "refresh" => (implied, is_approved) = (Some("--refresh-only"), true),
         _ => saved_plan = flags.optional_operand(),
     }
     native.retain(|flag| Some(flag.as_str()) != implied);

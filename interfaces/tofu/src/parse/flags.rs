@@ -36,6 +36,7 @@ const VALUE_FLAGS: &[&str] = &[
     "target",
     "target-file",
     "test-directory",
+    "type",
     "var",
     "var-file",
 ];
@@ -138,7 +139,7 @@ impl Flags {
         Ok(self.switch(name)? == Some(true))
     }
 
-    /// Accepts the flags for a state lock, which Anneal does not need.
+    /// Accepts the flags for a state lock, in a command that takes no lock.
     pub(super) fn accept_lock(&mut self) -> Outcome {
         self.take(&["lock-timeout", "ignore-remote-version"]);
         self.switch("lock").map(drop)

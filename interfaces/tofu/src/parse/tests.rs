@@ -30,7 +30,11 @@ fn flags_have_the_syntax_of_go() {
         ("plan -out -destroy", "--refresh=true --out=-destroy"),
         (
             "destroy -auto-approve=true -lock=false -lock-timeout 5s",
-            "--refresh=true --destroy --yes",
+            "--lock-timeout=5s --refresh=true --destroy --yes",
+        ),
+        (
+            "refresh -target=a",
+            "--target=a --refresh=true --refresh-only --yes",
         ),
         (
             "apply -parallelism=3 -refresh=false saved -no-color",
@@ -65,8 +69,7 @@ fn the_command_line_overrides_the_environment() {
 #[test]
 fn arguments_that_would_not_be_honoured_are_refused() {
     for (line, expected) in [
-        ("test", "does not support `tofu test`"),
-        ("refresh", "tofu apply -refresh-only"),
+        ("graph -type=apply", "-type=plan"),
         ("state push a", "-import-state"),
         ("state", "needs a command"),
         ("plan -state=a", "-state"),
@@ -77,7 +80,6 @@ fn arguments_that_would_not_be_honoured_are_refused() {
         ("apply -auto-approve=maybe", "true or false"),
         ("apply -json", "-auto-approve"),
         ("init -from-module=a", "-from-module"),
-        ("init -plugin-dir a", "-plugin-dir"),
         ("output -raw", "name of an output"),
     ] {
         let error = parse_with(line, &[]).unwrap_err();

@@ -58,6 +58,9 @@ impl<'a> Compiler<'a> {
         let mut definition =
             self.definition(type_name, instance.provider, members, reserved, meta)?;
         let references = definition.references.iter().cloned().collect();
+        // An unknown setting of the provider may come from any instance of a dependency.
+        let settings = self.plan.provider_configs.get(instance.provider);
+        let is_late = is_late || settings.is_some_and(|settings| !settings.is_wholly_known());
         definition.depends_on =
             self.dependencies
                 .unreferenced(address, block, &references, is_late)?;

@@ -25,25 +25,37 @@ pub struct ResolvedProvider<'a> {
     pub passed_key: Option<(&'a Expr, ModulePath)>,
 }
 
+impl crate::Module {
+    /// Adds the providers that this module needs, and its constraints on their versions.
+    pub fn add_requirements(
+        &self,
+        requirements: &mut BTreeMap<ProviderAddress, VersionConstraints>,
+    ) {
+        let mut require = |name: &str, version: &VersionConstraints| {
+            let constraints = requirements.entry(self.provider_address(name));
+            constraints.or_default().extend(version);
+        };
+        for (name, required) in &self.required_providers {
+            require(name, &required.version);
+        }
+        for block in self.providers.values() {
+            require(&block.local.name, &block.version);
+        }
+        for resource in self.resources.values() {
+            require(
+                &resource.local_provider().name,
+                &VersionConstraints::default(),
+            );
+        }
+    }
+}
+
 impl Config {
     /// Returns every provider that the configuration uses, with the constraints of all modules.
     pub fn provider_requirements(&self) -> BTreeMap<ProviderAddress, VersionConstraints> {
-        let mut requirements = BTreeMap::<_, VersionConstraints>::new();
-        let none = VersionConstraints::default();
+        let mut requirements = BTreeMap::new();
         for ModuleNode { module, .. } in self.modules() {
-            let mut require = |name: &str, version: &VersionConstraints| {
-                let constraints = requirements.entry(module.provider_address(name));
-                constraints.or_default().extend(version);
-            };
-            for (name, required) in &module.required_providers {
-                require(name, &required.version);
-            }
-            for block in module.providers.values() {
-                require(&block.local.name, &block.version);
-            }
-            for resource in module.resources.values() {
-                require(&resource.local_provider().name, &none);
-            }
+            module.add_requirements(&mut requirements);
         }
         requirements
     }

@@ -120,7 +120,6 @@ impl Builder<'_> {
         let mut module = module
             .map_err(|error| self.diagnostics.push(error))
             .ok()??;
-        self.diagnostics.extend(ignored_encryption(&module));
         let mut inputs = resolve_inputs(&module, sources, &mut self.diagnostics);
         self.add_secrets(&mut module, &mut inputs);
         let mut values = StaticValues::new(&inputs, host, workspace);
@@ -267,13 +266,6 @@ impl Builder<'_> {
         });
         Ok(node.map(|node| (node, package)))
     }
-}
-
-fn ignored_encryption(root: &Module) -> Option<Diagnostic> {
-    let summary = "the `encryption` block is ignored, because it applies only to OpenTofu's files";
-    let detail = "Anneal does not read or write Terraform state.";
-    let span = root.encryption.as_ref()?;
-    Some(Diagnostic::warning(summary).with_detail(detail).at(span))
 }
 
 fn version_constraint(

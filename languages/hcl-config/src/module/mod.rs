@@ -44,17 +44,35 @@ pub struct Module {
     /// The `backend` or `cloud` block. Anneal stores no state in the backend, and uses the block
     /// only to match `terraform_remote_state` data sources to this stack.
     pub backend: Option<Block>,
-    /// The source location of the `encryption` block, if any. The block configures state encryption
-    /// in OpenTofu, and Anneal ignores it.
+    /// The source location of the `encryption` block, if any. Anneal encrypts with its own key
+    /// instead of the block's methods.
     pub encryption: Option<Span>,
     /// Whether an `encryption` block also applies to plan files.
     pub encrypts_plans: bool,
+    /// Whether an `encryption` block forbids an unencrypted state.
+    pub enforces_encryption: bool,
 }
 
 /// Returns whether the body of an `encryption` block has a `plan` block.
 pub fn encrypts_plans(encryption: &anneal_hcl_syntax::Body) -> bool {
     let content = encryption.content(|name| (name == "plan").then_some(0), &mut Vec::new());
     content.blocks_of("plan").next().is_some()
+}
+
+/// Returns whether the body of an `encryption` block has `state { enforced = true }`. A value that is
+/// not a constant counts as true.
+pub fn enforces_encryption(encryption: &anneal_hcl_syntax::Body) -> bool {
+    let content = encryption.content(|name| (name == "state").then_some(0), &mut Vec::new());
+    content.blocks_of("state").any(|state| {
+        let content = state
+            .body
+            .content(|name| (name == "fallback").then_some(0), &mut Vec::new());
+        content.attribute("enforced").is_some_and(|enforced| {
+            let value = anneal_hcl_eval::evaluate_constant(&enforced.expr).ok();
+            value
+                .is_none_or(|value| value.as_bool() == Some(true) || value.as_str() == Some("true"))
+        })
+    })
 }
 
 impl Module {

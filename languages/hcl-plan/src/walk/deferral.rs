@@ -2,25 +2,80 @@
 //! changes are applied.
 //!
 //! The current plan skips such a node and its dependents, in all module instances.
+//!
+//! As in OpenTofu, a provider is configured even with unknown settings. Only its calls show whether
+//! that works, so a failed walk proposes the nodes that the next walk should postpone.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_budget as budget;
 use anneal_hcl_config::Repetition;
 
 use super::{Mode, Walk};
+use crate::changes::Action;
 use crate::coverage::{DeferralReason, keep_dependencies};
 use crate::expansion::{argument_name, expand};
 use crate::graph::{ModuleId, NodeId, NodeKind};
+use crate::providers::ProviderInstance;
+
+/// The nodes that a walk postpones, whatever their values are.
+pub(crate) type Postponed = BTreeMap<NodeId, DeferralReason>;
+
+/// What a walk has learned about the nodes that cannot be planned yet.
+#[derive(Default)]
+pub(crate) struct Obstacles {
+    pub(crate) nodes: Postponed,
+    /// The number of errors that postponing `nodes` avoids.
+    pub(crate) errors: usize,
+}
 
 impl Walk<'_> {
+    /// Records `errors` of a call to `provider`, which a later plan avoids if the provider has unknown
+    /// settings, or has `requested` to postpone a resource.
+    pub(super) fn note_obstacle(
+        &self,
+        provider: &ProviderInstance,
+        requested: Option<(NodeId, DeferralReason)>,
+        errors: usize,
+    ) {
+        let unknown = self.unknown_providers.get(provider).map(|id| {
+            let reason = DeferralReason::UnknownProvider(provider.config.to_string());
+            (*id, reason)
+        });
+        if let Some((id, reason)) = requested.or(unknown).filter(|_| self.may_defer()) {
+            let mut obstacles = self.obstacles.borrow_mut();
+            obstacles.nodes.entry(id).or_insert(reason);
+            obstacles.errors += errors;
+        }
+    }
+
+    /// Notes the providers with unknown settings whose answers cannot be applied safely.
+    pub(super) fn check_unknown_providers(&self) {
+        if self.unknown_providers.is_empty() {
+            return;
+        }
+        // The provider may have fallen back to another account. The plan would then abandon the
+        // objects that seem to be missing.
+        let missing = self
+            .plan
+            .drift
+            .iter()
+            .filter(|it| it.action == Action::Delete);
+        missing.for_each(|change| self.note_obstacle(&change.provider, None, 0));
+    }
+
+    pub(super) fn may_defer(&self) -> bool {
+        self.mode == Mode::Plan && self.options.allow_deferral
+    }
+
     /// Postpones the node to a later plan if the node needs values that are not known yet, or
     /// depends on a postponed node. Returns whether the node was postponed.
     pub(super) fn defer_if_unknown(&mut self, id: NodeId) -> bool {
-        if self.mode != Mode::Plan || !self.options.allow_deferral {
+        if !self.may_defer() {
             return false;
         }
         let reason = self.inherited_reason(id).or_else(|| self.own_reason(id));
+        let reason = reason.or_else(|| self.postponed.get(&id).cloned());
         reason.map(|reason| self.defer_node(id, reason)).is_some()
     }
 
@@ -41,7 +96,8 @@ impl Walk<'_> {
 
     fn own_reason(&self, id: NodeId) -> Option<DeferralReason> {
         let node = &self.graph.nodes[id];
-        let is_unknown = |repetition, module| self.is_expansion_pending(id, repetition, module);
+        let is_unknown =
+            |repetition: &Repetition, module| self.is_expansion_pending(id, repetition, module);
         match &node.kind {
             NodeKind::Expand => {
                 let module = &self.graph.modules[node.module];
@@ -54,9 +110,10 @@ impl Walk<'_> {
                 is_unknown(repetition, node.module)
                     .then(|| DeferralReason::UnknownInstances(argument_name(repetition)))
             }
-            NodeKind::Provider(provider) => (self.awaits_changes(id)
-                && self.has_unknown_config(provider, node.module))
-            .then(|| DeferralReason::UnknownProvider(provider.address.to_string())),
+            NodeKind::Provider(provider) => {
+                is_unknown(&super::providers::repetition(provider), node.module)
+                    .then(|| DeferralReason::UnknownProvider(provider.address.to_string()))
+            }
             _ => None,
         }
     }
@@ -79,7 +136,7 @@ impl Walk<'_> {
     ///
     /// If not, deferring the node to a later plan would not help. Its unknown values come from a
     /// function such as `timestamp`, and would be unknown in the next plan too.
-    fn awaits_changes(&self, id: NodeId) -> bool {
+    pub(super) fn awaits_changes(&self, id: NodeId) -> bool {
         let (mut visited, mut stack) = (BTreeSet::new(), vec![id]);
         while let Some(next) = stack.pop() {
             let node = &self.graph.nodes[next];

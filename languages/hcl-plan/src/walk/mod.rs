@@ -36,6 +36,7 @@ use anneal_hcl_eval::evaluate;
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::Value;
 
+pub(crate) use self::deferral::{Obstacles, Postponed};
 use crate::changes::Plan;
 use crate::coverage::DeferralReason;
 use crate::graph::{Graph, NodeId, NodeKind, Role};
@@ -85,6 +86,10 @@ pub(crate) struct Walk<'a> {
     /// Whether each node has failed, or depends on a node that has failed.
     failed: Vec<bool>,
     deferred: BTreeMap<NodeId, DeferralReason>,
+    postponed: Postponed,
+    obstacles: RefCell<Obstacles>,
+    /// The nodes of the provider instances with settings that other changes will supply.
+    unknown_providers: BTreeMap<ProviderInstance, NodeId>,
     /// The resources of which a limited plan leaves out an instance that has no object.
     incomplete: BTreeSet<NodeId>,
     /// Number of resource and module instances so far.
@@ -136,6 +141,9 @@ impl<'a> Walk<'a> {
             roles,
             failed: vec![false; graph.nodes.len()],
             deferred: BTreeMap::new(),
+            postponed: Postponed::new(),
+            obstacles: RefCell::default(),
+            unknown_providers: BTreeMap::new(),
             incomplete: BTreeSet::new(),
             managed_count: Cell::new(omitted.instances),
             instance_count: Cell::new(omitted.instances),
@@ -178,7 +186,9 @@ impl<'a> Walk<'a> {
         refactorings: &Refactorings<'_>,
         objects: BTreeMap<InstanceAddress, MovedObject>,
         providers: &[NodeId],
-    ) -> Plan {
+        postponed: Postponed,
+    ) -> (Plan, Obstacles) {
+        self.postponed = postponed;
         for address in objects.keys() {
             let block = self.stored.entry(address.config_resource());
             block.or_default().push(address.clone());
@@ -213,7 +223,9 @@ impl<'a> Walk<'a> {
             self.check_excludes();
             self.describe_interiors();
         }
-        self.finish()
+        self.check_unknown_providers();
+        let obstacles = self.obstacles.take();
+        (self.finish(), obstacles)
     }
 
     fn selection(&self, providers: &[NodeId]) -> Vec<bool> {

@@ -13,7 +13,7 @@ use super::task::translate;
 use super::{Mode, Walk};
 use crate::body::Storage;
 use crate::expansion::{Item, expand, unknown_error};
-use crate::graph::{ModuleId, NodeId, NodeKind, ProviderBody, ProviderNode, ResourceNode};
+use crate::graph::{NodeId, NodeKind, ProviderBody, ProviderNode, ResourceNode};
 use crate::providers::{ProviderInstance, Providers, Response};
 use crate::scope::InstanceScope;
 
@@ -27,6 +27,7 @@ impl Walk<'_> {
         let scope = self.scope(site);
         let items = self.accept(&scope, self.provider_items(node, &scope));
         let (mut configured, mut configs) = (Vec::new(), BTreeMap::new());
+        let mut unknown = Vec::new();
         for item in items.unwrap_or_default() {
             let instance = ProviderInstance {
                 config: node.address.clone(),
@@ -34,9 +35,20 @@ impl Walk<'_> {
             };
             let diagnostics =
                 self.configure(node, &instance, &scope.with_item(&item), &mut configs);
+            let is_unknown = (configs.get(&instance)).is_some_and(|it| !it.is_wholly_known());
+            if is_unknown && self.may_defer() && self.awaits_changes(id) {
+                let errors = diagnostics.iter().filter(|it| it.is_error()).count();
+                unknown.push((instance.clone(), errors));
+            }
             let describe = |it: Diagnostic| it.in_module(scope.module()).for_address(&instance);
             self.report.extend(diagnostics.into_iter().map(describe));
             configured.push(((id, item.key), Arc::new(instance)));
+        }
+        for (instance, errors) in unknown {
+            self.unknown_providers.insert(instance.clone(), id);
+            if errors > 0 {
+                self.note_obstacle(&instance, None, errors);
+            }
         }
         self.providers.extend(configured);
         self.plan.provider_configs.extend(configs);
@@ -46,21 +58,6 @@ impl Walk<'_> {
             let names = self.graph.data_members(site.module, template);
             (self.plan.provider_data_arguments).insert(node.address.clone(), names);
         }
-    }
-
-    /// Returns whether a `provider` block has an unknown value in its `for_each` or its arguments.
-    pub(super) fn has_unknown_config(&self, node: &ProviderNode<'_>, module: ModuleId) -> bool {
-        self.values.sites(module).any(|site| {
-            let scope = self.scope(site);
-            let is_unknown = |item: &Item| match &node.body {
-                ProviderBody::Written(template) => template
-                    .evaluate(&scope.with_item(item), Storage::Transient)
-                    .is_ok_and(|config| !config.is_wholly_known()),
-                ProviderBody::Empty(..) => false,
-            };
-            expand(&repetition(node), &scope)
-                .is_ok_and(|items| items.is_none_or(|items| items.iter().any(is_unknown)))
-        })
     }
 
     fn provider_items(

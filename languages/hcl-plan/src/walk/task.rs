@@ -11,11 +11,13 @@ use super::{Mode, Walk};
 use crate::body::Template;
 use crate::builtin::WithBuiltin;
 use crate::changes::{Action, ResourceChange};
+use crate::coverage::DeferralReason;
 use crate::expansion::Item;
 use crate::graph::{NodeId, ResourceNode};
 use crate::object::ResourceType;
 use crate::providers::{
-    PlanRequest, ProviderDiagnostic, ProviderInstance, ProviderObject, Response,
+    ImportRequest, MoveRequest, PlanRequest, ProviderDiagnostic, ProviderInstance, ProviderObject,
+    ReadRequest, RefreshRequest, Response, UpgradeRequest, ValidateRequest,
 };
 use crate::report::secrets_in;
 use crate::scope::Site;
@@ -24,6 +26,22 @@ use crate::state::StateObject;
 /// Maximum number of requests per call of a `Providers` method. Limits the memory for requests, and
 /// the work that is wasted after the error limit is reached.
 const REQUESTS_PER_CALL: usize = 1024;
+
+/// A request about a resource instance.
+pub(super) trait Request {
+    /// Whether the provider's settings can change the response.
+    const USES_SETTINGS: bool = true;
+}
+
+impl Request for ImportRequest {}
+impl Request for MoveRequest {}
+impl Request for PlanRequest {}
+impl Request for ReadRequest {}
+impl Request for RefreshRequest {}
+impl Request for UpgradeRequest {}
+impl Request for ValidateRequest {
+    const USES_SETTINGS: bool = false;
+}
 
 /// A resource instance with its provider. `D` is `DeclaredInstance` for an instance in the
 /// configuration, and `()` for an object to delete.
@@ -154,7 +172,7 @@ impl<'a> Walk<'a> {
     ///
     /// `request` builds a task's request, or returns `None` if no call is needed. `send` sends a
     /// batch, and `accept` receives each successful response.
-    pub(super) fn call<D, R, T>(
+    pub(super) fn call<D, R: Request, T>(
         &self,
         tasks: &mut [Task<'a, D>],
         request: impl Fn(&Task<'a, D>) -> Option<R>,
@@ -172,7 +190,12 @@ impl<'a> Walk<'a> {
                 return;
             }
             let responses = send(&self.graph.catalog.providers, &requests);
-            for (task, Response { value, diagnostics }) in tasks.into_iter().zip(responses) {
+            for (task, response) in tasks.into_iter().zip(responses) {
+                let Response {
+                    value,
+                    diagnostics,
+                    is_deferrable,
+                } = response;
                 let template = task.resource.map(|resource| &resource.body);
                 let secrets = || {
                     let declared = task
@@ -185,7 +208,18 @@ impl<'a> Walk<'a> {
                     Value::tuple(own.into_iter().chain(provider))
                 };
                 let diagnostics = translate(value.is_none(), diagnostics, template, secrets);
+                let first = diagnostics.iter().find(|it| is_deferrable && it.is_error());
+                let requested = first.and_then(|error| {
+                    let id = self.graph.find_resource(&task.address.config_resource())?;
+                    Some((id, DeferralReason::Requested(error.summary.to_string())))
+                });
+                let errors = self.report.error_count();
                 self.report_for(task, diagnostics);
+                if let errors @ 1.. = self.report.error_count() - errors
+                    && R::USES_SETTINGS
+                {
+                    self.note_obstacle(&task.provider, requested, errors);
+                }
                 if let Some(value) = value.filter(|_| !task.failed) {
                     accept(task, value);
                 }

@@ -63,22 +63,63 @@ fn a_value_that_no_apply_makes_known_is_an_error() {
     assert_contains(&errors, &["`count` is not known until apply"]);
 }
 
+const UNKNOWN_REGION: &str = r#"
+    resource "terraform_data" "region" { input = "west" }
+    provider "fake" { region = terraform_data.region.output }
+    resource "fake_server" "kept" {}
+"#;
+
+/// Returns a change of the region that also removes an object, and the state before that change.
+fn moving() -> (Setup, State) {
+    let before = format!(r#"{UNKNOWN_REGION} resource "fake_server" "removed" {{}}"#);
+    let after = UNKNOWN_REGION.replace("west", "east");
+    (
+        deferring(&[("main.tf", &after)]),
+        deferring(&[("main.tf", &before)]).apply(),
+    )
+}
+
 #[test]
-fn an_unknown_provider_is_not_configured_and_its_objects_are_kept() {
-    let base = r#"
-        resource "terraform_data" "region" { input = "west" }
-        provider "fake" { region = terraform_data.region.output }
-        resource "fake_server" "kept" {}
-    "#;
-    let before = format!(r#"{base} resource "fake_server" "removed" {{}}"#);
-    let state = deferring(&[("main.tf", &before)]).apply();
-    let setup = deferring(&[("main.tf", &base.replace("west", "east"))]);
+fn a_provider_with_unknown_settings_plans_its_objects() {
+    let (setup, state) = moving();
+    let plan = setup.plan(&state);
+    assert_eq!(deferred(&plan), [""; 0]);
+    assert_contains(
+        &actions(&plan).join(","),
+        &["fake_server.removed delete", "terraform_data.region update"],
+    );
+}
+
+#[test]
+fn a_provider_that_misses_an_object_without_its_settings_is_deferred() {
+    let (mut setup, state) = moving();
+    setup.fake.drift.insert("fake_server.kept", None);
     let plan = setup.plan(&state);
     assert_eq!(actions(&plan), ["terraform_data.region update"]);
     assert_eq!(plan.deferred.len(), 2);
     assert!(!covers(&plan, "fake_server.removed"));
     assert_eq!(plan.prior_state.resources.len(), 3);
-    assert_eq!(setup.fake.log.take(), [""; 0]);
+}
+
+#[test]
+fn a_failed_call_defers_a_provider_with_unknown_settings_but_an_invalid_block_does_not() {
+    let read = format!(
+        r#"{UNKNOWN_REGION} data "local_file" "a" {{
+        provider = fake
+        filename = "absent"
+    }}"#
+    );
+    let plan = deferring(&[("main.tf", &read)]).plan(&State::default());
+    assert_eq!(actions(&plan), ["terraform_data.region create"]);
+    assert_contains(&deferred(&plan)[0], &["is not known yet"]);
+    let invalid = format!(
+        r#"{UNKNOWN_REGION} resource "fake_server" "a" {{ zone = terraform_data.zone.input }}
+        resource "terraform_data" "zone" {{ input = "bad" }}"#
+    );
+    assert_contains(
+        &deferring(&[("main.tf", &invalid)]).errors(),
+        &["unsuitable zone"],
+    );
 }
 
 #[test]

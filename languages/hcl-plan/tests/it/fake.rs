@@ -185,6 +185,7 @@ impl Providers for Fake {
             Response {
                 value: (severity == Severity::Warning).then_some(()),
                 diagnostics: vec![diagnostic],
+                is_deferrable: false,
             }
         };
         requests.iter().map(validate).collect()

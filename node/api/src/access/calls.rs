@@ -71,6 +71,7 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             ("FindStoredFiles", InNamespace(Planner)),
             // Returns files that may hold secrets.
             ("GeneratedFiles", InNamespace(Operator)),
+            ("ProviderLogs", InNamespace(Operator)),
         ],
     ),
     (

@@ -114,6 +114,7 @@ of_namespace! {
     ApproveRequest,
     FindStoredFilesRequest,
     GeneratedFilesRequest,
+    ProviderLogsRequest,
     DecideReviewRequest,
     ApplyReviewRequest,
     MarkHealthRequest,

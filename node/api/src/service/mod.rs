@@ -40,6 +40,7 @@ mod outputs;
 mod overview;
 mod page_token;
 mod passed;
+mod provider_logs;
 mod provider_types;
 mod reads;
 mod redact;

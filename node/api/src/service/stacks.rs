@@ -544,6 +544,15 @@ impl Stacks for Api {
         reply.await.map(Response::new).map_err(to_status)
     }
 
+    async fn provider_logs(
+        &self,
+        request: Request<v1::ProviderLogsRequest>,
+    ) -> Result<Response<v1::ProviderLogsReply>, Status> {
+        super::provider_logs::read(&self.replica, request)
+            .await
+            .map(Response::new)
+    }
+
     async fn find_stored_files(
         &self,
         request: Request<v1::FindStoredFilesRequest>,

@@ -58,11 +58,8 @@ async fn lock_table(s3: &S3, lock: &Lock) -> Result<Locking, Error> {
 
 /// Returns the information of the lock in `table`, which is empty if no lock exists.
 async fn table_info(s3: &S3, table: &str) -> Result<String, Error> {
-    let key = json!({ "LockID": { "S": s3.lock_id } });
-    let input = json!({ "TableName": table, "Key": key, "ConsistentRead": true });
-    let output = s3.dynamodb("GetItem", input).await?.json()?;
-    let info = output["Item"]["Info"]["S"].as_str();
-    Ok(info.unwrap_or_default().to_owned())
+    let item = s3.item(table, &s3.lock_id).await?.unwrap_or_default();
+    Ok(item["Info"]["S"].as_str().unwrap_or_default().to_owned())
 }
 
 /// Releases those of the two locks that have the id of `lock`.
@@ -111,7 +108,7 @@ pub(super) async fn write(s3: &S3, before: &Content, state: &[u8]) -> Result<(),
     // Terraform refuses a state whose digest differs from this item.
     let digest = format!("{:032x}", u128::from_be_bytes(Md5::digest(state).into()));
     let item = json!({
-        "LockID": { "S": format!("{}-md5", s3.lock_id) },
+        "LockID": { "S": s3.digest_id() },
         "Digest": { "S": digest },
     });
     let input = json!({ "TableName": table, "Item": item });

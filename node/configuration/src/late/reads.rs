@@ -210,14 +210,12 @@ impl LazyProviders<'_> {
             return Response::ok(value);
         }
         if let Some(config) = self.unconfigured.borrow_mut().remove(&request.provider)
-            && let Response {
-                value: None,
-                diagnostics,
-            } = self.plugins.configure(&request.provider, &config)
+            && let response @ Response { value: None, .. } =
+                self.plugins.configure(&request.provider, &config)
         {
             return Response {
-                value: None,
-                diagnostics,
+                diagnostics: response.diagnostics,
+                ..unsupported()
             };
         }
         let response = self.plugins.read(slice::from_ref(request)).pop();
@@ -243,6 +241,7 @@ fn unsupported<T>() -> Response<T> {
     Response {
         value: None,
         diagnostics: Vec::new(),
+        is_deferrable: false,
     }
 }
 

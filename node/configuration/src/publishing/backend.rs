@@ -3,7 +3,7 @@
 //! A Terraform run that has written to the backend, or that holds the lock, may have objects that
 //! the stack does not know. Applying would then duplicate or delete those objects.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anneal_backend::{Backend, Connection, Environment, Error, LockHolder, State, block_on};
 use anneal_hcl_plan::Plan;
@@ -19,6 +19,10 @@ use crate::remote_state::{HTTP_TYPE, fingerprint, imported_state};
 /// the publication record may lag behind the leader's, and an `http` lock need not name its holder.
 const REREADS: u32 = 2;
 const REREAD_DELAY: Duration = Duration::from_millis(250);
+/// Interval at which an apply with `-lock-timeout` looks at the lock again.
+const LOCK_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The longest wait for the lock. The wait occupies a thread, even if the client has gone.
+const MAX_LOCK_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// The result of reading the backend.
 struct Found {
@@ -111,13 +115,22 @@ impl<'a> Check<'a> {
             std::thread::sleep(REREAD_DELAY);
             found = read()?;
         }
+        let settings = self.request.header.configuration.as_ref();
+        let timeout = Duration::from_millis(settings.map_or(0, |it| it.lock_timeout_ms));
+        let deadline = Instant::now() + timeout.min(MAX_LOCK_TIMEOUT);
+        while found.holder.is_some() && Instant::now() < deadline {
+            std::thread::sleep(LOCK_POLL_INTERVAL);
+            found = read()?;
+        }
         let Some(holder) = &found.holder else {
             return Ok(found);
         };
-        Err(self.refusal(&format!("the state is locked by {holder}")).with_detail(format!(
-            "Wait for that run to end, and plan again. If the run has crashed, release its lock \
-             with Terraform's `force-unlock`.\n{OPT_OUT}"
-        )))
+        Err(self
+            .refusal(&format!("the state is locked by {holder}"))
+            .with_detail(format!(
+                "Wait for that run to end, for example with -lock-timeout. If the run has crashed, \
+             release its lock with `force-unlock`.\n{OPT_OUT}"
+            )))
     }
 
     async fn read_once(&self, connection: &Connection) -> Result<Found, Error> {
@@ -129,7 +142,7 @@ impl<'a> Check<'a> {
             Purpose::Apply { .. } => connection.lock_holder().await?,
             Purpose::Preview => None,
         };
-        let state = connection.read().await?;
+        let state = connection.read_object().await?;
         let records = [before, self.progress()];
         let content = state.as_ref().map_or(&[][..], |state| &state.bytes);
         let is_own = |id: &str| records.iter().any(|record| is_own_lock(record, id));

@@ -36,6 +36,10 @@ mod stored;
 
 pub use anneal_proto::stored::v1::ModuleRecords;
 pub use anneal_statemachine::{command::PlannedHome, row::HOME_PLACEMENT};
+
+/// The hidden parameter with the addresses of a stack's data sources, as the text of a JSON list.
+/// **This format is persisted.**
+pub const DATA_SOURCES: &str = "$data_sources";
 pub use anneal_store::files::{Bundle, FileId};
 pub use directory::{DirectoryStore, FileStorage, StoredHome};
 pub use host::{PlanningHost, Tie};

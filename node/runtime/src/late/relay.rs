@@ -64,10 +64,15 @@ impl Relay {
         let mut ctx = ctx.clone();
         if ctx.config.get(PLUGIN_SCOPE_KEY).is_some() {
             let stack = self.stack_of(&ctx)?;
-            let revision = (self.replica).read(|state| Some(state.stack(stack)?.row.revision.0));
+            let row = self.replica.read(|state| {
+                let row = state.stack(stack)?.row;
+                Some((row.revision.0, row.namespace.to_string()))
+            });
+            let (revision, namespace) = row.unzip();
             let scope = &mut Arc::make_mut(&mut ctx.config)[PLUGIN_SCOPE_KEY];
             scope["stack"] = format!("{} {stack}", self.replica.addressee().cluster_id).into();
             scope["revision"] = revision.into();
+            (scope["namespace"], scope["name"]) = (namespace.into(), (*ctx.stack).into());
         }
         Ok(ctx)
     }

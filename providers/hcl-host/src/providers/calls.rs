@@ -222,7 +222,10 @@ impl Call {
             .session
             .response(self.client().plan(&message).await)
             .await?;
-        reporter.check(&response.diagnostics)?;
+        if let Err(failure) = reporter.check(&response.diagnostics) {
+            reporter.is_deferrable = self.would_defer(message).await;
+            return Err(failure);
+        }
         reject_deferral(response.deferred, reporter)?;
         let value = decode(response.planned_state.as_ref(), &typed.ty, reporter)?;
         // Check that the provider's plan is consistent with the configuration. Providers built on
@@ -237,6 +240,14 @@ impl Call {
             requires_replace: response.requires_replace.iter().map(path).collect(),
             legacy_type_system: response.legacy_type_system,
         })
+    }
+
+    /// Returns whether the provider defers a plan that it has rejected, if it is allowed to. Allowing
+    /// that at once would also defer plans that succeed in OpenTofu.
+    async fn would_defer(&self, mut message: wire::PlanResourceChangeRequest) -> bool {
+        (message.client_capabilities.get_or_insert_default()).deferral_allowed = true;
+        let response = self.client().plan(&message).await;
+        response.is_ok_and(|response| response.deferred.is_some())
     }
 
     pub(super) async fn read_data_source(

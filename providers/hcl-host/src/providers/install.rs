@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anneal_hcl_config::address::ProviderAddress;
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
+use anneal_provider_core::provider_log::ProviderLog;
 use anneal_provider_core::{Companion, default_host_dir};
 use anneal_terraform::FileAccess;
 use anneal_terraform::install::{
@@ -21,6 +23,9 @@ use super::{Requirements, StoredPluginBuilds, new_runtime};
 /// The default number of concurrent provider calls. Matches OpenTofu, and is tolerated by the rate
 /// limits of cloud APIs.
 const PARALLELISM: usize = 10;
+
+/// The file in the data directory with a line for each directory of `init -plugin-dir`.
+pub const PLUGIN_DIRS_FILE: &str = "anneal-plugin-dirs";
 
 /// The locations and environment of a configuration's plugins.
 #[derive(Clone, Debug)]
@@ -50,6 +55,8 @@ pub struct PluginOptions {
     /// Whether a pooled plugin's reads are kept for the plan's apply, and reused from its preview.
     /// The apply then does not notice that an object has changed in between.
     pub reuses_reads: bool,
+    /// Receives the plugins' logs, if a client follows them.
+    pub log: Option<ProviderLog>,
 }
 
 impl PluginOptions {
@@ -66,6 +73,7 @@ impl PluginOptions {
             files: FileAccess::default(),
             plan: Vec::new(),
             reuses_reads: false,
+            log: None,
         }
     }
 
@@ -252,6 +260,16 @@ impl Installer {
             all = all
                 .with_implied_folder(options.directory.join("terraform.d/plugins"))
                 .with_folder(options.data_dir().join("providers"));
+            match std::fs::read_to_string(options.data_dir().join(PLUGIN_DIRS_FILE)) {
+                Ok(lines) => all = all.without_servers(lines.lines().map(PathBuf::from)),
+                Err(error)
+                    if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {}
+                Err(error) => {
+                    let summary =
+                        format!("cannot read the directories of `init -plugin-dir`: {error}");
+                    return Err(Diagnostic::error(summary).into());
+                }
+            }
         }
         Ok(Self {
             sources: Sources { host: sources, all },

@@ -102,7 +102,7 @@ impl Plugin {
         let package = self.package().await?;
         session.read_source.get_or_init(|| {
             let source = ReadSource::new(&package.sha256, config, &self.options.directory);
-            source.filter(|_| session.origin.sandbox.is_none())
+            source.filter(|_| session.origin.sandbox.is_none() && config.is_wholly_known())
         });
         initialize(&*self.schemas().await?, &session).await?;
         Ok(session)
@@ -170,6 +170,7 @@ impl Plugin {
                 &package.program,
                 directory,
                 sandbox.as_ref(),
+                (options.log.as_ref()).map(|log| (log, options.files.sandbox())),
             )
             .await
         });

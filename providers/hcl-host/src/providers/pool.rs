@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::Value;
+use anneal_provider_core::provider_log::ProviderLog;
 use anneal_terraform::{PluginLease, PluginSandbox, runs_programs};
 use futures_util::future::join_all;
 use tokio::runtime::Runtime;
@@ -107,6 +108,7 @@ pub(super) struct Origin {
     variables: BTreeMap<OsString, OsString>,
     pub(super) sandbox: Option<PluginSandbox>,
     plan: Vec<u8>,
+    log: Option<ProviderLog>,
 }
 
 impl Origin {
@@ -124,6 +126,7 @@ impl Origin {
             sandbox: PluginSandbox::of(sandbox, runs_programs(source))
                 .map_err(|failure| failure.message)?,
             plan: options.plan.clone(),
+            log: options.log.clone(),
         })
     }
 

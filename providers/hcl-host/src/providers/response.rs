@@ -9,6 +9,8 @@ use anneal_terraform::wire::{self, AttributePath, Selector};
 #[derive(Default)]
 pub(super) struct Reporter {
     diagnostics: Vec<ProviderDiagnostic>,
+    /// See [`Response::is_deferrable`].
+    pub(super) is_deferrable: bool,
 }
 
 impl Reporter {
@@ -60,6 +62,7 @@ impl Reporter {
         Response {
             value,
             diagnostics: self.diagnostics,
+            is_deferrable: self.is_deferrable,
         }
     }
 

@@ -44,6 +44,7 @@ impl Project {
             files: FileAccess::default(),
             plan: Vec::new(),
             reuses_reads: false,
+            log: None,
         };
         Self {
             _top: top,

@@ -112,7 +112,7 @@ pub(super) fn implied_folders(variables: &Variables) -> Vec<PathBuf> {
 
 /// Returns `HOME`. A process without that variable, such as a system service, uses the home
 /// directory of its user account.
-fn home_dir(variables: &Variables) -> Option<PathBuf> {
+pub(super) fn home_dir(variables: &Variables) -> Option<PathBuf> {
     let has_no_home = || env::var_os("HOME").is_none_or(|home| home.is_empty());
     path_variable(variables, "HOME").or_else(|| env::home_dir().filter(|_| has_no_home()))
 }

@@ -40,7 +40,7 @@ pub(super) async fn offers(
 ) -> Result<Vec<Offer>, Error> {
     let index = document(
         &document_url(base, source, "index.json"),
-        token(base, services),
+        token(base, services)?.as_ref(),
     )
     .await?;
     let Some(index) = index else {
@@ -62,7 +62,8 @@ pub(super) async fn archive(
     version: &Version,
     platform: &Platform,
 ) -> Result<Option<Archive>, Error> {
-    let token = token(base, services);
+    let token = token(base, services)?;
+    let token = token.as_ref();
     let packages = document(
         &document_url(base, source, &format!("{version}.json")),
         token,
@@ -119,6 +120,8 @@ fn document_url(base: &Url, source: &Address, document: &str) -> Url {
     url
 }
 
-fn token<'a>(base: &Url, services: &'a Services) -> Option<&'a Token> {
-    services.token(base.host_str()?, base.port())
+fn token(base: &Url, services: &Services) -> Result<Option<Token>, Error> {
+    let port = base.port().map(|port| format!(":{port}"));
+    let host = base.host_str().unwrap_or_default();
+    services.token(&format!("{host}{}", port.unwrap_or_default()))
 }

@@ -9,6 +9,8 @@ use reqwest::Url;
 use serde::Deserialize;
 
 use super::address::parse_host;
+use super::config_files::Variables;
+use super::credentials::add_netrc_login;
 use super::error::Error;
 use super::fetch::{self, Document, document, null_as_default, parse_secure_url};
 use super::registry::service_url;
@@ -89,8 +91,8 @@ impl ModuleClient {
 
     /// Requests `url` with `?terraform-get=1` and returns the module source address that the server
     /// points to. Used for URLs that are not archives.
-    pub async fn redirection(url: &str) -> Result<String, Error> {
-        let mut url = secure_url(url)?;
+    pub async fn redirection(url: &str, variables: &Variables) -> Result<String, Error> {
+        let mut url = secure_url(url, variables)?;
         url.query_pairs_mut().append_pair("terraform-get", "1");
         let found = document(&url, None).await?;
         let located = found.and_then(|found| {
@@ -106,8 +108,8 @@ impl ModuleClient {
     }
 
     /// Downloads an archive into the file `to`, and returns the file's SHA-256 digest in hex.
-    pub async fn download(url: &str, to: &Path) -> Result<String, Error> {
-        fetch::download(&secure_url(url)?, None, to).await
+    pub async fn download(url: &str, to: &Path, variables: &Variables) -> Result<String, Error> {
+        fetch::download(&secure_url(url, variables)?, None, to).await
     }
 
     async fn request(
@@ -117,7 +119,7 @@ impl ModuleClient {
         path: &[&str],
     ) -> Result<Document, Error> {
         let host = parse_host(host).map_err(|reason| Error::permanent(reason, ""))?;
-        let token = self.services.tokens.get(&host);
+        let token = self.services.token(&host)?;
         let mut url = match self.base_urls.get(&host) {
             Some(url) => url.clone(),
             None => service_url(&self.services, &host, MODULES_SERVICE, "module").await?,
@@ -129,17 +131,19 @@ impl ModuleClient {
                 .extend(module.split('/'))
                 .extend(path);
         }
-        document(&url, token).await?.ok_or_else(|| {
+        document(&url, token.as_ref()).await?.ok_or_else(|| {
             let message = format!("the registry {host} has no module {module}");
             Error::permanent(message, "check the module's address")
         })
     }
 }
 
-fn secure_url(text: &str) -> Result<Url, Error> {
+/// Parses the URL of a module's server, and adds the login from the `.netrc` that `variables` locate.
+fn secure_url(text: &str, variables: &Variables) -> Result<Url, Error> {
     // Replace the parser's error message, which would show any credentials in the URL.
-    parse_secure_url(text)
-        .map_err(|_| Error::permanent("modules are downloaded only from https:// URLs", ""))
+    let mut url = parse_secure_url(text)
+        .map_err(|_| Error::permanent("modules are downloaded only from https:// URLs", ""))?;
+    add_netrc_login(&mut url, variables).map(|()| url)
 }
 
 fn header_location(found: &Document) -> Option<String> {

@@ -71,7 +71,8 @@ struct Key {
 
 pub(super) async fn offers(services: &Services, source: &Address) -> Result<Vec<Offer>, Error> {
     let url = endpoint_url(&service(services, source).await?, source, &["versions"]);
-    let Some(versions) = document(&url, token(services, source)).await? else {
+    let token = services.token(source.host())?;
+    let Some(versions) = document(&url, token.as_ref()).await? else {
         return Ok(Vec::new());
     };
     let known = versions.json::<Versions>()?.versions;
@@ -110,14 +111,15 @@ pub(super) async fn archive(
     let version = version.to_string();
     let path = [&*version, "download", &platform.os, &platform.arch];
     let url = endpoint_url(&service(services, source).await?, source, &path);
-    let Some(found) = document(&url, token(services, source)).await? else {
+    let token = services.token(source.host())?;
+    let Some(found) = document(&url, token.as_ref()).await? else {
         return Ok(None);
     };
     let package: Package = found.json()?;
     let links = Links {
         document: &found,
         registry: &url,
-        token: token(services, source),
+        token: token.as_ref(),
     };
     if services.requires_signatures && package.signing_keys.gpg_public_keys.is_empty() {
         return Err(Error::permanent(
@@ -281,7 +283,7 @@ pub(super) async fn service_url(
             )
         });
     }
-    let found = document(&url, services.tokens.get(host)).await?;
+    let found = document(&url, services.token(host)?.as_ref()).await?;
     let found = found.ok_or_else(not_a_registry)?;
     let offered: serde_json::Value = found.json()?;
     let service = offered[id].as_str().ok_or_else(not_a_registry)?;
@@ -302,8 +304,4 @@ fn endpoint_url(service: &Url, source: &Address, path: &[&str]) -> Url {
         segments.extend(path);
     }
     url
-}
-
-fn token<'a>(services: &'a Services, source: &Address) -> Option<&'a Token> {
-    services.tokens.get(source.host())
 }

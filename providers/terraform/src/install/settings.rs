@@ -11,6 +11,7 @@ use reqwest::Url;
 
 use super::address::{Address, parse_host};
 use super::config_files::{ConfigFiles, Variables, path_variable};
+use super::credentials::Helper;
 use super::error::Error;
 use super::filter::ProviderFilter;
 use super::syntax::{self, Item, Value};
@@ -62,15 +63,17 @@ pub(super) struct Services {
     /// Whether to reject a package for which a registry lists no signing key.
     pub(super) requires_signatures: bool,
     /// API tokens by host.
-    pub(super) tokens: BTreeMap<String, Token>,
+    tokens: BTreeMap<String, Token>,
+    /// Supplies the tokens of the other hosts.
+    helper: Option<Helper>,
 }
 
 impl Services {
-    /// Returns the API token for a host, if configured.
-    pub(super) fn token(&self, host: &str, port: Option<u16>) -> Option<&Token> {
-        match port {
-            None => self.tokens.get(host),
-            Some(port) => self.tokens.get(&format!("{host}:{port}")),
+    /// Returns the API token for a host, which has a port unless that is the default.
+    pub(super) fn token(&self, host: &str) -> Result<Option<Token>, Error> {
+        match (self.tokens.get(host), &self.helper) {
+            (None, Some(helper)) => helper.token(host),
+            (token, _) => Ok(token.cloned()),
         }
     }
 }
@@ -151,6 +154,15 @@ impl Settings {
                             let token = Token(text(entry)?.to_owned());
                             self.services.tokens.insert(host_name(host)?, token);
                         }
+                    }
+                }
+                "credentials_helper" => {
+                    for helper in blocks(item)? {
+                        let arguments = blocks(helper)?.find(|entry| entry.name == "args");
+                        let arguments = arguments.map(texts).transpose()?.into_iter().flatten();
+                        let arguments = arguments.map(str::to_owned).collect();
+                        self.services.helper =
+                            Some(Helper::new(&helper.name, arguments, variables));
                     }
                 }
                 // The remaining settings do not select where a package comes from.

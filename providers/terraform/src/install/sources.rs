@@ -147,6 +147,13 @@ impl ProviderSources {
         self
     }
 
+    /// Adds `folders` like [`Self::with_folder`], in this order, and removes all servers.
+    #[must_use]
+    pub fn without_servers(mut self, folders: impl DoubleEndedIterator<Item = PathBuf>) -> Self {
+        self.servers.clear();
+        folders.rev().fold(self, Self::with_folder)
+    }
+
     /// Like [`Self::with_folder`], for a default directory such as `terraform.d/plugins`. Has no
     /// effect if a `provider_installation` block replaces the default directories.
     #[must_use]

@@ -7,7 +7,8 @@ use crate::value::{Type, Value, ValueExt as _, null, stored_order};
 
 /// Returns each path at which `from` and `to` differ, with both values.
 ///
-/// A value present on only one side is null on the other. Sets are compared as a whole, because
+/// A value present on only one side is null on the other. If that value is itself null, the path is
+/// that of its collection. Sets are compared as a whole, because
 /// their elements have no paths. Secrets are not redacted, so check the schema before
 /// displaying a value.
 pub fn differences(block: &Block, from: &Value, to: &Value) -> Vec<(PropertyPath, Value, Value)> {
@@ -23,6 +24,7 @@ fn compare(found: &mut DifferenceList, at: &PropertyPath, of: &Type, from: &Valu
     if from.is_same(to) {
         return;
     }
+    let before = found.len();
     let are_sequences = from.as_slice().is_some() && to.as_slice().is_some();
     match (from.as_entries(), to.as_entries()) {
         (Some(one), Some(other)) => {
@@ -41,13 +43,20 @@ fn compare(found: &mut DifferenceList, at: &PropertyPath, of: &Type, from: &Valu
             for position in 0..one.len().max(other.len()) {
                 let of = match of {
                     Type::List(item) => item,
+                    Type::Tuple(items) => items.get(position).unwrap_or(&Type::Dynamic),
                     _ => &Type::Dynamic,
                 };
                 let item = |items: &[Value]| items.get(position).unwrap_or(null()).clone();
                 compare(found, &at.index(position), of, &item(&one), &item(&other));
             }
         }
-        _ => found.push((at.clone(), from.clone(), to.clone())),
+        _ => return found.push((at.clone(), from.clone(), to.clone())),
+    }
+    // An object of the schema has each attribute, even if its stored form omits a null.
+    let names = |value: &Value| Vec::from_iter(value.entries().iter().map(|it| it.0.clone()));
+    let has_same_shape = from.items().len() == to.items().len() && names(from) == names(to);
+    if found.len() == before && !has_same_shape && !matches!(of, Type::Object(_)) {
+        found.push((at.clone(), from.clone(), to.clone()));
     }
 }
 
@@ -91,6 +100,11 @@ mod tests {
                 r#"tags.b "2" null"#,
                 r#"tags.c null "2""#,
             ]
+        );
+        let [without, with] = [json!({}), json!({"a": null})].map(|it| value(json!({"tags": it})));
+        assert_eq!(
+            render(differences(&schema, &without, &with)),
+            [r#"tags {} {"a":null}"#]
         );
         assert!(differences(&schema, &from, &from).is_empty());
         assert_eq!(differences(&schema, null(), &to).len(), 1);

@@ -109,6 +109,10 @@ pub(crate) struct StartRequest {
     /// Whether every plugin process must be asked for its schemas before any other call.
     #[prost(bool, tag = "4")]
     pub(crate) requests_schemas: bool,
+    /// The level at which a client reads the plugin's log, or empty. A plugin process with another
+    /// level is replaced.
+    #[prost(string, tag = "5")]
+    pub(crate) log_level: String,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -1,9 +1,10 @@
-//! Buffers the tail of a plugin's output for error messages. The output may contain secrets and is
-//! never written to disk.
+//! Buffers the tail of a plugin's output for error messages, and the lines that a client with
+//! `TF_LOG` has yet to read. The output may contain secrets and is never written to disk.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use anneal_provider_core::provider_log::{GAP, Level, MAX_UNREAD_BYTES};
 use anneal_provider_core::truncate;
 use serde_json::Value;
 
@@ -14,12 +15,65 @@ const EXCERPT_BYTES: usize = 2 * 1024;
 /// Line prefixes that mark the start of a Go crash report.
 const CRASH_PREFIXES: [&str; 2] = ["panic: ", "fatal error: "];
 
-/// A ring buffer of plugin output. Clones share the buffer.
+/// The size at which [`UnreadLog::take`] leaves the rest to the next call, in bytes.
+const TAKEN_BYTES: usize = 1 << 20;
+
+/// The lines of a plugin that no client has read yet. Clones share the lines.
+#[derive(Clone, Debug)]
+pub(crate) struct UnreadLog {
+    pub(crate) level: Level,
+    lines: Arc<Mutex<Vec<u8>>>,
+}
+
+impl UnreadLog {
+    pub(crate) fn new(level: Level) -> Self {
+        Self {
+            level,
+            lines: Arc::default(),
+        }
+    }
+
+    fn add(&self, bytes: &[u8]) {
+        let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
+        if lines.len() < MAX_UNREAD_BYTES {
+            lines.extend(bytes);
+        } else if !lines.ends_with(GAP.as_bytes()) {
+            lines.push(b'\n');
+            lines.extend(GAP.as_bytes());
+        }
+    }
+
+    /// Removes and returns the oldest whole lines.
+    pub(crate) fn take(&self) -> String {
+        let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_end = |byte: &u8| *byte == b'\n';
+        let fitting = &lines[..lines.len().min(TAKEN_BYTES)];
+        let last = (fitting.iter().rposition(is_end)).or_else(|| lines.iter().position(is_end));
+        let taken = lines.drain(..last.map_or(0, |last| last + 1));
+        truncate::head(&String::from_utf8_lossy(taken.as_slice()), 2 * TAKEN_BYTES)
+    }
+
+    /// Returns whether a plugin may still add lines.
+    pub(crate) fn is_open(&self) -> bool {
+        Arc::strong_count(&self.lines) > 1
+    }
+}
+
+/// A ring buffer of plugin output, and the log that also receives the output. Clones share both.
 #[derive(Clone, Debug, Default)]
-pub(super) struct PluginOutput(Arc<Mutex<VecDeque<u8>>>);
+pub(super) struct PluginOutput(Arc<Mutex<VecDeque<u8>>>, Option<UnreadLog>);
 
 impl PluginOutput {
+    pub(super) fn new(log: Option<UnreadLog>) -> Self {
+        Self(Arc::default(), log)
+    }
+
+    pub(super) fn log_level(&self) -> Option<Level> {
+        self.1.as_ref().map(|log| log.level)
+    }
+
     pub(super) fn add(&self, bytes: &[u8]) {
+        self.1.iter().for_each(|log| log.add(bytes));
         let mut buffer = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let fitting = &bytes[bytes.len().saturating_sub(BUFFER_BYTES)..];
         let excess = (buffer.len() + fitting.len()).saturating_sub(BUFFER_BYTES);

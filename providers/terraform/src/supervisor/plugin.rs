@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use anneal_provider_core::provider_log::Level;
 use bytes::Bytes;
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
@@ -162,9 +163,10 @@ impl Plugin {
             .copied()
     }
 
-    /// Returns whether the process must be replaced before it serves the stack's `revision`.
-    pub(super) fn is_outdated(&self, revision: u64) -> bool {
-        self.revision < revision && self.writes.is_idle()
+    /// Returns whether the process must be replaced before it serves the stack's `revision`, and
+    /// logs at `level`.
+    pub(super) fn is_outdated(&self, revision: u64, level: Option<Level>) -> bool {
+        (self.revision < revision || self.process.log_level() != level) && self.writes.is_idle()
     }
 
     pub(super) fn may_restart(&self) -> bool {

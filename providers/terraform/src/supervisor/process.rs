@@ -26,7 +26,7 @@ use tonic_prost::ProstCodec;
 
 use super::message::PluginSpec;
 use super::orphan::die_with;
-use super::output::PluginOutput;
+use super::output::{PluginOutput, UnreadLog};
 use super::sandboxed::{self, SOCKET_DIR_VARIABLE};
 use super::start_error::{StartError, StartProblem};
 use crate::connection::{call, collect, connect_to_user};
@@ -167,11 +167,13 @@ impl PluginProcess {
         spec: &PluginSpec,
         sockets: &Path,
         sandbox: Option<&ProgramSandbox>,
+        log: Option<UnreadLog>,
     ) -> Result<Self, StartError> {
         Self::spawn(
             spec,
             command(Path::new("/proc/self/exe"), spec, sockets),
             sandbox,
+            log,
         )
         .await
     }
@@ -181,7 +183,13 @@ impl PluginProcess {
         spec: &PluginSpec,
         mut command: tokio::process::Command,
         sandbox: Option<&ProgramSandbox>,
+        log: Option<UnreadLog>,
     ) -> Result<Self, StartError> {
+        for name in log_level_variables(&spec.executable) {
+            if std::env::var_os(&name).is_none() {
+                command.env(name, log.as_ref().map_or(LOG_LEVEL, |log| log.level.name()));
+            }
+        }
         let name = &spec.name;
         let spawn_error = |error: io::Error| {
             let message = format!("provider {name}: cannot spawn the plugin process: {error}");
@@ -196,7 +204,7 @@ impl PluginProcess {
             tokio::spawn(async move { stdin.write_all(&settings).await });
         }
         let uid = sandbox.and_then(|it| Some(it.user.as_ref()?.uid));
-        let printed = PluginOutput::default();
+        let printed = PluginOutput::new(log);
         if let Some(stderr) = child.stderr.take() {
             tokio::spawn(capture_pipe(stderr, printed.clone()));
         }
@@ -235,6 +243,10 @@ impl PluginProcess {
                 Err(error)
             }
         }
+    }
+
+    pub(super) fn log_level(&self) -> Option<anneal_provider_core::provider_log::Level> {
+        self.printed.log_level()
     }
 
     pub(crate) fn is_running(&self) -> bool {
@@ -329,11 +341,6 @@ pub(crate) fn command(
         .stderr(Stdio::piped());
     for name in REMOVED_VARIABLES {
         command.env_remove(name);
-    }
-    for name in log_level_variables(&spec.executable) {
-        if std::env::var_os(&name).is_none() {
-            command.env(name, LOG_LEVEL);
-        }
     }
     if spec.is_sandboxed {
         // Pass the working directory as an argument, so that the child enters it after switching

@@ -12,6 +12,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use anneal_provider_core::ProgramSandbox;
+use anneal_provider_core::provider_log::Level;
 use bytes::Bytes;
 use prost::Message;
 use rustix::process::{Pid, test_kill_process};
@@ -32,6 +33,7 @@ use super::message::{
     BlockedResponse, CallLease, CallRecord, GONE, IS_RECORD, KEY, KeyRequest, LEASE, PluginSpec,
     REALM, StartRequest, StartResponse, State,
 };
+use super::output::UnreadLog;
 use super::plugin::{AUTH_FAILURES_MAX, Access, Plugin, PluginGuard, RETIRING_MAX};
 use super::process::PluginProcess;
 use super::start_error::{StartError, StartProblem};
@@ -52,6 +54,8 @@ pub(crate) const ACKNOWLEDGE: &str = "/anneal.ProviderKeeper/Taken";
 pub(crate) const BLOCKED: &str = "/anneal.ProviderKeeper/Blocked";
 /// The method that stops the call with a given idempotency key.
 pub(crate) const STOP_CALL: &str = "/anneal.ProviderKeeper/StopCall";
+/// The method that returns the lines which the plugin has logged since the last call, as plain text.
+pub(crate) const TAKE_LOG: &str = "/anneal.ProviderKeeper/TakeLog";
 /// The method that shuts the supervisor down once all running calls have finished.
 pub(crate) const END: &str = "/anneal.ProviderKeeper/End";
 
@@ -109,6 +113,7 @@ pub(super) async fn serve(
         revision: AtomicU64::new(0),
         requests_schemas: AtomicBool::new(false),
         sandbox: OnceLock::new(),
+        log: watch::Sender::new(None),
         process: Mutex::default(),
         retiring: Arc::new(Semaphore::new(RETIRING_MAX)),
         configured: Mutex::default(),
@@ -214,6 +219,8 @@ struct Supervisor {
     /// The plugin's user and secrets, as sent by the first engine to connect. The value never
     /// changes, because each distinct sandbox has its own supervisor.
     sandbox: OnceLock<ProgramSandbox>,
+    /// The log at the latest [`StartRequest::log_level`].
+    log: watch::Sender<Option<UnreadLog>>,
     /// The directory in which the plugin creates its socket.
     sockets: ShortPath,
     /// The plugin process that receives new calls.
@@ -251,7 +258,8 @@ impl Supervisor {
         let Some(current) = slot.clone().filter(is_usable) else {
             return Ok(slot.insert(self.start_plugin().await?).guard(access));
         };
-        let is_outdated = current.is_outdated(self.revision.load(Ordering::Relaxed));
+        let is_outdated =
+            current.is_outdated(self.revision.load(Ordering::Relaxed), self.log_level());
         let permit = Arc::clone(&self.retiring).try_acquire_owned().ok();
         if is_outdated || (permit.is_some() && current.needs_restart()) {
             match self.start_plugin().await {
@@ -269,11 +277,15 @@ impl Supervisor {
         Ok(current.guard(access))
     }
 
+    fn log_level(&self) -> Option<Level> {
+        self.log.borrow().as_ref().map(|log| log.level)
+    }
+
     /// Starts a plugin process and replays the configuration that the previous process accepted.
     async fn start_plugin(&self) -> Result<Arc<Plugin>, StartError> {
         let revision = self.revision.load(Ordering::Relaxed);
-        let process =
-            PluginProcess::start(&self.spec, &self.sockets.path, self.sandbox.get()).await?;
+        let (sockets, log) = (&self.sockets.path, self.log.borrow().clone());
+        let process = PluginProcess::start(&self.spec, sockets, self.sandbox.get(), log).await?;
         let plugin = Plugin::new(process, self.spec.lifetime, revision);
         self.initialize(&plugin).await?;
         if let Some(configured) = &*self.configured.lock().await {
@@ -464,6 +476,10 @@ impl Supervisor {
         }
         self.revision.fetch_max(request.revision, Ordering::Relaxed);
         (self.requests_schemas).fetch_or(request.requests_schemas, Ordering::Relaxed);
+        let level = Level::parse(&request.log_level);
+        if level != self.log_level() {
+            self.log.send_replace(level.map(UnreadLog::new));
+        }
         if write_key.is_some() {
             self.calls.seal_with(write_key);
         }
@@ -516,6 +532,9 @@ impl Supervisor {
             STOP_CALL => {
                 self.stop_requests.stop(&read::<KeyRequest>(request)?.key);
                 encoded(&Empty {})
+            }
+            TAKE_LOG => {
+                (self.log.borrow().as_ref()).map_or_else(Bytes::new, |log| log.take().into())
             }
             END => {
                 self.shutdown.notify_one();

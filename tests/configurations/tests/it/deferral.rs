@@ -67,8 +67,15 @@ fn provider_is_configured_from_a_resource_of_the_same_stack() {
         resource "rehearsal_thing" "app" { name = "app" }
         "#,
     );
-    assert_eq!(project.actions(&[]), ["terraform_data.cluster: create"]);
-    project.apply();
+    assert_eq!(
+        project.actions(&[]),
+        [
+            "rehearsal_thing.app: create",
+            "terraform_data.cluster: create"
+        ]
+    );
+    project.ok(&["tofu", "plan", "-out=saved"]);
+    project.ok(&["tofu", "apply", "saved"]);
     project.assert_no_changes();
     project.destroy();
     assert_eq!(project.cloud.take_changes(), ["create app", "delete app"]);
@@ -104,6 +111,10 @@ fn unknown_provider_does_not_expose_a_create_first_object_to_early_deletion() {
             "terraform_data.nodes: create,delete"
         ]
     );
+    // The first plan has not shown that the second destroys objects.
+    let refusal = project.fails(&["tofu", "apply", "-auto-approve"]);
+    assert!(refusal.contains("not in the first plan"), "{refusal}");
+    assert_eq!(project.cloud.take_changes(), ["create app"]);
     project.ok(&["tofu", "apply", "-auto-approve"]);
     project.assert_no_changes();
 }
@@ -130,4 +141,17 @@ fn create_first_object_that_a_provider_reads_is_replaced_in_one_apply() {
     project.apply();
     assert_eq!(project.cloud.take_changes(), ["create app"]);
     project.assert_no_changes();
+}
+
+#[test]
+fn provider_defers_an_object_whose_kind_the_same_apply_registers() {
+    let object = "resource \"rehearsal_thing\" \"object\" {\nname = \"object\"\ncomment = \"needs=kind\"\n}\n";
+    let project = Project::new(object).with_provider();
+    let error = project.fails(&["plan"]);
+    assert!(error.contains("the kind is not registered"), "{error}");
+    let kind = "resource \"terraform_data\" \"kind\" {\nprovisioner \"local-exec\" { command = \"touch kind\" }\n}";
+    project.write("kind.tf", kind);
+    assert_eq!(project.actions(&[]), ["terraform_data.kind: create"]);
+    project.ok(&["tofu", "apply", "-auto-approve"]);
+    assert_eq!(project.cloud.take_changes(), ["create object"]);
 }

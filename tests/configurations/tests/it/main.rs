@@ -20,6 +20,7 @@ mod lifecycle;
 mod messages;
 mod modes;
 mod moving;
+mod opentofu;
 mod order;
 mod planning;
 mod plugins;

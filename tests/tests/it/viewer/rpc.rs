@@ -26,7 +26,7 @@ const DENIED: &[(&str, &str)] = &[
         "anneal.v1.Stacks",
         "Submit Preview Validate Delete Pause Resume Cancel Rollback Check Suspend BeginCheck \
          Abandon TakeSnapshot RestoreSnapshot DeleteSnapshot Approve DetectDrift FindStoredFiles \
-         GeneratedFiles",
+         GeneratedFiles ProviderLogs",
     ),
     (
         "anneal.v1.Resources",

@@ -1,6 +1,7 @@
 //! Flags that Anneal shares with Terraform.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anneal_client::v1;
 use anneal_tfconfig::run::{VariableOption, add_ephemeral_variables};
@@ -29,8 +30,8 @@ pub(crate) struct PipelineFlags {
     input: Option<Option<bool>>,
     #[arg(long, hide = true, num_args = 0..=1, require_equals = true)]
     lock: Option<Option<bool>>,
-    #[arg(long, hide = true)]
-    lock_timeout: Option<String>,
+    #[arg(long, hide = true, value_parser = parse_lock_timeout)]
+    lock_timeout: Option<Duration>,
 }
 
 #[derive(Debug, Args)]
@@ -223,6 +224,15 @@ pub(crate) struct PlanFlags {
 }
 
 /// An empty variable, which is how CI systems unset one, counts as `false`.
+/// Parses a duration of Go, such as `90s` or `1h30m`.
+fn parse_lock_timeout(text: &str) -> Result<Duration, humantime::DurationError> {
+    match text {
+        "" | "0" => Ok(Duration::ZERO),
+        _ if text.starts_with('-') => Ok(Duration::ZERO),
+        _ => humantime::parse_duration(text),
+    }
+}
+
 fn parse_switch(text: &str) -> Result<bool, &'static str> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "1" | "yes" => Ok(true),
@@ -239,6 +249,15 @@ impl PlanFlags {
     }
 
     /// With local state, the working directory is the checkout itself, and has nothing to clean.
+    /// Returns how long to wait for a lock of Terraform's backend.
+    pub(crate) fn lock_timeout(&self) -> Duration {
+        self.pipeline.lock_timeout.unwrap_or_default()
+    }
+
+    pub(crate) fn lock_timeout_ms(&self) -> u64 {
+        u64::try_from(self.lock_timeout().as_millis()).unwrap_or(u64::MAX)
+    }
+
     pub(crate) fn cleans_workdir(&self, ctx: &CliContext) -> bool {
         ctx.has_endpoints() && self.clean_workdir == Some(true)
     }

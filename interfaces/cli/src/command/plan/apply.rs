@@ -1,9 +1,10 @@
 //! `anneal apply` and `anneal destroy`: show a plan, ask for confirmation, and apply exactly that
 //! plan.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
-use anneal_client::{Error, Read, StackName};
+use anneal_client::{Error, Read, StackName, v1};
 use clap::Args;
 
 use super::args::{ChangeArgs, Selection, nothing_to_move, open_deletion};
@@ -146,10 +147,11 @@ impl Apply {
         //
         // A plan for `.tf` files (`request` is `None`) still accepts `--var` and `--var-file`. The
         // plan file omits ephemeral variables, so the user must pass them again.
-        let has_flags = flags.limit().is_some()
-            || flags.move_identity
-            || (request.is_some() && flags.has_inputs());
-        if change.has_inputs() || has_flags {
+        let has_inputs = match request {
+            Some(_) => change.has_inputs() || flags.has_inputs(),
+            None => change.has_other_inputs() || !repeats_plan(change, flags, &saved.header)?,
+        };
+        if has_inputs || flags.move_identity {
             return Err(Failure::Usage(
                 "a saved plan contains its template, inputs and options; pass these flags to \
                  `anneal plan` instead"
@@ -185,6 +187,26 @@ impl Apply {
         session.close().await;
         outcome
     }
+}
+
+/// Returns whether each flag that selects changes is absent, or is the same as in the saved plan with
+/// this `header`. Wrappers pass the same flags to `plan` and to `apply`.
+fn repeats_plan(
+    change: &ChangeArgs,
+    flags: &PlanFlags,
+    header: &v1::SubmitHeader,
+) -> Outcome<bool> {
+    let Some(planned) = &header.configuration else {
+        return Ok(false);
+    };
+    let agrees = |given: &[String], planned: &[String]| {
+        given.is_empty() || BTreeSet::from_iter(given) == BTreeSet::from_iter(planned)
+    };
+    Ok(agrees(&flags.targets()?, &planned.targets)
+        && agrees(&flags.excludes()?, &planned.excludes)
+        && agrees(&change.replace, &header.replace)
+        && (planned.destroy || !change.destroy)
+        && (planned.refresh_only || !change.refresh_only))
 }
 
 /// Fails if `--stack` or the selected namespace does not match `stack`, the stack for which the

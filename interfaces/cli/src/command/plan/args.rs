@@ -179,11 +179,16 @@ impl ChangeArgs {
     /// Returns `true` if any flag was given that influences planning, such as `--file` or
     /// `--destroy`. Such flags are not allowed when applying a saved plan.
     pub(super) fn has_inputs(&self) -> bool {
-        self.adjusts_change()
-            || self.destroy
+        !self.replace.is_empty() || self.destroy || self.refresh_only || self.has_other_inputs()
+    }
+
+    /// Like [`Self::has_inputs`], apart from `--replace`, `--destroy` and `--refresh-only`.
+    pub(super) fn has_other_inputs(&self) -> bool {
+        self.imports != Imports::default()
+            || self.kept != KeptInputs::default()
+            || self.options != StackOptions::default()
             || self.state.file().is_some()
             || self.refresh.is_some()
-            || self.refresh_only
             || self.selection.file.is_some()
             || !self.selection.inputs.environments.is_empty()
     }

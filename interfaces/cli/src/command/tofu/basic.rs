@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anneal_tfconfig::{outputs, run};
 use anneal_tofu::command::{Apply, Init, Output, Workspace};
-use anneal_tofu::{migration, plan_file, prompt, text, workspace};
+use anneal_tofu::{plan_file, prompt, text, workspace};
 use tokio::task::block_in_place;
 
 use super::{Tofu, print};
@@ -24,13 +24,14 @@ impl Tofu<'_> {
         block_in_place(|| run::backend_digest(&self.invocation()))
     }
 
-    pub(super) async fn init(&self, init: &Init) -> Outcome {
+    pub(super) async fn init(&mut self, init: &Init) -> Outcome {
         if !run::is_configuration(Path::new(".")) {
             return print("The directory has no configuration files, so nothing was installed.\n");
         }
+        anneal_tofu::plugin_dirs::remember(&init.plugin_dirs)?;
         self.run_native("init", ".", &init.native).await?;
         if init.backend {
-            migration::conclude(self.mode.program, init, self.backend_digest().as_deref())?;
+            self.select_backend(init).await?;
         }
         print(&text::initialized(self.mode))
     }

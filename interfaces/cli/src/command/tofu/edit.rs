@@ -10,6 +10,12 @@ use crate::command::plan::Edited;
 use crate::exit::{Failure, Outcome};
 
 pub(super) async fn run(tofu: &Tofu<'_>, mut edit: Edit) -> Outcome {
+    if let Some(note) = edit.action.skip_data_sources() {
+        print(&note)?;
+        if edit.action.is_empty() {
+            return Ok(());
+        }
+    }
     let review = edit.request_review.then(|| "--request-review".to_owned());
     edit.native.extend(review);
     let Command::Plan(plan) = tofu.native("plan", ".", &edit.native)? else {

@@ -1,10 +1,12 @@
-//! `show`, `state list`, `state show`, `state pull` and `providers`.
+//! The commands that change no stack, such as `show`, `state list`, `graph` and `providers`.
 
 use std::path::Path;
 
 use anneal_client::Read;
+use anneal_hcl_config::address::InstanceAddress;
+use anneal_tfconfig::run::is_configuration as is_root_module;
 use anneal_tfconfig::run::state::{self, Format, StateFile};
-use anneal_tfconfig::run::{Invocation, providers, state_location};
+use anneal_tfconfig::run::{Invocation, modules, providers, state_location};
 use anneal_tfstate::export::{ExportedConfiguration, is_configuration};
 use anneal_tofu::command::{Inspect, Shown};
 use tokio::task::block_in_place;
@@ -25,20 +27,28 @@ pub(super) async fn run(tofu: &Tofu<'_>, command: Inspect) -> Outcome {
             show_sensitive,
         } => show(tofu, shown, show_sensitive).await,
         Inspect::StateList { addresses, id } => {
-            let file = match recorded(tofu).await? {
+            let (file, data_sources) = match with_data_sources(tofu).await? {
                 // A destroy deletes the stack, whereas OpenTofu keeps an empty state.
                 None if addresses.is_empty() => return Ok(()),
                 file => file.ok_or_else(no_state)?,
             };
-            print(&state::list(&file, &addresses, id.as_deref()).map_err(Failure::new)?)
+            let listed = state::list(&file, &data_sources, &addresses, id.as_deref());
+            print(&listed.map_err(Failure::new)?)
         }
         Inspect::StateShow {
             address,
             show_sensitive,
         } => {
-            let file = recorded(tofu).await?.ok_or_else(no_state)?;
+            let (file, data_sources) = with_data_sources(tofu).await?.ok_or_else(no_state)?;
+            if let Some(found) = address.parse().ok().filter(|it| data_sources.contains(it)) {
+                return print(&anneal_tofu::text::data_source(&found));
+            }
             show_state(tofu, &file, Some(&address), show_sensitive)
         }
+        Inspect::Get { .. } if !is_root_module(Path::new(".")) => Ok(()),
+        Inspect::Get { update } => locally(tofu, |invocation| modules::get(invocation, update)),
+        Inspect::Graph => print(&locally(tofu, modules::graph)?),
+        Inspect::Providers => print(&locally(tofu, modules::providers)?),
         Inspect::StatePull => pull(tofu).await,
         Inspect::ProvidersSchema => print_bytes(locally(tofu, providers::schemas)?.as_bytes()),
         Inspect::ProvidersLock {
@@ -140,17 +150,23 @@ async fn export(tofu: &Tofu<'_>) -> Outcome<Option<(Vec<u8>, u64)>> {
 
 /// Returns the objects whose state is known, and warns about the others.
 pub(super) async fn recorded(tofu: &Tofu<'_>) -> Outcome<Option<StateFile>> {
+    Ok(with_data_sources(tofu).await?.map(|(file, _)| file))
+}
+
+/// Like [`recorded`], and also returns the addresses of the data sources.
+async fn with_data_sources(tofu: &Tofu<'_>) -> Outcome<Option<(StateFile, Vec<InstanceAddress>)>> {
     let Some((exported, _)) = export(tofu).await? else {
         return Ok(None);
     };
-    let (stack, pending) =
+    let (mut stack, pending) =
         ExportedConfiguration::read_recorded(&exported).map_err(conversion_failure)?;
     for address in pending {
         output::note(&format!(
             "warning: {address} is omitted, because the result of its creation is not known yet"
         ));
     }
-    Ok(Some(to_state(stack, None)))
+    let data_sources = std::mem::take(&mut stack.data_sources);
+    Ok(Some((to_state(stack, None), data_sources)))
 }
 
 /// Unlike [`recorded`], fails rather than omit an object, because the file may replace a state.

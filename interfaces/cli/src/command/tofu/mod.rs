@@ -1,6 +1,7 @@
 //! The OpenTofu-compatible command line. `anneal_tofu` parses the arguments, and this module
 //! translates each command to Anneal's own commands.
 
+mod backend;
 mod basic;
 mod edit;
 mod fmt;
@@ -55,13 +56,19 @@ pub(crate) async fn run(ctx: &CliContext, invocation: Invocation) -> Outcome {
         Command::Help(name) => print(&anneal_tofu::help(mode.program, name.as_deref())),
         Command::Version => print(&anneal_tofu::version::text(mode)),
         Command::Init(init) => tofu.init(&init).await,
+        Command::Validate if !is_configuration(Path::new(".")) => {
+            print(anneal_tofu::text::empty_is_valid(mode))
+        }
         Command::Validate => tofu.run_native("validate", ".", &[]).await,
         Command::Console => tofu.console().await,
         Command::Plan(plan) => tofu.run_native("plan", ".", &plan.native).await,
         Command::Apply(apply) => tofu.apply(&apply).await,
         Command::Output(output) => tofu.output(&output).await,
         Command::Workspace(command) => tofu.workspace(&command).await,
-        Command::ForceUnlock => print(anneal_tofu::text::NO_LOCK),
+        Command::ForceUnlock(arguments) => tofu.force_unlock(&arguments).await,
+        Command::HandOver(name) => Err(Failure::new(format!(
+            "internal error: `{name}` was not handed over"
+        ))),
         Command::Inspect(command) => inspect::run(&tofu, command).await,
         Command::Edit(edit) => edit::run(&tofu, edit).await,
         Command::Fmt(arguments) => fmt::run(&arguments),

@@ -4,7 +4,7 @@
 //! The source fragments of resources and the compiled expressions of outputs are exported as
 //! stored, because this crate cannot interpret the Terraform language.
 
-use anneal_planner::configuration::current_object;
+use anneal_planner::configuration::{DATA_SOURCES, current_object};
 use anneal_proto::stored::v1 as stored;
 use anneal_statemachine::{
     StateMachine,
@@ -14,7 +14,9 @@ use anneal_statemachine::{
     row::{ObservedState, ReportedDrift},
     view::InstanceView,
 };
-use anneal_submission::{Language, Operation, StackReader as _, SubmitError, read_fragment};
+use anneal_submission::{
+    Language, Operation, StackReader as _, SubmitError, read_fragment, read_parameters,
+};
 use serde_json::{Value, json};
 
 use super::{CHUNK_BYTES, ExportWriter};
@@ -71,8 +73,15 @@ impl ExportWriter {
         for output in &head.outputs {
             self.push(&mut comma, &self.output(head, output))?;
         }
+        let digest = (self.replica).read(|state| state.stack(self.stack)?.row.parameters);
+        let parameters = digest.map(|digest| read_parameters(&self.replica.blob(digest)?));
+        let parameters = parameters.transpose()?.unwrap_or_default();
+        let data_sources = parameters
+            .get(DATA_SOURCES)
+            .and_then(|it| it.value.as_str());
         self.check_revision()?;
-        self.buffer.push_str("]}\n");
+        let data_sources = data_sources.unwrap_or("[]");
+        (self.buffer).push_str(&format!("],\"data_sources\":{data_sources}}}\n"));
         self.send()
     }
 

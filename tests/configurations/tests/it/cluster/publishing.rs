@@ -422,3 +422,51 @@ fn wait_for_alarm(cluster: &Cluster, name: &str, is_raised: bool) {
         (alarms.iter().any(|alarm| alarm["name"] == name) == is_raised).then_some(())
     });
 }
+
+#[test]
+fn lock_is_awaited_with_a_timeout_and_released_by_its_id() {
+    let backend = Backend::start();
+    let project = backend.project(&thing("a", "")).served();
+    project.ok(&["tofu", "init"]);
+    let lock = || backend.stored().lock = Some(json!({ "ID": "held", "Who": "a job" }));
+    // The client looks at the lock of a new stack, and the member at that of a publishing stack.
+    for _ in 0..2 {
+        lock();
+        project.fails(&[
+            "tofu",
+            "apply",
+            "-auto-approve",
+            "-publish-state",
+            "-lock-timeout=1s",
+        ]);
+        let refused = backend.stored().refused_locks;
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                project.ok(&[
+                    "tofu",
+                    "apply",
+                    "-auto-approve",
+                    "-publish-state",
+                    "-lock-timeout=5m",
+                ])
+            });
+            eventually("the apply waits", TEST_TIMEOUT, || {
+                (backend.stored().refused_locks > refused + 4)
+                    .then_some(())
+                    .ok_or(String::new())
+            });
+            backend.stored().lock = None;
+        });
+        project.write("b.tf", &thing("b", ""));
+    }
+    lock();
+    assert!(
+        project
+            .fails(&["tofu", "force-unlock", "-force", "other"])
+            .contains("a job")
+    );
+    project.fails(&["tofu", "force-unlock", "held"]);
+    assert!(backend.stored().lock.is_some());
+    project.ok(&["tofu", "force-unlock", "-force", "held"]);
+    assert_eq!(backend.stored().lock, None);
+}

@@ -158,6 +158,10 @@ pub(in crate::command::plan) async fn apply_saved(
     let mut origin = find_origin(ctx, &request, &precondition, path)?;
     if let Some(origin) = &mut origin {
         origin.cluster_id.clone_from(&saved.cluster_id);
+        origin.location.lock_timeout = flags.lock_timeout();
+    }
+    if let Some(settings) = &mut request.header.configuration {
+        settings.lock_timeout_ms = flags.lock_timeout_ms();
     }
     if let Some(origin) = origin.as_ref().filter(|_| ctx.compatible.is_some()) {
         let cwd = ctx.original_directory.as_deref();
@@ -174,6 +178,7 @@ pub(in crate::command::plan) async fn apply_saved(
     let applier = Applier::new(ctx, &session, flags, execution, files.unwrap_or_default());
     let outcome = async {
         check_cluster(&session, &saved.cluster_id, path).await?;
+        session.follow_provider_log(&request.stack()).await?;
         let source = origin.as_ref().map(|origin| (origin, &precondition));
         if compatible::destroys_nothing(ctx, &session, &request, &plan.summary).await? {
             applier.check_backend(&request, &plan, source).await?;
@@ -448,7 +453,7 @@ impl<'a> Applier<'a> {
     ///
     /// `--yes` approves a follow-up plan only if the plan just creates objects. Any update,
     /// replacement or deletion is an error, because the operator has not seen it. The compatible
-    /// `-auto-approve` also covers updates and replacements, which OpenTofu makes in its only plan.
+    /// `-auto-approve` also covers updates, which destroy nothing.
     async fn review_deferred(
         &self,
         request: &ConfigurationRequest,
@@ -458,7 +463,7 @@ impl<'a> Applier<'a> {
         let may_change = self.ctx.compatible.is_some()
             && has_setting(request, |settings| settings.is_auto_approved);
         let is_covered =
-            summary.delete == 0 && (may_change || summary.update + summary.replace == 0);
+            summary.delete + summary.replace == 0 && (may_change || summary.update == 0);
         if self.driver.confirmation.yes && !is_covered {
             self.show(plan)?;
             return Err(incomplete(

@@ -99,6 +99,7 @@ impl Change {
             passed: credentials.as_ref().map(v1::PassedCredentials::given_names),
             cluster_credentials: flags.credentials.choice().into(),
             clean_workdir: flags.cleans_workdir(ctx),
+            lock_timeout_ms: flags.lock_timeout_ms(),
             accept_changes: args.state.accept_changes,
             color: flags.color() && ctx.output_choice() == OutputChoice::Table,
             terraform_json: ctx.output_choice() == OutputChoice::TerraformJson,
@@ -134,7 +135,8 @@ impl Change {
             ReturnedFiles::default()
         };
         let identity = prepared.stack;
-        let (location, is_compatible) = (prepared.state_location, ctx.compatible.is_some());
+        let (mut location, is_compatible) = (prepared.state_location, ctx.compatible.is_some());
+        location.lock_timeout = flags.lock_timeout();
         let origin = Origin::new(&identity, location, ctx.endpoints(), is_compatible);
         let is_start_decided = state_file.is_some() || args.state.start_empty;
         let elsewhere = origin.check_place(args.selection.stack.as_ref()).err();

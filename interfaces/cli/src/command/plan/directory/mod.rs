@@ -31,6 +31,7 @@ use crate::context::CliContext;
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
 use crate::place::absolute;
+use crate::provider_log::LogFollower;
 
 const NO_STATE_NOTE: &str = "note: this directory has no local state, so the plan starts from an \
     empty stack\n  to plan against a cluster, pass --endpoints HOST:PORT or set ANNEAL_ENDPOINTS";
@@ -101,7 +102,12 @@ impl Plan {
             plan_on_member(ctx, &mut change, destination.as_deref()).await?
         } else {
             change.consult_backend(None).await?;
-            let plan = stackless::plan(ctx, &change.request)?;
+            let log = LogFollower::start(None, &change.request.stack()).await?;
+            let plan = stackless::plan(ctx, &change.request);
+            if let Some(log) = log {
+                log.finish().await;
+            }
+            let plan = plan?;
             if change.request.terraform_state.is_none() && ctx.compatible.is_none() {
                 crate::output::note(NO_STATE_NOTE);
             }

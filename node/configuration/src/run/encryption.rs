@@ -1,0 +1,35 @@
+//! Maps OpenTofu's state encryption to the member's encryption at rest.
+
+use anneal_hcl_config::Config;
+use anneal_hcl_syntax::Diagnostic;
+
+use super::Run;
+
+const ADVICE: &str = "Anneal encrypts its state with a key of its own. Create one with \
+    `openssl rand -hex 32`, and keep it safe. With local state, set ANNEAL_ENCRYPTION_KEY to the key. \
+    On a cluster, start each member with --encryption-key-file.";
+
+impl Run<'_> {
+    /// Returns a warning if the configuration asks for encryption, and the member has no key.
+    ///
+    /// # Errors
+    ///
+    /// Fails instead if the encryption is enforced.
+    pub(super) fn check_encryption(
+        &self,
+        config: &Config,
+    ) -> Result<Option<Diagnostic>, Diagnostic> {
+        let root = &config.root().module;
+        if self.is_display_only || self.request.seals.is_on() {
+            return Ok(None);
+        }
+        if root.enforces_encryption || self.configuration.requires_encryption {
+            let summary = "state encryption is enforced, but Anneal has no encryption key";
+            let error = Diagnostic::error(summary).with_detail(ADVICE);
+            return Err(root.encryption.iter().fold(error, Diagnostic::at));
+        }
+        let summary = "the state is not encrypted, despite the `encryption` block";
+        let warning = Diagnostic::warning(summary).with_detail(ADVICE);
+        Ok(root.encryption.as_ref().map(|span| warning.at(span)))
+    }
+}
