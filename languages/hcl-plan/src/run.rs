@@ -74,16 +74,16 @@ fn changes_objects(plan: &Plan) -> bool {
     })
 }
 
-/// Returns the resources on which each resource block depends directly, without any provider.
+/// Returns the resources on which each resource block depends directly. No provider is configured.
 ///
 /// # Errors
 ///
-/// Returns an error if a reference is invalid, or if the references form a cycle.
+/// Returns an error if a provider is missing, a reference is invalid, or the references form a cycle.
 pub fn dependencies(
     context: Context<'_>,
 ) -> Result<BTreeMap<ConfigResource, Arc<BTreeSet<ConfigResource>>>, Diagnostics> {
     let report = Report::default();
-    let graph = Graph::without_schemas(context, &report).filter(|_| report.error_count() == 0);
+    let graph = Graph::new(context, &[], &report).filter(|_| report.error_count() == 0);
     let dependencies = graph.map(|graph| graph.by_resource(&graph.nearest_resources()));
     dependencies.ok_or_else(|| finish(report))
 }

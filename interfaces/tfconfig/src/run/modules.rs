@@ -1,4 +1,4 @@
-//! `get`, `providers` and `graph`, which need the modules but no provider. Each function blocks, and
+//! `get`, `providers` and `graph`, which describe a configuration without its stack. Each function blocks, and
 //! returns `None` after printing errors.
 
 use std::collections::BTreeMap;
@@ -33,7 +33,7 @@ pub fn providers(invocation: &Invocation) -> Option<String> {
 pub fn graph(invocation: &Invocation) -> Option<String> {
     with_config(invocation, false, |session, config, host| {
         let options = PluginOptions::for_directory(Path::new(ROOT));
-        let plugins = Plugins::new(&BTreeMap::new(), &options)?;
+        let plugins = Plugins::new(&config.provider_requirements(), &options)?;
         let blocks = anneal_hcl_plan::dependencies(session.context(config, &plugins, host))?;
         let mut text =
             "digraph {\n\tcompound = \"true\"\n\tnewrank = \"true\"\n\tsubgraph \"root\" {\n"

@@ -155,3 +155,45 @@ fn provider_defers_an_object_whose_kind_the_same_apply_registers() {
     project.ok(&["tofu", "apply", "-auto-approve"]);
     assert_eq!(project.cloud.take_changes(), ["create object"]);
 }
+
+#[test]
+fn objects_are_replaced_and_removed_together_with_what_configures_their_provider() {
+    for (upstream, lifecycle) in [
+        ("triggers_replace", ""),
+        ("triggers_replace", "create_before_destroy = true"),
+        ("input", ""),
+    ] {
+        let project = Project::new(&format!(
+            r#"
+            resource "terraform_data" "cluster" {{
+              {upstream} = "v1"
+              lifecycle {{
+                {lifecycle}
+              }}
+            }}
+            locals {{ known = [terraform_data.cluster.id, terraform_data.cluster.output] }}
+            provider "rehearsal" {{ endpoint = jsonencode(local.known) == "" ? "" : "@ENDPOINT@" }}
+            resource "rehearsal_thing" "moved" {{
+              name  = "moved"
+              place = "v1"
+            }}
+            resource "rehearsal_thing" "dropped" {{
+              count = "v1" == "v${{1}}" ? 1 : 0
+              name  = "dropped"
+            }}
+            "#
+        ));
+        project.apply();
+        project.write("main.tf", &project.read("main.tf").replace("v1", "v2"));
+        // Without a refresh, no call needs the endpoint, so nothing is deferred.
+        project.ok(&["apply", "--yes", "--refresh=false", "--timeout", "30s"]);
+        assert_eq!(project.cloud.object("moved")["place"], "v2");
+        assert!(
+            project
+                .cloud
+                .take_changes()
+                .contains(&"delete dropped".into())
+        );
+        project.assert_no_changes();
+    }
+}

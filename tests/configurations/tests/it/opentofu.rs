@@ -99,12 +99,12 @@ fn refresh_records_drift_and_changes_no_object() {
 }
 
 #[test]
-fn configuration_is_described_without_its_providers() {
+fn configuration_is_described_without_a_stack() {
     let project = Project::new("");
     fs::remove_file(project.path("main.tf")).unwrap();
     project.write(
         "main.tf",
-        "module \"m\" { source = \"./m\" }\nresource \"aws_vpc\" \"a\" { tags = module.m.tags }",
+        "module \"m\" { source = \"./m\" }\nresource \"terraform_data\" \"a\" { input = module.m.tags }",
     );
     project.write(
         "m/main.tf",
@@ -116,9 +116,15 @@ fn configuration_is_described_without_its_providers() {
         tree.contains("└── module.m\n    └── provider[registry.opentofu.org/hashicorp/random]"),
         "{tree}"
     );
+    project.write(
+        "m/main.tf",
+        "resource \"terraform_data\" \"b\" {}\noutput \"tags\" { value = terraform_data.b.id }",
+    );
     let graph = project.ok(&["tofu", "graph"]).out;
     assert!(
-        graph.contains(r#""[root] aws_vpc.a (expand)" -> "[root] module.m.random_id.b (expand)""#),
+        graph.contains(
+            r#"terraform_data.a (expand)" -> "[root] module.m.terraform_data.b (expand)""#
+        ),
         "{graph}"
     );
     project.write("empty/README", "");
