@@ -3,7 +3,7 @@
 import inspect
 from types import ModuleType
 
-from stories import credentials, environments, files, incidents, moving, refactoring, reviews
+from stories import bootstrap, credentials, environments, files, incidents, moving, refactoring, reviews
 from team import Step
 
 
@@ -14,5 +14,5 @@ def steps(module: ModuleType) -> list[Step]:
 
 STORIES = {
     module.__name__.rpartition(".")[2]: steps(module)
-    for module in (reviews, refactoring, environments, credentials, files, incidents, moving)
+    for module in (reviews, refactoring, environments, credentials, files, incidents, moving, bootstrap)
 }
