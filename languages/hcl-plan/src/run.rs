@@ -13,7 +13,7 @@ use anneal_hcl_value::schema::Schema;
 use crate::builtin::WithBuiltin;
 use crate::changes::{Action, Plan};
 use crate::graph::Graph;
-use crate::late::{LateError, LateRequest};
+use crate::late::{LateError, LateRequest, LateTarget};
 use crate::moves::Refactorings;
 use crate::options::{Context, Options};
 use crate::providers::Providers;
@@ -171,7 +171,12 @@ pub fn evaluate_late(
     request: &LateRequest,
 ) -> Result<Value, LateError> {
     let (report, state) = (Report::default(), State::default());
-    let graph = Graph::new(context, &[], &report).filter(|_| report.error_count() == 0);
+    // No block uses a provider whose last object is being deleted.
+    let stored = match &request.target {
+        LateTarget::Provider(provider, _) => std::slice::from_ref(&provider.config),
+        LateTarget::Arguments(..) | LateTarget::Value(_) => &[],
+    };
+    let graph = Graph::new(context, stored, &report).filter(|_| report.error_count() == 0);
     let walk = (graph.as_ref()).map(|it| Walk::new(it, &report, Mode::Late, options, &state));
     match walk.map(|walk| walk.evaluate_late(request)) {
         Some(result) if report.error_count() == 0 && budget::exhausted().is_none() => result,

@@ -197,3 +197,22 @@ fn objects_are_replaced_and_removed_together_with_what_configures_their_provider
         project.assert_no_changes();
     }
 }
+
+#[test]
+fn last_object_of_a_provider_is_removed_while_its_settings_are_unknown() {
+    let cluster = r#"
+        resource "terraform_data" "cluster" { triggers_replace = "v1" }
+        provider "rehearsal" { endpoint = terraform_data.cluster.id == "" ? "" : "@ENDPOINT@" }
+    "#;
+    let project = Project::new(cluster);
+    project.write(
+        "app.tf",
+        r#"resource "rehearsal_thing" "app" { name = "app" }"#,
+    );
+    project.apply();
+    project.write("app.tf", "");
+    project.edit("v1", "v2");
+    project.ok(&["apply", "--yes", "--refresh=false", "--timeout", "30s"]);
+    assert_eq!(project.cloud.take_changes(), ["create app", "delete app"]);
+    project.assert_no_changes();
+}
